@@ -61,7 +61,7 @@ pub struct Command {
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum CommandKind {
     #[prost(message, tag = "2")]
-    Put(Put),
+    Put(PutCalendar),
     #[prost(message, tag = "3")]
     Update(Update),
     #[prost(message, tag = "4")]
@@ -73,7 +73,7 @@ pub enum CommandKind {
 
 /// Creates a calendar, or replaces its days.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Put {
+pub struct PutCalendar {
     #[prost(btree_map = "string, string", tag = "1")]
     pub days: BTreeMap<String, String>,
     /// 0 matches any version.
@@ -91,7 +91,7 @@ pub struct Update {
     /// The dates of `add` and `remove` that are built-in holidays. The leader decides that, because the replicas'
     /// builds may have different lists.
     #[prost(string, repeated, tag = "3")]
-    pub built_in: Vec<String>,
+    pub built_in_holiday_dates: Vec<String>,
 }
 
 /// The business of calendars. Its answer is the calendar after the command.
@@ -170,7 +170,7 @@ pub fn change_counts_by_namespace(rows: &dyn Read) -> Result<BTreeMap<String, u6
 
 fn apply_update(mut calendar: Calendar, update: Update) -> Calendar {
     let mut removed: BTreeSet<String> = std::mem::take(&mut calendar.removed_built_in_days).into_iter().collect();
-    let built_in: BTreeSet<String> = update.built_in.into_iter().collect();
+    let built_in: BTreeSet<String> = update.built_in_holiday_dates.into_iter().collect();
     for (date, name) in update.add {
         removed.remove(&date);
         if !name.is_empty() {

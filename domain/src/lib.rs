@@ -1,7 +1,7 @@
 //! The business rules of the replicated state machine: gifts, sales, wallets, users, series and debounce.
 //!
-//! [`Domains`] plugs them into the scheduler. It decodes a [`Command`], applies it to the rows of one partition, and
-//! returns a [`Reply`] or a [`Refusal`].
+//! [`AllBusinesses`] plugs them into the scheduler. It decodes a [`Command`], applies it to the rows of one partition,
+//! and returns a [`Reply`] or a [`Refusal`].
 //!
 //! # Invariants
 //!
@@ -94,9 +94,9 @@ use routing::{prefetch, registry, reply};
 
 /// All businesses, as an extension of the scheduler's state machine.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Domains;
+pub struct AllBusinesses;
 
-impl Domain for Domains {
+impl Domain for AllBusinesses {
     fn apply(&self, cx: &mut DomainContext, namespace: &str, body: &Bytes) -> Result<Bytes, DomainError> {
         let kind = decode_command(namespace, body)?;
         let cx = &mut Context::new(cx, namespace);

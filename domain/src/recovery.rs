@@ -26,7 +26,7 @@ pub struct BackupRestoreBusiness;
 pub struct Command {
     /// The time of a backup that is complete; 0: none.
     #[prost(uint64, tag = "1")]
-    pub backup_at: u64,
+    pub completed_backup_time: u64,
     /// A gift that the lost cluster may have sent; empty: none.
     #[prost(string, tag = "2")]
     pub gift_id: String,
@@ -70,14 +70,14 @@ impl Business for BackupRestoreBusiness {
     type Answer = ();
 
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<()>, DomainError> {
-        let at = command.backup_at.min(cx.now().as_millis());
+        let at = command.completed_backup_time.min(cx.now().as_millis());
         if at > last_backup_time(cx)?.map_or(0, Timestamp::as_millis) {
             cx.put(&[keys::LAST_BACKUP], &LastBackup { at })?;
         }
         if let Some(LostRedemption { shop, operator: by }) =
             command.lost_redemption.filter(|_| cx.has_feature_level_4())
         {
-            gift::record_lost_redemption(cx, &command.gift_id, shop, by)?;
+            gift::record_redemption_lost_in_restore(cx, &command.gift_id, shop, by)?;
         } else if command.is_gift_key_lost && cx.has_feature_level_4() {
             gift::mark_gift_key_lost(cx, &command.gift_id, command.restored_at)?;
         } else if !command.gift_id.is_empty() {
@@ -152,7 +152,7 @@ pub fn for_each_record<M: prost::Message + Default>(
 /// Returns the namespaces that have ledger entries, in order.
 pub fn ledger_namespaces(rows: &dyn Read) -> Result<Vec<String>, StoreError> {
     let mut namespaces: Vec<String> =
-        stored::scan_counters(rows, keys::LEDGER_DAY)?.iter().map(|(key, _)| keys::namespace_of(key)).collect();
+        stored::scan_counters(rows, keys::LEDGER_DAY_TOTAL)?.iter().map(|(key, _)| keys::namespace_of(key)).collect();
     namespaces.dedup();
     Ok(namespaces)
 }
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn stored_bytes_keep_their_meaning() {
-        let command = Command { backup_at: 1, gift_id: "g".into(), restored_at: 2, ..Command::default() };
+        let command = Command { completed_backup_time: 1, gift_id: "g".into(), restored_at: 2, ..Command::default() };
         assert_eq!(command.encode_to_vec(), [8, 1, 18, 1, b'g', 24, 2]);
         let command =
             Command { pre_restore_secrets: Some(GiftSecrets::default()), is_gift_key_lost: true, ..Command::default() };

@@ -33,14 +33,14 @@ pub struct ShopApiKey {
     pub id: String,
     /// The shop that the key is bound to; empty: none.
     #[prost(string, tag = "2")]
-    pub shop: String,
+    pub bound_shop: String,
 }
 
 impl ShopApiKey {
     /// Returns whether a use that is recorded with `key_id` and `shop` was made by this key, or by the shop that this
     /// key is bound to.
     pub(crate) fn is_same_key_or_shop(&self, key_id: &str, shop: &str) -> bool {
-        key_id == self.id || (!self.shop.is_empty() && self.shop == shop)
+        key_id == self.id || (!self.bound_shop.is_empty() && self.bound_shop == shop)
     }
 }
 
@@ -81,8 +81,8 @@ impl ShopCallAllowance {
         let Some(caller) = caller.filter(|_| cx.has_feature_level_4()) else {
             return Ok(ShopCallAllowance { row_key: None, calls: CallCounts::default() });
         };
-        let id = if caller.shop.is_empty() { caller.id.clone() } else { String::new() };
-        let shop = ShopApiKey { id, shop: caller.shop.clone() }.encode_to_vec();
+        let id = if caller.bound_shop.is_empty() { caller.id.clone() } else { String::new() };
+        let shop = ShopApiKey { id, bound_shop: caller.bound_shop.clone() }.encode_to_vec();
         // The digest is longer than a request id, so the two cannot collide in their shared table.
         let digest = Sha256::new().chain_update(code_hash).chain_update(shop).finalize();
         let key = idempotency_row_key(&digest);

@@ -57,9 +57,9 @@ pub struct Command {
 
 /// The business of shifts.
 #[derive(Clone, Copy, Debug)]
-pub struct ShiftBusiness;
+pub struct BulkShiftBusiness;
 
-impl Business for ShiftBusiness {
+impl Business for BulkShiftBusiness {
     const ID_IN_LOG: u32 = 20;
     const FEATURE_LEVEL: u32 = LEVEL_0_4;
     type Command = Command;

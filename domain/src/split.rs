@@ -11,7 +11,7 @@ use scheduler::store::{Read, StoreError};
 
 use crate::base::{keys, stored, subject};
 use crate::gift::prepared::UnsettledGift;
-use crate::users::Erasure;
+use crate::users::PendingErasure;
 use crate::wallet::Wallet;
 
 /// Divides all rows of a partition among its children.
@@ -50,7 +50,7 @@ enum IdLocation {
     UserInKey,
     /// The value is the id of a user.
     UserInValue,
-    /// The value is an [`Erasure`], which names an erased user.
+    /// The value is an [`PendingErasure`], which names an erased user.
     ErasedUser,
     /// The value is an [`UnsettledGift`], which names a prepared gift that was sent, but whose main row does not record
     /// that yet.
@@ -71,21 +71,21 @@ fn rule_for_table(tag: u8) -> Option<SplitRule> {
         PRODUCT | GIFT | GIFT_NEEDING_REVIEW | NOTIFICATIONS | GIFT_WITH_UNKNOWN_PAYMENT | PREPARED_GIFT | SHOP | TERMINAL
         | SALE | ITEM | ITEM_COUNTS | ORDER | UNPAID_ORDER | BUYER_UNITS | SEAT | ORDER_NEEDING_REVIEW | ORDER_WITH_UNKNOWN_PAYMENT
         | LINE_COUNTERS | PLACE_IN_LINE | LINE_LEAVERS
-        | WALLET | WALLET_MOVEMENT | WALLET_HISTORY
+        | WALLET | WALLET_IDEMPOTENCY_RECORD | WALLET_HISTORY
         | SERIES | SERIES_THAT_KEEPS_SKIPPING | DEBOUNCE => SplitRule::BySlot(IdLocation::Key),
-        PAYMENT | ARCHIVED_PAYMENT | IDEMPOTENCY_RECORD | VOUCHER_USE
-        | VOUCHER_REQUEST => SplitRule::BySlot(IdLocation::SubjectInKey),
+        PAYMENT | ARCHIVED_PAYMENT | IDEMPOTENCY_RECORD | ARCHIVED_VOUCHER_USE
+        | VOUCHER_USE_REQUEST_ID => SplitRule::BySlot(IdLocation::SubjectInKey),
         GIFT_OF_SENDER | GIFT_OF_LINK | GIFT_OF_CODE => SplitRule::BySlot(IdLocation::GiftInValue),
         GIFT_OF_DAY | GIFT_OF_PHONE => SplitRule::BySlot(IdLocation::GiftInIndex),
-        ORDER_OF_USER | VOUCHER => SplitRule::BySlot(IdLocation::SaleInValue),
+        USER_ORDER_INDEX | VOUCHER_OF_CODE => SplitRule::BySlot(IdLocation::SaleInValue),
         USER => SplitRule::BySlot(IdLocation::UserInKey),
-        LOGIN => SplitRule::BySlot(IdLocation::UserInValue),
+        USER_OF_LOGIN => SplitRule::BySlot(IdLocation::UserInValue),
         PENDING_ERASURE => SplitRule::BySlot(IdLocation::ErasedUser),
         UNSETTLED_GIFT => SplitRule::BySlot(IdLocation::UnsettledGift),
-        CALENDAR | CALENDAR_CHANGE_COUNT | GIFT_BACKFILL_PROGRESS => SplitRule::Copied,
+        CALENDAR | CALENDAR_CHANGE_COUNT | GIFT_INDEXING_AND_ERASURE_CURSORS => SplitRule::Copied,
         // These are only read as sums over all partitions. The journal could not be divided anyway: its entry for a
         // wallet does not name the user.
-        LEDGER_JOURNAL | LEDGER_DAY | SEND_OUTCOME_COUNTER | PAYMENT_OUTCOME_COUNTER | SERIES_NOT_RUN_COUNTER => SplitRule::LeftWithParent,
+        LEDGER_JOURNAL | LEDGER_DAY_TOTAL | SEND_OUTCOME_COUNTER | PAYMENT_OUTCOME_COUNTER | SERIES_NOT_RUN_COUNTER => SplitRule::LeftWithParent,
         // These belong to partition 0.
         AUDIT | LAST_BACKUP | GIFT_RETENTION => SplitRule::LeftWithParent,
         // A bulk shift moves the due times of many triggers, and is recorded with the token of its preview. Those
@@ -123,12 +123,12 @@ fn child_of_row(split: &Split<'_>, id_location: IdLocation, key: &[u8], value: &
             let subject = first_field();
             child_of_id(subject::parse_sale_and_order(&subject).map_or(subject.as_str(), |(sale, _)| sale))
         }
-        IdLocation::GiftInIndex => child_of_id(keys::gift_index_fields(key).unwrap_or_default().1),
+        IdLocation::GiftInIndex => child_of_id(keys::parse_gift_index_key(key).unwrap_or_default().1),
         IdLocation::GiftInValue => child_of_id(&String::from_utf8_lossy(value)),
         IdLocation::SaleInValue => child_of_id(&stored::decode::<OrderIndex>("order index", value)?.sale),
         IdLocation::UserInKey => child_of_user(&first_field()),
         IdLocation::UserInValue => child_of_user(&stored::decode::<String>("login", value)?),
-        IdLocation::ErasedUser => child_of_user(&stored::decode::<Erasure>("erasure", value)?.user),
+        IdLocation::ErasedUser => child_of_user(&stored::decode::<PendingErasure>("erasure", value)?.user),
         IdLocation::UnsettledGift => {
             let UnsettledGift { namespace, gift_id: gift } = &stored::decode("unsettled gift", value)?;
             split.child_of(RowOwner::Id { namespace, id: gift })
@@ -212,7 +212,7 @@ mod tests {
         };
         let parent = vec![
             keys::ledger_journal(NS, time, made, 0),
-            keys::ledger_day(NS, 1, 2),
+            keys::ledger_day_total(NS, 1, 2),
             keys::send_outcome_counter(NS, "SENT"),
             keys::payment_outcome_counter(NS, "toss", "captured"),
             keys::series_not_run_counter(NS, "overlap"),
@@ -255,15 +255,15 @@ mod tests {
             keys::payment(NS, "sale=order"),
             keys::archived_payment(NS, "sale=order"),
             keys::idempotency_record(NS, "sale=order", &hash),
-            keys::voucher_use(NS, "sale=order", 0, 1),
-            keys::voucher_request(NS, "sale=order", 0, &hash),
+            keys::archived_voucher_use(NS, "sale=order", 0, 1),
+            keys::voucher_use_request_id(NS, "sale=order", 0, &hash),
         ];
-        let sale_indexes = vec![keys::order_of_user(NS, "kim", made), keys::voucher(NS, &hash)];
+        let sale_indexes = vec![keys::user_order_index(NS, "kim", made), keys::voucher_of_code(NS, &hash)];
         let others = vec![
             keys::product(NS, "a=b"),
             keys::shop(NS, "a=b"),
             keys::terminal(NS, "a=b", "till"),
-            keys::wallet_movement(NS, "a=b", "1 0 charge"),
+            keys::wallet_idempotency_record(NS, "a=b", "1 0 charge"),
             keys::wallet_history(NS, "a=b", 9),
             keys::series(NS, "a=b"),
             keys::series_that_keeps_skipping(NS, "a=b"),
@@ -275,8 +275,11 @@ mod tests {
         ];
         let user = vec![
             (keys::user(NS, USER), Vec::new()),
-            (keys::login(NS, &hash), stored::encode(&USER.to_owned())),
-            (keys::pending_erasure(5, USER), stored::encode(&Erasure { user: USER.into(), ..Erasure::default() })),
+            (keys::user_of_login(NS, &hash), stored::encode(&USER.to_owned())),
+            (
+                keys::pending_erasure(5, USER),
+                stored::encode(&PendingErasure { user: USER.into(), ..PendingErasure::default() }),
+            ),
         ];
         [
             rows(b"value", parent),
@@ -293,7 +296,7 @@ mod tests {
         let copied = [
             (keys::calendar(NS, "office"), vec![1]),
             (keys::calendar_change_count(NS), vec![2]),
-            (vec![keys::GIFT_BACKFILL_PROGRESS], vec![3]),
+            (vec![keys::GIFT_INDEXING_AND_ERASURE_CURSORS], vec![3]),
         ];
         let parent = store(own_rows().concat().into_iter().chain(copied.clone()));
         let examples: BTreeSet<u8> = parent.rows().keys().map(|key| key[0]).collect();
@@ -313,8 +316,8 @@ mod tests {
             (vec![0xff, 1], "no rule to split table 0xff"),
             (keys::gift(NS, "foreign"), "belongs to another partition"),
             (keys::user(NS, "kim"), "is not the id of a user"),
-            (keys::voucher(NS, b"hash"), "cannot be read"),
-            (scheduler::keys::id(scheduler::keys::IdHash([1; 16])).to_vec(), "0 of 1 id rows have a trigger"),
+            (keys::voucher_of_code(NS, b"hash"), "cannot be read"),
+            (scheduler::keys::id_record(scheduler::keys::IdHash([1; 16])).to_vec(), "0 of 1 id rows have a trigger"),
         ] {
             let error = divide(&store([(key, Vec::new())])).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");

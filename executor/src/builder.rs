@@ -218,7 +218,7 @@ impl Builder {
         let mut topics: Vec<String> = self.handlers.keys().cloned().collect();
         topics.sort();
         Ok(Executor {
-            pools: self.settings_of_pools(&topics)?,
+            pool_settings: self.settings_of_pools(&topics)?,
             name: self.settings.name,
             topics,
             client: self.client,

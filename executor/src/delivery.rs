@@ -12,7 +12,7 @@ use proto::v1::{ChildCounts, Dependency, FencingToken, Progress, delivery_outcom
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::outcome::{DataError, DelayKind, OUTPUT_BYTES_MAX, Outcome, ReportExtras, SNOOZE_MIN};
+use crate::outcome::{DataError, DelayKind, OUTPUT_BYTES_MAX, Outcome, ReportExtras, SNOOZE_DELAY_MIN};
 
 /// The delay of a throttled job if the other system names none.
 const THROTTLE_DELAY_DEFAULT: Duration = Duration::from_secs(1);
@@ -178,7 +178,7 @@ impl Delivery {
     /// Returns the outcome of work that the executor's shutdown has interrupted, or `None` if there is no shutdown.
     pub(crate) fn outcome_if_shutting_down(&self, reason: &str) -> Option<Outcome> {
         let is_shutting_down = self.job_handle.as_ref().is_some_and(|job_handle| job_handle.is_shutting_down());
-        is_shutting_down.then(|| self.delayed_retry(DelayKind::Interrupted, SNOOZE_MIN, reason.to_owned()))
+        is_shutting_down.then(|| self.delayed_retry(DelayKind::Interrupted, SNOOZE_DELAY_MIN, reason.to_owned()))
     }
 
     /// Asks the executor not to drop the handler at a shutdown, but to set the returned channel to `true`. The handler

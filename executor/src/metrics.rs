@@ -19,7 +19,7 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 use tokio::net::TcpListener;
 
 const SENDS: &str = "bosingak_gift_sends_total";
-const CONFIRMS: &str = "bosingak_payment_confirms_total";
+const CAPTURES: &str = "bosingak_payment_confirms_total";
 
 /// Returns the counter of a channel's messages with this result.
 pub(crate) fn sends_counter(channel: &'static str, result: &'static str) -> Counter {
@@ -27,8 +27,8 @@ pub(crate) fn sends_counter(channel: &'static str, result: &'static str) -> Coun
 }
 
 /// Returns the counter of a provider's captures with this result.
-pub(crate) fn confirms_counter(provider: &'static str, result: &'static str) -> Counter {
-    counter!(CONFIRMS, "provider" => provider, "result" => result)
+pub(crate) fn captures_counter(provider: &'static str, result: &'static str) -> Counter {
+    counter!(CAPTURES, "provider" => provider, "result" => result)
 }
 
 /// Exports counters as 0 before they are used. Otherwise Prometheus would not count their first value as an increase.
@@ -47,7 +47,7 @@ pub fn serve(address: SocketAddr) -> io::Result<()> {
     let metrics = PrometheusBuilder::new().install_recorder().map_err(io::Error::other)?;
     metrics::describe_counter!(SENDS, "Messages that were begun, and those that the provider accepted.");
     metrics::describe_counter!(
-        CONFIRMS,
+        CAPTURES,
         "Captures that were begun, and those that the provider completed or declined."
     );
     let page = move || {

@@ -18,7 +18,7 @@ const ERROR_CHARS_MAX: usize = 1_024;
 /// The longest retry delay that the server accepts.
 pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3_600);
 /// The shortest snooze that the server accepts.
-pub(crate) const SNOOZE_MIN: Duration = Duration::from_millis(1);
+pub(crate) const SNOOZE_DELAY_MIN: Duration = Duration::from_millis(1);
 /// The reason in the report of work that a shutdown has interrupted.
 pub(crate) const INTERRUPTED_REASON: &str = "interrupted by the shutdown of its executor";
 /// The largest [`Outcome::Result`]. A larger one could push its message over the server's size limit, which ends the
@@ -67,7 +67,7 @@ impl Outcome {
     }
 
     /// Returns the requested retry delay if it is longer than the server accepts.
-    pub(crate) fn excessive_delay(&self) -> Option<Duration> {
+    pub(crate) fn retry_delay_if_above_max(&self) -> Option<Duration> {
         match self {
             Outcome::Retry { after, .. } => after.filter(|after| *after > RETRY_AFTER_MAX),
             Outcome::Success | Outcome::Result(_) | Outcome::Fail { .. } => None,
@@ -201,7 +201,7 @@ pub(crate) fn clamp_to_server_limits(report: delivery_outcome::Outcome) -> deliv
         Report::Retry(retry) => Report::Retry(failure(retry)),
         Report::Fail(fail) => Report::Fail(failure(fail)),
         Report::Snooze(snooze) => {
-            let after = clamp_delay(snooze.after.unwrap_or_default(), SNOOZE_MIN);
+            let after = clamp_delay(snooze.after.unwrap_or_default(), SNOOZE_DELAY_MIN);
             Report::Snooze(Snooze { after, reason: truncate_chars(snooze.reason, ERROR_CHARS_MAX), ..snooze })
         }
     }
@@ -254,7 +254,7 @@ mod tests {
             .chain([(Some(u64::MAX), Some(day))])
         {
             let outcome = Outcome::Retry { error: "later".into(), after: asked.map(Duration::from_secs) };
-            assert_eq!(outcome.excessive_delay().is_some(), asked != expected);
+            assert_eq!(outcome.retry_delay_if_above_max().is_some(), asked != expected);
             let delivery_outcome::Outcome::Retry(failure) = outcome.into_proto() else { panic!("a retry") };
             assert_eq!(failure.retry_after.map(|after| after.seconds as u64), expected);
         }

@@ -47,7 +47,7 @@ impl ShutdownDeadlines {
 
     /// Returns the time at which to stop waiting for results. There is none while handlers run: the engine limits the
     /// wait for them.
-    pub fn give_up_at(&mut self, now: Instant, has_running_handlers: bool) -> Option<Instant> {
+    pub fn result_wait_deadline(&mut self, now: Instant, has_running_handlers: bool) -> Option<Instant> {
         self.idle_since = (!has_running_handlers).then(|| self.idle_since.unwrap_or(now));
         let (total_wait, last_report_wait) = match self.timeout {
             Some(timeout) => (timeout, LAST_REPORT_WAIT_WITH_TIMEOUT),

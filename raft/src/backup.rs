@@ -32,7 +32,7 @@ impl Checkpoint {
 
 impl<M: StateMachine> Group<M> {
     /// Takes a checkpoint of everything applied here. Blocks while the write buffers are flushed.
-    pub fn checkpoint(&self) -> io::Result<Checkpoint> {
+    pub fn take_checkpoint(&self) -> io::Result<Checkpoint> {
         self.inner.running_replica().map_err(io::Error::other)?.rows.create_checkpoint_dir().map(Checkpoint)
     }
 }

@@ -95,7 +95,7 @@ pub mod types;
 pub mod verify;
 mod wire;
 
-pub use error::{CallError, ChangeError, Error, Halt, ProposeError, ReadError, StoreError};
+pub use error::{Error, GroupChangeError, Halt, PeerCallError, ProposeError, ReadError, StoreError};
 pub use files::write_atomically;
 pub use group::placement::Placement;
 pub use group::{AppliedProposal, Group, PendingProposal};

@@ -22,11 +22,11 @@ const APPLY_SECONDS: &str = "bosingak_raft_apply_seconds";
 const CHECKPOINT_SECONDS: &str = "bosingak_raft_checkpoint_seconds";
 const SNAPSHOTS: &str = "bosingak_raft_snapshots_total";
 const SNAPSHOT_BYTES: &str = "bosingak_raft_snapshot_bytes_total";
-const REBUILDS: &str = "bosingak_raft_group_rebuilds_total";
+const REPLICA_RESTARTS: &str = "bosingak_raft_group_rebuilds_total";
 const HALTED: &str = "bosingak_raft_halted";
 const TRANSFERS: &str = "bosingak_raft_leader_transfers_total";
 const LAG: &str = "bosingak_raft_follower_lag_entries";
-const SNAPSHOT_AGE: &str = "bosingak_raft_snapshot_age_seconds";
+const CHECKPOINT_AGE: &str = "bosingak_raft_snapshot_age_seconds";
 const BLOCK_CACHE: &str = "bosingak_rocksdb_block_cache_bytes";
 const COMPACTION_PENDING: &str = "bosingak_rocksdb_compaction_pending_bytes";
 const WRITE_STOPPED: &str = "bosingak_rocksdb_write_stopped";
@@ -49,12 +49,12 @@ pub fn describe() {
     describe_histogram!(CHECKPOINT_SECONDS, "Time to write one checkpoint. Labels: partition.");
     describe_counter!(SNAPSHOTS, "Snapshots that were sent or installed, or failed. Labels: partition, event.");
     describe_counter!(SNAPSHOT_BYTES, "Bytes of snapshots sent. Labels: partition.");
-    describe_counter!(REBUILDS, "Restarts of a replica after its Raft core failed. Labels: partition.");
+    describe_counter!(REPLICA_RESTARTS, "Restarts of a replica after its Raft core failed. Labels: partition.");
     describe_gauge!(HALTED, "1 if this node's replica of the partition has halted. Labels: partition.");
     describe_counter!(TRANSFERS, "Leadership transfers by outcome: done or failed. Labels: partition, outcome.");
     describe_gauge!(LAG, "Log entries by which a follower is behind its leader. Labels: partition, peer.");
     describe_gauge!(
-        SNAPSHOT_AGE,
+        CHECKPOINT_AGE,
         "Time since the newest durable checkpoint, or since the replica was opened if that is later. Labels: partition."
     );
     describe_gauge!(BLOCK_CACHE, "Bytes in the block cache of all partitions, including write buffers.");
@@ -116,7 +116,7 @@ pub(crate) fn count_read_barrier(partition: u32, ok: bool) {
 }
 
 pub(crate) fn count_replica_restart(partition: u32) {
-    counter!(REBUILDS, &partition_label(partition)).increment(1);
+    counter!(REPLICA_RESTARTS, &partition_label(partition)).increment(1);
 }
 
 pub(crate) fn set_halted(partition: u32) {
@@ -131,7 +131,7 @@ pub(crate) fn reset_follower_lag(partition: u32, node: u64) {
 
 /// Resets the gauges that are only set while a replica runs.
 pub(crate) fn reset_replica_gauges(partition: u32) {
-    gauge!(SNAPSHOT_AGE, &partition_label(partition)).set(0.0);
+    gauge!(CHECKPOINT_AGE, &partition_label(partition)).set(0.0);
 }
 
 pub(crate) fn count_leadership_transfer(partition: u32, done: bool) {
@@ -159,7 +159,7 @@ pub(crate) fn set_group_gauges(status: &crate::status::GroupStatus) {
     gauge!(PURGED_INDEX, &labels).set(status.purged_index as f64);
     gauge!(HALTED, &labels).set(if matches!(status.health, crate::status::Health::Halted(_)) { 1.0 } else { 0.0 });
     if let Some(age) = status.checkpoint_age {
-        gauge!(SNAPSHOT_AGE, &labels).set(age.as_secs_f64());
+        gauge!(CHECKPOINT_AGE, &labels).set(age.as_secs_f64());
     }
     for replica in &status.replicas {
         if status.leadership.we_lead
@@ -187,5 +187,5 @@ pub(crate) fn init_partition_counters(partition: u32) {
         counter!(TRANSFERS, &labels(partition, "outcome", outcome)).increment(0);
     }
     counter!(SNAPSHOT_BYTES, &partition_label(partition)).increment(0);
-    counter!(REBUILDS, &partition_label(partition)).increment(0);
+    counter!(REPLICA_RESTARTS, &partition_label(partition)).increment(0);
 }

@@ -9,7 +9,7 @@ use crate::types::Leader;
 pub struct ReplicaStatus {
     pub node: u64,
     /// The node's address for clients.
-    pub endpoint: String,
+    pub client_endpoint: String,
     /// The node's address for peers.
     pub peer_endpoint: String,
     /// Whether it is a voter. Otherwise it is a learner.

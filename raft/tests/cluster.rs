@@ -2,7 +2,7 @@
 
 use crate::cluster_support::*;
 use bytes::Bytes;
-use raft::{CallError, Error, Health, Node, ProposeError, ReadError};
+use raft::{Error, Health, Node, PeerCallError, ProposeError, ReadError};
 use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 
@@ -15,12 +15,12 @@ async fn a_single_node_is_a_cluster() {
         }
     }
     let (at, _) = cluster.leader(1).await;
-    assert!(cluster.group(at, 1).has_valid_lease(), "it is its own majority");
+    assert!(cluster.group(at, 1).has_valid_leader_lease(), "it is its own majority");
     cluster.stop(0).await;
     cluster.start(0).await;
     for partition in 0..2 {
         cluster.settle(partition).await;
-        let store = cluster.group(0, partition).store().unwrap();
+        let store = cluster.group(0, partition).store_if_open().unwrap();
         assert_eq!(counter(&store, "a"), 190);
     }
     cluster.down().await;
@@ -36,8 +36,8 @@ async fn three_nodes_agree() {
         cluster.settle(partition).await;
     }
     for at in 0..3 {
-        assert_eq!(counter(&cluster.group(at, 0).store().unwrap(), "a"), 2450);
-        assert_eq!(counter(&cluster.group(at, 1).store().unwrap(), "a"), 2500);
+        assert_eq!(counter(&cluster.group(at, 0).store_if_open().unwrap(), "a"), 2450);
+        assert_eq!(counter(&cluster.group(at, 1).store_if_open().unwrap(), "a"), 2500);
     }
     cluster.down().await;
 }
@@ -56,7 +56,7 @@ async fn a_busy_application_keeps_no_peer_waiting() {
     };
     let agree = || Builder::new_current_thread().enable_all().build().unwrap().block_on(agree);
     std::thread::scope(|threads| threads.spawn(agree).join()).unwrap();
-    assert!(group.has_valid_lease(), "a majority was heard meanwhile");
+    assert!(group.has_valid_leader_lease(), "a majority was heard meanwhile");
     cluster.down().await;
 }
 
@@ -97,7 +97,7 @@ async fn another_node_leads_when_the_leader_is_gone() {
     }
     cluster.start(old).await;
     cluster.settle(0).await;
-    assert_eq!(counter(&cluster.group(old, 0).store().unwrap(), "a"), 4950);
+    assert_eq!(counter(&cluster.group(old, 0).store_if_open().unwrap(), "a"), 4950);
     cluster.down().await;
 }
 
@@ -116,7 +116,7 @@ async fn everything_is_there_after_all_were_stopped() {
     let mut sum = 0;
     for partition in 0..3 {
         cluster.settle(partition).await;
-        sum += counter(&cluster.group(1, partition).store().unwrap(), "a");
+        sum += counter(&cluster.group(1, partition).store_if_open().unwrap(), "a");
     }
     assert_eq!(sum, 1770);
     cluster.down().await;
@@ -142,7 +142,7 @@ async fn a_proposal_of_a_past_term_is_refused() {
         other => panic!("{other:?}"),
     }
     cluster.settle(0).await;
-    assert_eq!(counter(&group.store().unwrap(), "a"), 0);
+    assert_eq!(counter(&group.store_if_open().unwrap(), "a"), 0);
     cluster.down().await;
 }
 
@@ -179,11 +179,11 @@ async fn a_leader_alone_has_no_lease_and_serves_nothing() {
     let mut cluster = Cluster::new(3, 1).await;
     let (at, term) = cluster.leader(0).await;
     let group = cluster.group(at, 0);
-    until("a lease", || group.has_valid_lease().then_some(())).await;
+    until("a lease", || group.has_valid_leader_lease().then_some(())).await;
     for other in (0..3).filter(|other| *other != at) {
         cluster.stop(other).await;
     }
-    until("the lease to end", || (!group.has_valid_lease()).then_some(())).await;
+    until("the lease to end", || (!group.has_valid_leader_lease()).then_some(())).await;
     let read = group.read_barrier().await;
     assert!(matches!(read, Err(ReadError::NoQuorum | ReadError::NotLeader { .. })), "{read:?}");
     let refused = group.propose(term, Bytes::from_static(b"add a 1")).await;
@@ -244,13 +244,13 @@ async fn a_node_whose_disk_was_lost_does_not_bootstrap_again() {
     cluster.stop(2).await;
     std::fs::remove_dir_all(cluster.dir(2)).unwrap();
     cluster.start(2).await;
-    let refused = cluster.node(2).init(&cluster.members).await;
+    let refused = cluster.node(2).bootstrap(&cluster.members).await;
     assert!(matches!(refused, Err(Error::DataLost { node: 3, .. })), "{refused:?}");
     // One member that remembers is enough, even if the first in the list is down.
     cluster.stop(0).await;
     for refused in [
-        cluster.node(2).check_initial_member_data(&cluster.members).await,
-        cluster.node(2).init(&cluster.members).await,
+        cluster.node(2).fail_if_own_data_lost(&cluster.members).await,
+        cluster.node(2).bootstrap(&cluster.members).await,
     ] {
         assert!(matches!(refused, Err(Error::DataLost { node: 3, peer: 2 })), "{refused:?}");
     }
@@ -292,7 +292,7 @@ async fn a_node_that_lost_a_part_of_its_directory_does_not_start() {
     }
     cluster.start(0).await;
     cluster.settle(1).await;
-    assert_eq!(counter(&cluster.group(0, 1).store().unwrap(), "a"), 1);
+    assert_eq!(counter(&cluster.group(0, 1).store_if_open().unwrap(), "a"), 1);
     cluster.down().await;
 }
 
@@ -300,12 +300,12 @@ async fn a_node_that_lost_a_part_of_its_directory_does_not_start() {
 async fn a_repeated_bootstrap_changes_nothing() {
     let mut cluster = Cluster::new(3, 2).await;
     cluster.propose(0, "add a 1").await;
-    cluster.node(0).init(&cluster.members).await.unwrap();
+    cluster.node(0).bootstrap(&cluster.members).await.unwrap();
     cluster.stop(0).await;
     cluster.start(0).await;
-    cluster.node(0).init(&cluster.members).await.unwrap();
+    cluster.node(0).bootstrap(&cluster.members).await.unwrap();
     cluster.settle(0).await;
-    assert_eq!(counter(&cluster.group(0, 0).store().unwrap(), "a"), 1);
+    assert_eq!(counter(&cluster.group(0, 0).store_if_open().unwrap(), "a"), 1);
     cluster.down().await;
 }
 
@@ -329,11 +329,11 @@ async fn the_application_can_call_other_nodes() {
     let cluster = Cluster::new(2, 1).await;
     let ask = |to, what: &'static str| cluster.node(0).call(to, Bytes::from_static(what.as_bytes()), LIMIT);
     let early = ask(2, "hello").await;
-    assert!(matches!(early, Err(CallError::Refused(_))), "{early:?}");
+    assert!(matches!(early, Err(PeerCallError::Refused(_))), "{early:?}");
     cluster.node(1).set_call_handler(echo());
     assert_eq!(ask(2, "hello").await.unwrap(), "1:hello");
-    assert!(matches!(ask(2, "refuse").await, Err(CallError::Refused(reason)) if reason == "no"));
-    assert!(matches!(ask(9, "hello").await, Err(CallError::UnknownNode(9))));
+    assert!(matches!(ask(2, "refuse").await, Err(PeerCallError::Refused(reason)) if reason == "no"));
+    assert!(matches!(ask(9, "hello").await, Err(PeerCallError::UnknownNode(9))));
     cluster.down().await;
 }
 

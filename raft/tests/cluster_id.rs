@@ -52,7 +52,7 @@ async fn a_founder_with_an_empty_disk_waits_for_the_cluster_and_can_be_replaced(
     cluster.start(0).await;
     let (node, alone) = (cluster.node(0).clone(), [cluster.members[0].clone()]);
     tokio::select! {
-        outcome = node.init(&alone) => panic!("the bootstrap ended: {outcome:?}"),
+        outcome = node.bootstrap(&alone) => panic!("the bootstrap ended: {outcome:?}"),
         reason = fatal(&node) => assert!(reason.contains("replace-node 1"), "{reason}"),
     }
     assert!(node.group_statuses().iter().all(|group| group.health == Health::NoReplica));
@@ -62,7 +62,7 @@ async fn a_founder_with_an_empty_disk_waits_for_the_cluster_and_can_be_replaced(
     cluster.stop(0).await;
     cluster.start(0).await;
     assert!(matches!(
-        cluster.node(0).init(&alone).await,
+        cluster.node(0).bootstrap(&alone).await,
         Err(Error::MemberOfEarlierCluster { node: 1, peer: 2 | 3, .. })
     ));
     for partition in 0..2 {
@@ -73,7 +73,7 @@ async fn a_founder_with_an_empty_disk_waits_for_the_cluster_and_can_be_replaced(
     cluster.stop(0).await;
     cluster.start(0).await;
     cluster.settle(1).await;
-    assert_eq!((agreed(&cluster).await, counter(&cluster.group(0, 1).store().unwrap(), "a")), (id, 2));
+    assert_eq!((agreed(&cluster).await, counter(&cluster.group(0, 1).store_if_open().unwrap(), "a")), (id, 2));
     cluster.down().await;
 }
 
@@ -98,7 +98,7 @@ async fn a_second_cluster_stops_for_good_when_the_first_returns() {
         for at in 0..founders {
             cluster.start(at).await;
         }
-        let second = cluster.live().into_iter().map(|node| node.init(&cluster.members[..founders]));
+        let second = cluster.live().into_iter().map(|node| node.bootstrap(&cluster.members[..founders]));
         futures::future::try_join_all(second).await.unwrap();
         assert_ne!(agreed(&cluster).await, id);
         cluster.propose(1, "add a 100").await;
@@ -117,7 +117,7 @@ async fn a_second_cluster_stops_for_good_when_the_first_returns() {
         }
         cluster.propose(1, "add a 1").await;
         let (leader, _) = cluster.leader(1).await;
-        assert_eq!(counter(&cluster.group(leader, 1).store().unwrap(), "a"), 2);
+        assert_eq!(counter(&cluster.group(leader, 1).store_if_open().unwrap(), "a"), 2);
         assert!(cluster.live().iter().all(|node| node.watch_fatal_error().borrow().is_none()));
         cluster.down().await;
     }
@@ -156,7 +156,7 @@ async fn a_cluster_without_an_id_agrees_on_one_and_a_node_without_it_copies_it()
 async fn a_node_of_another_cluster_with_the_same_name_cannot_be_added() {
     let cluster = Cluster::unfounded(2, 1, false, CheckpointConfig::default()).await;
     for at in 0..2 {
-        cluster.node(at).init(&cluster.members[at..=at]).await.unwrap();
+        cluster.node(at).bootstrap(&cluster.members[at..=at]).await.unwrap();
         leadership(&cluster.group(at, 0), |leadership| leadership.we_lead).await;
     }
     let id = cluster.node(1).cluster_id();

@@ -148,7 +148,8 @@ async fn reads_for_replication_are_bounded_by_bytes() {
     }
 }
 
-/// Fails if `Writer::evict` does nothing, or `GroupState::evict` drops entries that are not durable.
+/// Fails if `Writer::evict_from_cache` does nothing, or `GroupState::evict_from_cache` drops entries that are not
+/// durable.
 #[tokio::test]
 async fn memory_stays_near_its_budget() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -115,7 +115,7 @@ impl LogIo for Disk {
         Ok(())
     }
 
-    fn list(&self, _dir: &Path) -> io::Result<Vec<PathBuf>> {
+    fn list_or_create_dir(&self, _dir: &Path) -> io::Result<Vec<PathBuf>> {
         let inner = self.0.lock().expect("a disk");
         Ok(inner.names.keys().map(|path| path.file_name().expect("a name").into()).collect())
     }
@@ -309,7 +309,7 @@ async fn a_power_failure_at_any_call_loses_nothing_acknowledged() {
         }
         let log = Log::open("/log", config(), Box::new(disk.clone())).expect("opens after a power failure");
         check(&log, &mut known, &format!("seed {seed}, end")).await;
-        let oldest = disk.list(Path::new("/log")).expect("lists").into_iter().min().expect("a segment");
+        let oldest = disk.list_or_create_dir(Path::new("/log")).expect("lists").into_iter().min().expect("a segment");
         dropped += u64::from(!oldest.ends_with("segment-0000000001.log"));
     }
     assert!(dropped > 100, "old segments were dropped in {dropped} of 250 runs only");

@@ -93,7 +93,7 @@ fn the_last_record_torn_at_any_byte_is_cut_off() {
     }
 }
 
-/// Fails if `frame::was_durable_beyond` always returns false.
+/// Fails if `frame::later_batch_proves_durable` always returns false.
 #[test]
 fn a_damaged_record_before_durable_ones_refuses_the_start() {
     let whole = std::fs::read(only_segment(killed_after(6).path())).expect("reads");
@@ -276,7 +276,7 @@ proptest! {
 
     /// After any bit flip, either the start is rejected or nothing is lost or changed.
     ///
-    /// Fails if `frame::parse` ignores the checksum, or `frame::was_durable_beyond` always returns false.
+    /// Fails if `frame::parse` ignores the checksum, or `frame::later_batch_proves_durable` always returns false.
     #[test]
     fn a_flipped_bit_never_changes_what_is_read(segment in 0usize..2, place in 0.0..1.0f64, bit in 0u8..8) {
         thread_local! {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::cluster_support::*;
-use raft::ChangeError;
+use raft::GroupChangeError;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_can_be_handed_over() {
@@ -19,9 +19,9 @@ async fn leadership_can_be_handed_over() {
 
     let old = cluster.group(at, 0);
     leadership(&old, |l| l.term == now.term).await;
-    assert!(matches!(old.transfer_leadership(1).await, Err(ChangeError::NotLeader { leader: Some(_) })));
+    assert!(matches!(old.transfer_leadership(1).await, Err(GroupChangeError::NotLeader { leader: Some(_) })));
     let refused = cluster.group(to, 0).transfer_leadership(9).await;
-    assert!(matches!(refused, Err(ChangeError::UnknownNode(9))), "{refused:?}");
+    assert!(matches!(refused, Err(GroupChangeError::UnknownNode(9))), "{refused:?}");
     // A transfer can be requested on any node.
     cluster.node(at).transfer_leadership(0, at as u64 + 1).await.unwrap();
     leadership(&cluster.group(at, 0), |l| l.we_lead).await;
@@ -48,7 +48,7 @@ async fn leaders_are_spread_and_a_drained_node_leads_nothing() {
     }
     assert!(!leaders().contains(&0));
     let refused = cluster.node(1).transfer_leadership(0, 7).await;
-    assert!(matches!(refused, Err(ChangeError::UnknownNode(7))), "{refused:?}");
+    assert!(matches!(refused, Err(GroupChangeError::UnknownNode(7))), "{refused:?}");
     cluster.node(0).set_draining_leadership(false);
     until("one leader per node again", || (leaders().into_iter().collect::<BTreeSet<_>>().len() == 3).then_some(()))
         .await;
@@ -152,7 +152,7 @@ async fn a_follower_that_was_away_for_too_long_gets_a_snapshot() {
     .await;
     cluster.start(away).await;
     cluster.settle(0).await;
-    let store = cluster.group(away, 0).store().unwrap();
+    let store = cluster.group(away, 0).store_if_open().unwrap();
     assert_eq!(counter(&store, "a"), 51);
     assert!(cluster.dir(away).join("state/0/rows-2").is_dir(), "it was not a snapshot");
     drop(store);
@@ -167,7 +167,7 @@ async fn a_follower_that_was_away_for_too_long_gets_a_snapshot() {
     cluster.start(away).await;
     cluster.propose(0, "add a 1").await;
     cluster.settle(0).await;
-    assert_eq!(counter(&cluster.group(away, 0).store().unwrap(), "a"), 53);
+    assert_eq!(counter(&cluster.group(away, 0).store_if_open().unwrap(), "a"), 53);
     cluster.down().await;
 }
 
@@ -184,7 +184,7 @@ async fn a_node_is_added_and_another_removed() {
     cluster.node(1).add_node(member).await.unwrap();
     for partition in 0..2 {
         cluster.settle(partition).await;
-        assert_eq!(counter(&cluster.group(3, partition).store().unwrap(), "a"), 435);
+        assert_eq!(counter(&cluster.group(3, partition).store_if_open().unwrap(), "a"), 435);
         let (at, _) = cluster.leader(partition).await;
         let replicas = cluster.group(at, partition).status().replicas;
         assert_eq!(replicas.iter().filter(|r| r.is_voter).count(), 4, "{replicas:?}");
@@ -196,7 +196,7 @@ async fn a_node_is_added_and_another_removed() {
     let via = (leader + 1) % 4;
     cluster.node(via).remove_node(gone).await.unwrap();
     let again = cluster.node(via).remove_node(gone).await;
-    assert!(matches!(again, Ok(()) | Err(ChangeError::UnknownNode(_))), "{again:?}");
+    assert!(matches!(again, Ok(()) | Err(GroupChangeError::UnknownNode(_))), "{again:?}");
     for partition in 0..2 {
         let (at, _) = cluster.leader(partition).await;
         assert_ne!(at, leader);
@@ -211,7 +211,7 @@ async fn a_node_is_added_and_another_removed() {
     cluster.node(via).add_node(member).await.unwrap();
     for partition in 0..2 {
         cluster.settle(partition).await;
-        assert_eq!(counter(&cluster.group(leader, partition).store().unwrap(), "a"), 436);
+        assert_eq!(counter(&cluster.group(leader, partition).store_if_open().unwrap(), "a"), 436);
     }
     cluster.stop(leader).await;
     cluster.start(leader).await;
@@ -235,7 +235,7 @@ async fn a_removal_that_would_stop_the_group_is_refused() {
     .await;
     let other = if leads == at { up } else { at };
     let refused = cluster.node(leads).remove_node(other as u64 + 1).await;
-    assert!(matches!(refused, Err(ChangeError::Refused(_))), "{refused:?}");
+    assert!(matches!(refused, Err(GroupChangeError::Refused(_))), "{refused:?}");
     // The stopped node can be removed.
     cluster.node(other).remove_node(down as u64 + 1).await.unwrap();
     cluster.propose(0, "add a 1").await;
@@ -259,16 +259,16 @@ async fn nodes_that_all_moved_find_each_other() {
     }
     let members = cluster.members.clone();
     for node in cluster.live() {
-        node.init(&members).await.unwrap();
+        node.bootstrap(&members).await.unwrap();
     }
     cluster.propose(0, "add a 1").await;
     cluster.settle(0).await;
-    assert_eq!(counter(&cluster.group(0, 0).store().unwrap(), "a"), 2);
+    assert_eq!(counter(&cluster.group(0, 0).store_if_open().unwrap(), "a"), 2);
     for partition in 0..2 {
         until("the new addresses to be written", || {
             let written = |node: &raft::Node<Counters>| {
                 let replicas = node.group_statuses().swap_remove(partition).replicas.into_iter();
-                let addresses = replicas.map(|it| (it.endpoint, it.peer_endpoint));
+                let addresses = replicas.map(|it| (it.client_endpoint, it.peer_endpoint));
                 addresses.eq(members.iter().map(|it| (it.client_endpoint.clone(), it.peer_endpoint.clone())))
             };
             cluster.live().into_iter().all(written).then_some(())
@@ -280,7 +280,7 @@ async fn nodes_that_all_moved_find_each_other() {
     cluster.stop(0).await;
     cluster.move_node(0).await;
     cluster.start(0).await;
-    cluster.node(0).init(&members).await.unwrap();
+    cluster.node(0).bootstrap(&members).await.unwrap();
     let moved = cluster.members[0].clone();
     until("the others to report where it is", || {
         let known = |node: &raft::Node<Counters>| {

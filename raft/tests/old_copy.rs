@@ -78,6 +78,6 @@ async fn an_old_copy_elects_no_leader_and_can_be_replaced() {
     cluster.start(REVERTED).await;
     cluster.propose(0, "add last 1").await;
     cluster.settle(0).await;
-    assert_eq!(counter(&cluster.group(REVERTED, 0).store().expect("open"), "last"), 2);
+    assert_eq!(counter(&cluster.group(REVERTED, 0).store_if_open().expect("open"), "last"), 2);
     cluster.down().await;
 }

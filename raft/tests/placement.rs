@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raft::{ChangeError, CheckpointConfig, Error, Health, Node, ProposeError};
+use raft::{CheckpointConfig, Error, GroupChangeError, Health, Node, ProposeError};
 
 use crate::cluster_support::*;
 
@@ -31,7 +31,7 @@ async fn deleted(cluster: &Cluster, at: usize, partition: u32) {
 async fn serves(cluster: &Cluster, at: usize, partition: u32, sum: i64) {
     let group = cluster.group(at, partition);
     until("a usable replica", || {
-        group.store().filter(|store| group.has_usable_replica() && counter(store, "a") == sum)
+        group.store_if_open().filter(|store| group.has_member_replica_with_data() && counter(store, "a") == sum)
     })
     .await;
 }
@@ -61,13 +61,18 @@ async fn a_node_without_a_replica_follows_the_leader() {
     let remote = cluster.group(3, 1);
     until("a hint", || remote.has_live_leader().then_some(())).await;
     assert!(
-        !remote.has_usable_replica() && remote.store().is_none() && cluster.node(3).not_all_members_vote_everywhere()
+        !remote.has_member_replica_with_data()
+            && remote.store_if_open().is_none()
+            && cluster.node(3).not_all_members_vote_everywhere()
     );
     assert!(matches!(remote.propose(1, "add a 1".into()).await, Err(ProposeError::NotLeader { .. })));
     assert_eq!(placed(&cluster, 3, 0).await, (vec![1, 2, 4], vec![3]));
     assert_eq!(placed(&cluster, 3, 1).await, (vec![1, 2, 3], vec![]));
     assert!(cluster.live().into_iter().all(|node| ids(node) == [1, 2, 3, 4]));
-    assert!(matches!(cluster.node(3).transfer_leadership(0, 3).await, Err(ChangeError::UnknownNode(3))), "a learner");
+    assert!(
+        matches!(cluster.node(3).transfer_leadership(0, 3).await, Err(GroupChangeError::UnknownNode(3))),
+        "a learner"
+    );
 
     cluster.settle(1).await;
     cluster.node(3).transfer_leadership(1, 3).await.unwrap();
@@ -112,9 +117,9 @@ async fn a_partition_moves_to_a_new_node_and_back() {
     cluster.propose(1, "add a 1").await;
     fill(&cluster, 1, 1).await;
     let member = cluster.open_next().await;
-    assert!(matches!(cluster.node(0).move_partition(1, &[1, 2, 4]).await, Err(ChangeError::UnknownNode(4))));
+    assert!(matches!(cluster.node(0).move_partition(1, &[1, 2, 4]).await, Err(GroupChangeError::UnknownNode(4))));
     for refused in [&[][..], &[1, 1, 2]] {
-        assert!(matches!(cluster.node(0).move_partition(1, refused).await, Err(ChangeError::Refused(_))));
+        assert!(matches!(cluster.node(0).move_partition(1, refused).await, Err(GroupChangeError::Refused(_))));
     }
     for _ in 0..2 {
         cluster.node(0).add_node_as_learner(member.clone()).await.unwrap();
@@ -136,7 +141,7 @@ async fn a_partition_moves_to_a_new_node_and_back() {
     // The bootstrap list still gives it the partition.
     cluster.stop(gone).await;
     cluster.start(gone).await;
-    cluster.node(gone).init_with_placement(&founders, &voters).await.unwrap();
+    cluster.node(gone).bootstrap_with_placement(&founders, &voters).await.unwrap();
     assert_eq!(cluster.group(gone, 1).status().health, Health::NoReplica);
 
     cluster.node(0).move_partition(0, &others).await.unwrap();
@@ -158,7 +163,7 @@ async fn a_partition_moves_to_a_new_node_and_back() {
 async fn an_only_voter_hands_its_partition_over() {
     let cluster = Cluster::placed(2, &[vec![1], vec![2]], CheckpointConfig::default()).await;
     cluster.propose(1, "add a 1").await;
-    assert!(matches!(cluster.node(1).drain().await, Err(ChangeError::Refused(_))));
+    assert!(matches!(cluster.node(1).drain().await, Err(GroupChangeError::Refused(_))));
     cluster.node(1).move_partition(1, &[1]).await.unwrap();
     serves(&cluster, 0, 1, 1).await;
     deleted(&cluster, 1, 1).await;
@@ -181,8 +186,8 @@ async fn a_replaced_voter_deletes_its_replica_when_it_returns() {
     cluster.start(2).await;
     let stale = cluster.group(2, 1);
     until("the stale replica to stop", || {
-        assert!(!stale.has_usable_replica());
-        stale.store().is_none().then_some(())
+        assert!(!stale.has_member_replica_with_data());
+        stale.store_if_open().is_none().then_some(())
     })
     .await;
     deleted(&cluster, 2, 1).await;
@@ -211,7 +216,7 @@ async fn an_unfinished_copy_is_not_usable_and_can_be_undone() {
     }
     assert_eq!(placed(&cluster, 1, 1).await, (vec![1], vec![2]));
     let new = cluster.group(1, 1);
-    assert!(new.store().is_some() && !new.has_usable_replica());
+    assert!(new.store_if_open().is_some() && !new.has_member_replica_with_data());
     leadership(&new, |now| now.leader.as_ref().is_some_and(|leader| leader.node == 1)).await;
 
     cluster.node(1).move_partition(1, &[1]).await.unwrap();
@@ -233,7 +238,7 @@ async fn short_of_log(snapshot_bytes_per_second: u64) -> Cluster {
 }
 
 /// Moves partition 1 to both nodes during continuous writes. Calls `watch` after each write.
-async fn copy_under_writes(cluster: &Cluster, mut watch: impl FnMut()) -> Result<(), ChangeError> {
+async fn copy_under_writes(cluster: &Cluster, mut watch: impl FnMut()) -> Result<(), GroupChangeError> {
     let writes = async {
         loop {
             cluster.propose(1, "add a 1").await;
@@ -269,7 +274,7 @@ async fn a_copy_without_room_fails_with_the_reason_and_leaves_nothing() {
     for (full, reason) in [(0, "writes outran the copy, and node 1"), (1, "the receiver has room for 0 MiB")] {
         (0..2).for_each(|at| cluster.node(at).set_spare_disk_bytes(if at == full { 0 } else { u64::MAX }));
         let failed = copy_under_writes(&cluster, || ()).await;
-        assert!(matches!(&failed, Err(ChangeError::Permanent(text)) if text.contains(reason)), "{failed:?}");
+        assert!(matches!(&failed, Err(GroupChangeError::Permanent(text)) if text.contains(reason)), "{failed:?}");
         assert_eq!(placed(&cluster, 0, 1).await, (vec![1], vec![]));
         deleted(&cluster, 1, 1).await;
     }
@@ -303,13 +308,13 @@ async fn a_bootstrap_that_could_split_a_partition_is_rejected() {
     let mut cluster = Cluster::unfounded(2, 2, false, CheckpointConfig::default()).await;
     let founders = cluster.members.clone();
     for voters in [vec![vec![1]], vec![vec![1], vec![]], vec![vec![1], vec![3]], vec![vec![1, 1], vec![2]]] {
-        let refused = cluster.node(0).init_with_placement(&founders, &voters).await;
+        let refused = cluster.node(0).bootstrap_with_placement(&founders, &voters).await;
         assert!(matches!(refused, Err(Error::Config { field: "voters", .. })), "{voters:?}: {refused:?}");
     }
     let (voters, other) = ([vec![1], vec![2]], [vec![1], vec![1]]);
     let (first, second) = tokio::join!(
-        cluster.node(0).init_with_placement(&founders, &other),
-        cluster.node(1).init_with_placement(&founders, &voters)
+        cluster.node(0).bootstrap_with_placement(&founders, &other),
+        cluster.node(1).bootstrap_with_placement(&founders, &voters)
     );
     for refused in [first, second] {
         assert!(refused.unwrap_err().to_string().contains("the same settings"));
@@ -324,16 +329,16 @@ async fn a_bootstrap_that_could_split_a_partition_is_rejected() {
     // A new node takes itself for an initial member, and a member is restarted with the new list.
     cluster.open_next().await;
     let grown = [vec![1], vec![3]];
-    cluster.node(0).init_with_placement(&cluster.members, &grown).await.unwrap();
-    let refused = cluster.node(2).init_with_placement(&cluster.members, &grown).await.unwrap_err().to_string();
+    cluster.node(0).bootstrap_with_placement(&cluster.members, &grown).await.unwrap();
+    let refused = cluster.node(2).bootstrap_with_placement(&cluster.members, &grown).await.unwrap_err().to_string();
     assert!(refused.contains("must join"), "{refused}");
-    cluster.node(0).init(&founders).await.unwrap();
+    cluster.node(0).bootstrap(&founders).await.unwrap();
     assert!([0, 2].iter().all(|at| cluster.group(*at, 1).status().health == Health::NoReplica));
 
     cluster.stop(1).await;
     std::fs::remove_dir_all(cluster.dir(1)).unwrap();
     cluster.start(1).await;
-    let refused = cluster.node(1).init_with_placement(&founders, &voters).await;
+    let refused = cluster.node(1).bootstrap_with_placement(&founders, &voters).await;
     assert!(matches!(refused, Err(Error::DataLost { node: 2, peer: 1 })), "{refused:?}");
     cluster.down().await;
 }
@@ -345,7 +350,7 @@ async fn an_interrupted_bootstrap_continues() {
     // A dangling link makes the creation of partition 2 fail.
     let obstacle = cluster.dir(0).join("state/2/CURRENT.tmp");
     std::os::unix::fs::symlink("no/such/directory", &obstacle).unwrap();
-    assert!(matches!(cluster.node(0).init_with_placement(&members, &voters).await, Err(Error::Io { .. })));
+    assert!(matches!(cluster.node(0).bootstrap_with_placement(&members, &voters).await, Err(Error::Io { .. })));
     assert_eq!(cluster.group(0, 1).status().health, Health::Running);
     cluster.stop(0).await;
     std::fs::remove_file(obstacle).unwrap();

@@ -68,7 +68,7 @@ async fn a_partition_is_scrubbed_when_its_log_and_its_copies_are() {
     fs::create_dir(&incoming).unwrap();
     fs::write(incoming.join("000001.sst"), SECRET).unwrap();
     assert!(node.scrub_progress(1).unwrap().abandoned_files_since.is_some());
-    let backup = cluster.group(0, 1).checkpoint().unwrap();
+    let backup = cluster.group(0, 1).take_checkpoint().unwrap();
 
     rewrite(node, 1);
     let scrub = tokio::spawn(node.scrub_log_and_checkpoints(vec![1], false));

@@ -1,6 +1,6 @@
 //! An entry that halts every replica is skipped.
 
-use raft::{ChangeError, Health, ProposeError};
+use raft::{GroupChangeError, Health, ProposeError};
 
 use crate::cluster_support::{Cluster, counter, until};
 
@@ -33,7 +33,7 @@ async fn a_skip_needs_every_member_and_reaches_those_that_come_later() {
         assert!(refused.contains(words), "{refused}");
     }
     cluster.stop(second).await;
-    assert!(matches!(node.skip_entry(0, index, digest, &[]).await, Err(ChangeError::Unavailable(_))));
+    assert!(matches!(node.skip_entry(0, index, digest, &[]).await, Err(GroupChangeError::Unavailable(_))));
     assert!((0..3).all(|at| !cluster.dir(at).join("state/0/SKIPPED").exists()));
 
     assert_eq!(node.skip_entry(0, index, digest, &[second as u64 + 1]).await.unwrap().len(), 2);
@@ -42,7 +42,8 @@ async fn a_skip_needs_every_member_and_reaches_those_that_come_later() {
     let newcomer = cluster.open_next().await;
     node.add_node(newcomer).await.unwrap();
     for at in 0..4 {
-        until("both sums", || cluster.group(at, 0).store().filter(|store| counter(store, "a") == 3).map(drop)).await;
+        until("both sums", || cluster.group(at, 0).store_if_open().filter(|store| counter(store, "a") == 3).map(drop))
+            .await;
     }
     assert!(!cluster.dir(3).join("state/0/SKIPPED").exists(), "the newcomer was sent an empty entry");
     cluster.settle(0).await;

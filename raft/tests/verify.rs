@@ -64,7 +64,7 @@ async fn rows_and_log_must_meet() {
         copy(with, &rows(&dir));
     };
     swap(early.path());
-    only(&dir, Some(DamageKind::Behind), "the log begins after entry");
+    only(&dir, Some(DamageKind::RowsBehindLog), "the log begins after entry");
     // A node that starts on it halts for the same reason, and serves no stale data.
     cluster.start(0).await;
     match cluster.node(0).group_statuses().remove(0).health {

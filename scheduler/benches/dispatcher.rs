@@ -7,7 +7,7 @@ use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use scheduler::command::{CommandKind, TopicSettings};
 use scheduler::dispatcher::{
-    Action, Config, Dispatcher, ExecutorLeaseRef, FiredRow, Hello, Marks, OutcomeSender, ProposalResult,
+    Action, Config, Dispatcher, ExecutorLeaseRef, FiredRow, Hello, Marks, OutcomeReporterId, ProposalResult,
     ReportedOutcome, RowLocation, RowSource, ScanProgress, SessionId, TermStart, Topic, WorkResult, shard_of,
 };
 use scheduler::lane::{Class, Generation, LaneId, Position, TopicId};
@@ -45,7 +45,7 @@ impl Source {
                 delay_by_links: Default::default(),
                 has_links: false,
                 has_concurrency_key: false,
-                value: value.clone(),
+                encoded_trigger: value.clone(),
             }
         };
         Source { rows: (0..ROWS).map(row).collect() }
@@ -150,7 +150,7 @@ fn burst(d: &mut Dispatcher, source: &Source, complete: bool) -> u64 {
                     let outcomes = outcomes.collect();
                     d.report_outcomes(
                         NOW,
-                        OutcomeSender::Session(SessionId(session)),
+                        OutcomeReporterId::Session(SessionId(session)),
                         &names[session as usize - 1],
                         outcomes,
                     );
@@ -164,8 +164,8 @@ fn burst(d: &mut Dispatcher, source: &Source, complete: bool) -> u64 {
                         ProposalResult::Applied { index, time: DUE, reply: Reply::Done },
                     );
                 }
-                Action::Results { results, .. } => answered += results.len() as u64,
-                Action::Assigned { .. } | Action::Revoke { .. } => {}
+                Action::SendVerdicts { results, .. } => answered += results.len() as u64,
+                Action::SendShardAssignment { .. } | Action::Revoke { .. } => {}
             }
         }
     }

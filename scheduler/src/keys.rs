@@ -12,7 +12,7 @@ use crate::time::Timestamp;
 /// The partition's metadata, in a single row.
 pub const META: u8 = 0x01;
 /// (namespace, topic name) → topic number.
-pub const TOPIC_NAME: u8 = 0x02;
+pub const TOPIC_ID_BY_NAME: u8 = 0x02;
 /// Topic number → names and settings.
 pub const TOPIC: u8 = 0x03;
 /// Lane → its floor and its released mark.
@@ -29,17 +29,17 @@ pub const FIRE_RECORD: u8 = 0x13;
 /// lane.
 pub const RELEASED_RANGE: u8 = 0x14;
 /// (minute, lane) → counter of the rows due in that minute.
-pub const MINUTE_COUNT: u8 = 0x15;
+pub const DUE_PER_MINUTE_COUNT: u8 = 0x15;
 /// Lane → counter of rows that have not ended.
 pub const UNFINISHED_COUNT: u8 = 0x16;
 /// (visible until, id hash) → the [`INDIVIDUALLY_ENDED_INDEX`] key of a trigger, for the sweep.
-pub const EXPIRY: u8 = 0x17;
+pub const ENDED_TRIGGER_EXPIRY: u8 = 0x17;
 /// (lane, due, generation) → id of a trigger that ended individually, for listing in order.
 pub const INDIVIDUALLY_ENDED_INDEX: u8 = 0x18;
 /// Lane → counter of completions since the partition began.
 pub const COMPLETION_COUNT: u8 = 0x19;
 /// Name of a namespace, or `*` for all namespaces → its settings.
-pub const NAMESPACE: u8 = 0x1a;
+pub const NAMESPACE_SETTINGS: u8 = 0x1a;
 /// The highest version of the settings of any deleted topic, in a single row. Since feature level 4.
 pub const DELETED_TOPIC_VERSION: u8 = 0x1b;
 /// Index of an entry that erased personal data → its time. Since feature level 4.
@@ -61,9 +61,9 @@ pub const CAMPAIGN: u8 = 0x22;
 /// (visible until, key of a campaign whose triggers have all ended) → nothing, for the sweep.
 pub const CAMPAIGN_EXPIRY: u8 = 0x23;
 /// Topic number → counter of its triggers that a campaign counts and that have not ended.
-pub const IN_CAMPAIGNS_COUNT: u8 = 0x24;
+pub const UNFINISHED_CAMPAIGN_TRIGGERS_COUNT: u8 = 0x24;
 /// Tags from here on belong to the business domains.
-pub const FIRST_DOMAIN_TAG: u8 = 0x80;
+pub const FIRST_DOMAIN_TABLE_TAG: u8 = 0x80;
 
 const MINUTE_MS: u64 = 60_000;
 
@@ -135,7 +135,7 @@ pub fn erasure(index: u64) -> [u8; 9] {
 /// Returns the key of a topic's number. Names contain no zero byte.
 pub fn topic_number_by_name(namespace: &str, topic: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(2 + namespace.len() + topic.len());
-    key.push(TOPIC_NAME);
+    key.push(TOPIC_ID_BY_NAME);
     key.extend_from_slice(namespace.as_bytes());
     key.push(0);
     key.extend_from_slice(topic.as_bytes());
@@ -143,8 +143,8 @@ pub fn topic_number_by_name(namespace: &str, topic: &str) -> Vec<u8> {
 }
 
 /// Returns the key of a namespace's settings.
-pub fn namespace(name: &str) -> Vec<u8> {
-    [&[NAMESPACE], name.as_bytes()].concat()
+pub fn namespace_settings(name: &str) -> Vec<u8> {
+    [&[NAMESPACE_SETTINGS], name.as_bytes()].concat()
 }
 
 /// Returns the key of a topic's settings.
@@ -153,7 +153,7 @@ pub fn topic(topic: TopicId) -> [u8; 5] {
 }
 
 /// Returns the key of a lane's marks.
-pub fn lane(lane: LaneId) -> [u8; 5] {
+pub fn lane_marks(lane: LaneId) -> [u8; 5] {
     u32_key(LANE_MARKS, lane.number())
 }
 
@@ -185,7 +185,7 @@ pub fn released_range(lane: LaneId, upper: Position) -> [u8; 21] {
 /// Returns the position in a [`trigger`], [`individually_ended_index`] or [`released_range`] key, or `None` if the key
 /// has the wrong length.
 pub fn position_of(key: &[u8]) -> Option<Position> {
-    let position = Position::from_numbers(u64_at(key, 5)?, u64_at(key, 13)?);
+    let position = Position::from_due_ms_and_generation(u64_at(key, 5)?, u64_at(key, 13)?);
     (key.len() == 21).then_some(position)
 }
 
@@ -203,7 +203,7 @@ pub fn lane_of(key: &[u8]) -> Option<LaneId> {
 }
 
 /// Returns the key of an id's row.
-pub fn id(hash: IdHash) -> [u8; 17] {
+pub fn id_record(hash: IdHash) -> [u8; 17] {
     hash_key(ID, hash)
 }
 
@@ -214,7 +214,7 @@ pub fn linked_counter(topic: TopicId) -> [u8; 5] {
 
 /// Returns the key of a topic's counter of triggers in campaigns.
 pub fn unfinished_campaign_triggers_counter(topic: TopicId) -> [u8; 5] {
-    u32_key(IN_CAMPAIGNS_COUNT, topic.0)
+    u32_key(UNFINISHED_CAMPAIGN_TRIGGERS_COUNT, topic.0)
 }
 
 /// Returns the topic in a [`linked_counter`] or [`unfinished_campaign_triggers_counter`] key.
@@ -322,7 +322,7 @@ pub fn start_of_minute(time: Timestamp) -> Timestamp {
 
 /// Returns the key of a lane's counter of rows due in this minute.
 pub fn due_in_minute_counter(minute: Timestamp, lane: LaneId) -> [u8; 13] {
-    let mut key = [MINUTE_COUNT; 13];
+    let mut key = [DUE_PER_MINUTE_COUNT; 13];
     write_field(&mut key, 1, &minute.as_millis().to_be_bytes());
     write_field(&mut key, 9, &lane.number().to_be_bytes());
     key
@@ -334,15 +334,15 @@ pub fn minute_counter_fields(key: &[u8]) -> Option<(Timestamp, LaneId)> {
 }
 
 /// Returns the key by which the sweep finds an ended trigger at `visible_until`.
-pub fn expiry(visible_until: Timestamp, hash: IdHash) -> [u8; 25] {
-    let mut key = [EXPIRY; 25];
+pub fn ended_trigger_expiry(visible_until: Timestamp, hash: IdHash) -> [u8; 25] {
+    let mut key = [ENDED_TRIGGER_EXPIRY; 25];
     write_field(&mut key, 1, &visible_until.as_millis().to_be_bytes());
     write_field(&mut key, 9, &hash.0);
     key
 }
 
 /// Returns the time and hash in an [`ended_trigger_expiry`] key.
-pub fn expiry_fields(key: &[u8]) -> Option<(Timestamp, IdHash)> {
+pub fn decode_expiry_key(key: &[u8]) -> Option<(Timestamp, IdHash)> {
     Some((Timestamp::from_millis(u64_at(key, 1)?), IdHash(key.get(9..25)?.try_into().ok()?)))
 }
 
@@ -376,7 +376,7 @@ mod tests {
 
         #[test]
         fn the_next_position_is_the_next_key((lane, position) in place()) {
-            let next = trigger(lane, position.next());
+            let next = trigger(lane, position.next_possible());
             prop_assert!(next > trigger(lane, position) || position == Position::last_possible_at(Timestamp::MAX));
             prop_assert!(trigger(lane, position).as_slice() < first_key_after_lane(TRIGGER, lane).as_slice());
         }
@@ -392,7 +392,7 @@ mod tests {
         #[test]
         fn any_bytes_are_taken_for_keys(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
             let _ = (position_of(&bytes), lane_of(&bytes), decode_run_key(&bytes), fire_record_time(&bytes));
-            let _ = (minute_counter_fields(&bytes), expiry_fields(&bytes));
+            let _ = (minute_counter_fields(&bytes), decode_expiry_key(&bytes));
             let _ = (campaign_fields(&bytes), campaign_expiry_fields(&bytes));
         }
     }

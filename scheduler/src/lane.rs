@@ -194,7 +194,7 @@ impl Position {
     pub const MIN: Position = Position { due: Timestamp::MIN, generation: Generation(0) };
 
     /// Builds a position from the numbers that rows and commands store.
-    pub(crate) fn from_numbers(due_ms: u64, generation: u64) -> Self {
+    pub(crate) fn from_due_ms_and_generation(due_ms: u64, generation: u64) -> Self {
         Position { due: Timestamp::from_millis(due_ms), generation: Generation(generation) }
     }
 
@@ -204,7 +204,7 @@ impl Position {
     }
 
     /// Returns the position immediately after this one.
-    pub fn next(self) -> Self {
+    pub fn next_possible(self) -> Self {
         match self.generation.0.checked_add(1) {
             Some(number) => Position { due: self.due, generation: Generation(number) },
             None => Position { due: self.due.next_millisecond(), generation: Generation(0) },
@@ -213,7 +213,7 @@ impl Position {
 
     /// Returns the position just before this one, or [`Position::MIN`] itself, at which there is never a trigger.
     #[must_use]
-    pub fn previous(self) -> Self {
+    pub fn previous_possible(self) -> Self {
         match (self.generation.0.checked_sub(1), self.due.as_millis().checked_sub(1)) {
             (Some(number), _) => Position { due: self.due, generation: Generation(number) },
             (None, Some(ms)) => Position::last_possible_at(Timestamp::from_millis(ms)),

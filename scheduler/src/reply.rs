@@ -78,7 +78,7 @@ pub struct Receipt {
     /// Attempt that ended it, counted from 1; 0 when it never fired.
     pub attempt: u32,
     /// The fencing token of the delivery that ended it.
-    pub token: Option<FencingToken>,
+    pub fencing_token: Option<FencingToken>,
 }
 
 /// The entry that fired a trigger.
@@ -218,15 +218,15 @@ pub enum LinkProblem {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// A row was inserted at this position.
-    Inserted { lane: LaneId, position: Position },
+    RowInserted { lane: LaneId, position: Position },
     /// A row was removed before it fired.
-    Removed { lane: LaneId, position: Position },
+    UnfiredRowRemoved { lane: LaneId, position: Position },
     /// A fired row ended, or moved away from this lane and position.
-    Ended { lane: LaneId, position: Position },
+    FiredRowEndedOrMoved { lane: LaneId, position: Position },
     /// A fired row was aborted: an executor that works on it should stop. [`Effect::Ended`] follows.
     Aborted { lane: LaneId, position: Position },
     /// The floor or the released mark of this lane changed, or the settings or the share of its topic did.
-    LaneChanged { lane: LaneId },
+    LaneOrTopicChanged { lane: LaneId },
     /// The settings of a namespace changed to these.
     NamespaceChanged(Box<SetNamespace>),
     /// A command changed the visible state of a trigger or a business record. Firing by the watermark alone has no such

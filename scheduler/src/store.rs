@@ -18,7 +18,7 @@ pub trait Read {
     /// Returns the values of several keys in order, or `None` if a batch is no cheaper than single reads. Use it only
     /// for the rows that index trigger ids, and for the rows of businesses. Range deletes never cover those, so the
     /// store may ignore range deletes here.
-    fn get_many(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, StoreError> {
+    fn get_batch_if_cheaper(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, StoreError> {
         let _ = keys;
         Ok(None)
     }

@@ -52,7 +52,7 @@ impl Timestamp {
     }
 
     /// Returns the time since `earlier`, or zero if `earlier` is later.
-    pub const fn since(self, earlier: Timestamp) -> Delay {
+    pub const fn saturating_since(self, earlier: Timestamp) -> Delay {
         Delay(self.0.saturating_sub(earlier.0))
     }
 }
@@ -75,7 +75,7 @@ impl Uptime {
     }
 
     /// Returns the time since `earlier`, or zero if `earlier` is later.
-    pub const fn since(self, earlier: Uptime) -> Delay {
+    pub const fn saturating_since(self, earlier: Uptime) -> Delay {
         Delay(self.0.saturating_sub(earlier.0))
     }
 }

@@ -83,21 +83,23 @@ async fn canary_page(State(state): State<PageState>) -> Response {
     if overdue.is_empty() {
         return "ok\n".into_response();
     }
-    let text: String =
-        overdue.into_iter().map(|(partition, age)| format!("{}\n", alarms::overdue_canary(partition, age))).collect();
+    let text: String = overdue
+        .into_iter()
+        .map(|(partition, age)| format!("{}\n", alarms::overdue_canary_alarm(partition, age)))
+        .collect();
     (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
 }
 
 async fn ready_page(State(state): State<PageState>) -> Response {
-    if !state.node.wants_calls() {
+    if !state.node.is_neither_drained_nor_stopping() {
         return (StatusCode::SERVICE_UNAVAILABLE, "this node is drained or shutting down\nnot ready\n").into_response();
     }
     if state.node.is_available() {
         return "ready\n".into_response();
     }
     let mut reasons = alarms::without_asking_peers(&state.node);
-    let awaited_partitions = state.node.partitions_awaiting_this_node();
-    if state.node.is_member() && !awaited_partitions.is_empty() {
+    let awaited_partitions = state.node.partitions_awaiting_joining_voter();
+    if state.node.is_cluster_member() && !awaited_partitions.is_empty() {
         reasons
             .push(format!("this node is new, and does not vote in {} yet", format_partition_list(&awaited_partitions)));
     }

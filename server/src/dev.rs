@@ -19,7 +19,7 @@ pub struct Options {
     /// Whether all nodes share one clock that moves only on request.
     pub virtual_clock: bool,
     /// The directory in which each node gets a data directory.
-    pub data: PathBuf,
+    pub data_dir: PathBuf,
     /// The client port of the first node. Each further node adds 10. With 0, free ports are chosen.
     pub port: u16,
 }
@@ -49,21 +49,22 @@ impl Cluster {
     ) -> anyhow::Result<Cluster> {
         check_node_count(options)?;
         let mut folder =
-            secure.then(|| SecretsFolder::open(&options.data.join("secure"), system_time())).transpose()?;
+            secure.then(|| SecretsFolder::open(&options.data_dir.join("secure"), system_time())).transpose()?;
         let scheme = if secure { "https" } else { "http" };
         let mut configs = Vec::new();
         let mut listeners = Vec::new();
         let mut members = Vec::new();
-        let default_link_base = OptionValues::defaults().text("gift.link_base")?;
-        let mut link_base = None;
+        let default_gift_url_prefix = OptionValues::defaults().text("gift.link_base")?;
+        let mut first_node_gift_url_prefix = None;
         for node in 1..=options.nodes {
             let mut config = node_config(options, values, node, folder.as_mut())?;
             let node_listeners = Listeners::bind(&config).await?;
             let addresses = node_listeners.addresses()?;
             // By default, the URLs for gift recipients point to the first node's actual port.
-            if config.gift_link_base == default_link_base {
-                config.gift_link_base =
-                    link_base.get_or_insert_with(|| format!("{scheme}://{}/g/", addresses.client)).clone();
+            if config.gift_link_base == default_gift_url_prefix {
+                config.gift_link_base = first_node_gift_url_prefix
+                    .get_or_insert_with(|| format!("{scheme}://{}/g/", addresses.client))
+                    .clone();
             }
             members.push(raft::Member {
                 node: config.node_id,
@@ -126,13 +127,13 @@ impl Cluster {
 /// Fails if the directory has a smaller cluster, which the further nodes could not join.
 fn check_node_count(options: &Options) -> anyhow::Result<()> {
     let has_data = |node: &u32| {
-        std::fs::read_dir(options.data.join(format!("node-{node}"))).is_ok_and(|mut files| files.next().is_some())
+        std::fs::read_dir(options.data_dir.join(format!("node-{node}"))).is_ok_and(|mut files| files.next().is_some())
     };
     match (1..=options.nodes).rfind(has_data) {
         Some(last_node) if last_node < options.nodes => {
             anyhow::bail!(
                 "{} has a smaller cluster: use --nodes {last_node}, or another --data",
-                options.data.display()
+                options.data_dir.display()
             )
         }
         _ => Ok(()),
@@ -152,14 +153,14 @@ fn node_config(
         port => port + (node as u16 - 1) * 10 + offset,
     };
     values.set("node.id", node.to_string(), ValueOrigin::Flag);
-    values.set("node.data", options.data.join(format!("node-{node}")).display().to_string(), ValueOrigin::Flag);
+    values.set("node.data", options.data_dir.join(format!("node-{node}")).display().to_string(), ValueOrigin::Flag);
     for (key, offset) in [("listen.client", 0), ("listen.peers", 1), ("listen.admin", 2)] {
         values.set(key, format!("127.0.0.1:{}", port(offset)), ValueOrigin::Flag);
     }
     if values.text("gift.key_file")?.is_empty() {
         // All nodes share one gift key. With `true`, its file is created if it does not exist.
-        std::fs::create_dir_all(&options.data)?;
-        let key = options.data.join("gift.key");
+        std::fs::create_dir_all(&options.data_dir)?;
+        let key = options.data_dir.join("gift.key");
         Vault::from_key_file(&key, true)?;
         values.set("gift.key_file", key.display().to_string(), ValueOrigin::Flag);
     }
@@ -167,7 +168,7 @@ fn node_config(
         set_up_node_tls(folder, node.into(), &mut values)?;
     }
     let mut config = Config::from_options(&values)?;
-    if values.is_default("storage.cache") && values.is_default("storage.write_buffer") {
+    if values.is_left_unset("storage.cache") && values.is_left_unset("storage.write_buffer") {
         // The nodes share one machine.
         let per_node = |bytes: u64| (bytes / u64::from(options.nodes)).max(128 << 20);
         config.cache_bytes = per_node(config.cache_bytes);
@@ -179,7 +180,7 @@ fn node_config(
     config.serves_trial_page = true;
     // This protects against DNS rebinding.
     config.requires_loopback_host_header = true;
-    config.wallet_enabled |= values.is_default("wallet.enabled");
+    config.wallet_enabled |= values.is_left_unset("wallet.enabled");
     Ok(config)
 }
 
@@ -190,7 +191,7 @@ fn set_up_node_tls(folder: &mut SecretsFolder, node: u64, values: &mut OptionVal
     let files = TLS_OPTIONS_AND_FILES.into_iter().chain([("api.keys_file", API_KEYS_FILE)]);
     let files = files.map(|(option, file)| (option, folder.node_dir(node).join(file).display().to_string()));
     for (option, value) in files.chain([("tls.mode", "on".into())]) {
-        if values.is_default(option) {
+        if values.is_left_unset(option) {
             values.set(option, value, ValueOrigin::Flag);
         }
     }

@@ -201,7 +201,7 @@ pub fn main() -> ExitCode {
 fn verify(data: &Path, json: bool) -> ExitCode {
     match server::verify::verify(data) {
         Ok(report) => match report.print(json) {
-            Ok(()) if report.is_fine() => ExitCode::SUCCESS,
+            Ok(()) if report.is_intact_and_consistent() => ExitCode::SUCCESS,
             Ok(()) => ExitCode::FAILURE,
             Err(_) => ExitCode::from(2),
         },
@@ -219,7 +219,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             set.extend(data.map(|dir| format!("node.data={dir}")));
             set.extend(json.then(|| "log.format=json".to_string()));
             let config = Config::from_options(&read_options(config.as_deref(), &set)?)?;
-            preflight::reject_accidentally_open_bootstrap(&config)?;
+            preflight::reject_accidentally_insecure_bootstrap(&config)?;
             preflight::check_key_and_certificate_files(&config)?;
             logs::start(&config)?;
             build_runtime()?.block_on(serve(config, ready_file.as_deref()))
@@ -241,7 +241,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             logs::start(&Config::from_options(&values)?)?;
             let is_temporary = data.is_none();
             let data = data.map_or_else(create_temporary_dir, Ok)?;
-            let options = Options { nodes, virtual_clock: clock == "virtual", data: data.clone(), port };
+            let options = Options { nodes, virtual_clock: clock == "virtual", data_dir: data.clone(), port };
             let result = build_runtime()?.block_on(run_dev_cluster(
                 &options,
                 &values,
@@ -297,9 +297,10 @@ fn check_config(file: Option<&str>) -> anyhow::Result<()> {
     // A file in the working directory can hide one of the same name beside the configuration.
     values.shadowed_file_warnings().into_iter().for_each(warn);
     preflight::check_key_and_certificate_files(&config)?;
-    Tls::open(&config)?.expiry_warnings().into_iter().for_each(warn);
+    Tls::load_certificates(&config)?.expiry_warnings().into_iter().for_each(warn);
     // Only a warning here: the check may run in another directory, or on another machine, than the node.
-    let bootstrap_problem = preflight::reject_accidentally_open_bootstrap(&config).err().map(|error| error.to_string());
+    let bootstrap_problem =
+        preflight::reject_accidentally_insecure_bootstrap(&config).err().map(|error| error.to_string());
     node::health::warnings::about_config(&config).into_iter().chain(bootstrap_problem).for_each(warn);
     print_line("ok");
     Ok(())

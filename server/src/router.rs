@@ -42,7 +42,7 @@ pub(crate) fn router(
     let bytes_max = node.config().message_bytes_max;
     let small_bytes_max = gzip::END_USER_REQUEST_BYTES_MAX;
     let mut routes = RoutesBuilder::default();
-    scheduling.add_grpc(&mut routes);
+    scheduling.add_undeclared_grpc_methods(&mut routes);
     routes
         .add_service(with_gzip!(HealthServer::new(admin.clone()), small_bytes_max))
         .add_service(with_gzip!(RecoveryServiceServer::new(admin.clone()), bytes_max))
@@ -66,7 +66,7 @@ pub(crate) fn router(
         .merge(admin_port::metrics_and_health_router(node.clone(), metrics))
         .fallback(http::fallback);
     // CORS is outermost: a browser sends its preflight request without a key, and must be able to read a rejection.
-    http::allow_origins(rpc::authenticate::authenticate(all_routes, gateway), &node.config().allowed_origins)
+    http::allow_origins(rpc::authenticate::with_authentication(all_routes, gateway), &node.config().allowed_origins)
 }
 
 /// Serves clients until `closing`, then finishes the calls in flight.

@@ -58,13 +58,16 @@ fn write_partitions(page: &mut MetricsPage, node: &Node) {
         page.add_sample(&[("partition", status.partition.to_string())], status.has_live_leader.into());
     }
     page.begin_gauge(metrics::PENDING_TRIGGERS, "Triggers that wait for their due time. Labels: partition.");
-    let local: Vec<Replica> = node.partitions().iter().filter_map(Partition::usable_replica).collect();
-    write_by_partition(page, &local, |partition| Some(partition.published_state().future_trigger_count() as f64));
+    let local_replicas: Vec<Replica> =
+        node.partitions().iter().filter_map(Partition::member_replica_with_data).collect();
+    write_by_partition(page, &local_replicas, |partition| {
+        Some(partition.published_state().future_trigger_count() as f64)
+    });
     page.begin_gauge(
         metrics::TIME_HELD_AFTER_JUMP,
         "1 while the partition's time is held after a clock jump. Labels: partition.",
     );
-    write_by_partition(page, &local, |partition| Some(partition.clock_alarm().is_some().into()));
+    write_by_partition(page, &local_replicas, |partition| Some(partition.clock_alarm().is_some().into()));
 }
 
 fn write_canaries(page: &mut MetricsPage, leader_replicas: &[Replica]) {
@@ -77,7 +80,7 @@ fn write_canaries(page: &mut MetricsPage, leader_replicas: &[Replica]) {
         metrics::CANARY_OVERDUE_AGE,
         "Age at which a canary is overdue: 3 intervals plus 5 s. Labels: partition.",
     );
-    write_by_partition(page, leader_replicas, |partition| Some(partition.canary_age_max()?.as_secs_f64()));
+    write_by_partition(page, leader_replicas, |partition| Some(partition.canary_overdue_age()?.as_secs_f64()));
 }
 
 fn write_forecast(page: &mut MetricsPage, leader_replicas: &[Replica], now: Timestamp) {

@@ -50,7 +50,7 @@ pub async fn open(
     let machine = move |partition| PartitionMachine::new(PublishedState::new(partition, recounter.clone()));
     let node = Node::open(config, listener, machine).await?;
     // This does nothing if the cluster already exists.
-    if let Err(error) = node.init(&[member]).await {
+    if let Err(error) = node.bootstrap(&[member]).await {
         node.shutdown().await;
         return Err(error);
     }

@@ -222,7 +222,7 @@ async fn an_unfit_node_reads_from_the_leader() {
     let [mut healthy, mut unfit] =
         [0, 2].map(|index| SchedulerServiceClient::new(channel(&site.members[index].client_endpoint)));
     until(async || servers[0].node().partitions()[0].is_leader().then_some(())).await;
-    until(async || (servers[2].node().partitions()[0].leader() == Some(1)).then_some(())).await;
+    until(async || (servers[2].node().partitions()[0].leader_node_id() == Some(1)).then_some(())).await;
 
     switch.send_replace(Route::Nowhere);
     until(async || servers[2].node().fitness().is_unfit_while_majority_serves().then_some(())).await;

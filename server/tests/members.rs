@@ -74,7 +74,7 @@ async fn assert_rejected(through: &Server, member: &Member, words: &str) {
 async fn until_stored(servers: &[&Server], member: &Member) {
     let has_them = |group: raft::GroupStatus| {
         let wanted = (member.node, &member.client_endpoint, &member.peer_endpoint);
-        group.replicas.iter().any(|it| (it.node, &it.endpoint, &it.peer_endpoint) == wanted)
+        group.replicas.iter().any(|it| (it.node, &it.client_endpoint, &it.peer_endpoint) == wanted)
     };
     until(async || servers.iter().flat_map(|it| it.node().raft().group_statuses()).all(has_them).then_some(())).await;
 }
@@ -107,7 +107,7 @@ async fn a_node_that_can_never_join_is_rejected_and_stays_empty() {
         ] {
             let new = start(config).await;
             assert_rejected(&first, &Member { node: 2, ..member(&new) }, words).await;
-            assert!(!new.node().is_member());
+            assert!(!new.node().is_cluster_member());
             new.stop_without_handover().await;
         }
         // It has the same name, but has bootstrapped a cluster of its own.
@@ -201,7 +201,7 @@ async fn a_node_that_is_not_a_member_reports_only_that() {
         assert_not_member(&first, &second).await;
 
         add(&second, &member(&third)).await.expect("added again");
-        until(async || third.node().is_member().then_some(())).await;
+        until(async || third.node().is_cluster_member().then_some(())).await;
         join_all([first, second, third, waiting].map(Server::stop_without_handover)).await;
     }))
     .await;

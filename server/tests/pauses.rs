@@ -217,8 +217,8 @@ async fn a_partition_that_missed_the_deletion_of_a_paused_topic_gets_it_later() 
     let pause = v1::PauseTopicRequest { name: "mail".into(), ..Default::default() };
     within(one.topics().pause_topic(pause)).await.expect("paused");
     let stored = |partition: usize| {
-        let find = |rows: &dyn scheduler::store::Read| scheduler::read::find_topic(rows, "default", "mail");
-        replica(one.partitions()[partition]).small_read_local(find).expect("readable").expect("a topic")
+        let find = |rows: &dyn scheduler::store::Read| scheduler::read::topic_by_name(rows, "default", "mail");
+        replica(one.partitions()[partition]).read_few_rows_local(find).expect("readable").expect("a topic")
     };
     let (version, pause_stamp) = (stored(0).settings_version + 1, stored(0).settings.pause_stamp + 1);
     let command = DeleteTopic { namespace: "default".into(), topic: "mail".into(), version, pause_stamp };

@@ -141,7 +141,7 @@ async fn a_single_node_cannot_hand_over_and_its_directory_cannot_become_a_larger
     let forced = client(&nodes, 1).drain_node(DrainNodeRequest { node: 1, undo: false, force: true }).await;
     assert_rejected(forced, "there is no other voter");
     nodes.shutdown().await;
-    let larger = Options { nodes: 3, virtual_clock: false, data: dir.path().into(), port: 0 };
+    let larger = Options { nodes: 3, virtual_clock: false, data_dir: dir.path().into(), port: 0 };
     let error = within(Cluster::start(&larger, &cluster_values())).await.err().expect("rejected");
     assert!(error.to_string().contains("use --nodes 1") && !dir.path().join("node-2").exists(), "{error}");
 }

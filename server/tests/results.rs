@@ -274,7 +274,7 @@ async fn blocked_work_and_progress_on_a_standing_clock() {
     let close = async |id: &str| {
         one.scheduler().close_children(v1::CloseChildrenRequest { id: id.into(), ..Default::default() }).await.unwrap();
     };
-    clock.advance_if_virtual(Timestamp::from_millis(START_MS + 999));
+    clock.advance_to_if_virtual(Timestamp::from_millis(START_MS + 999));
     close("in-time").await;
     let delivery = work.deliveries().await.remove(0);
     assert_eq!((delivery.id.as_str(), delivery.first), ("in-time", true));

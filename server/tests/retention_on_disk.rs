@@ -116,7 +116,7 @@ fn log() -> Vec<(u64, Vec<CommandKind>)> {
         lane,
         executors: vec!["e1".into()],
         executor_counts: vec![1],
-        token: Some(FencingToken { epoch: 1, term: 1, counter: 1 }),
+        first_fencing_token: Some(FencingToken { epoch: 1, term: 1, counter: 1 }),
         due_deltas: vec![1_000],
         generation_deltas: vec![generation.number() as i64],
         ..CompleteRun::default()

@@ -79,7 +79,7 @@ impl One {
         let (nodes, members) = ([server.node().clone(), holder.node().clone()], [first, second]);
         Node::register_nodes_in_process(&nodes);
         within(join_all(nodes.iter().map(async |node| {
-            node.raft().init_with_placement(&members, &voters).await.expect("bootstraps");
+            node.raft().bootstrap_with_placement(&members, &voters).await.expect("bootstraps");
             node.cluster().layout.set_initial_replica_count(node.raft(), 1).await;
             node.wait_until_ready().await;
         })))
@@ -189,7 +189,7 @@ pub async fn unlocked(data: &std::path::Path) {
 pub async fn assert_verified(dir: &tempfile::TempDir) {
     for data in ["data", "holder"].map(|name| dir.path().join(name)) {
         unlocked(&data).await;
-        assert!(server::verify::verify(&data).expect("verified").is_fine(), "{}", data.display());
+        assert!(server::verify::verify(&data).expect("verified").is_intact_and_consistent(), "{}", data.display());
     }
 }
 
@@ -407,7 +407,7 @@ pub async fn cluster_with_clock(dir: &std::path::Path, nodes: u32, virtual_clock
     for setting in ["storage.free_space_min=0B"].iter().chain(settings) {
         values.set_from_flag(setting).expect("an option");
     }
-    let options = Options { nodes, virtual_clock, data: dir.into(), port: 0 };
+    let options = Options { nodes, virtual_clock, data_dir: dir.into(), port: 0 };
     let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
     within(cluster.wait_until_ready()).await;
     cluster

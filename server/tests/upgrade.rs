@@ -81,7 +81,7 @@ impl Site {
     async fn start_old_cluster(&self) -> [Old; 3] {
         let nodes = [self.start_old(1).await, self.start_old(2).await, self.start_old(3).await];
         let members = self.config(1).initial_members;
-        within(join_all(nodes.iter().map(async |old| old.raft.init(&members).await.unwrap()))).await;
+        within(join_all(nodes.iter().map(async |old| old.raft.bootstrap(&members).await.unwrap()))).await;
         schedule(&nodes.each_ref(), "first").await;
         nodes
     }
@@ -122,8 +122,10 @@ async fn schedule(nodes: &[&Old], id: &str) {
     })
     .await;
     for old in nodes {
-        let level =
-            within(old.feed.watch_progress().wait_for(|progress| progress.index >= index)).await.unwrap().feature_level;
+        let level = within(old.feed.watch_apply_progress().wait_for(|progress| progress.index >= index))
+            .await
+            .unwrap()
+            .feature_level;
         assert_eq!(level, OLD_LEVEL, "node {}", old.raft.id());
     }
 }
@@ -224,7 +226,7 @@ async fn a_majority_starts_from_old_data_and_reports_a_member_that_returns_old()
     until_status(&second, has_alarm).await;
     let request = crate::support::after("second", "t", std::time::Duration::ZERO);
     until(async || client.schedule(request.clone()).await.ok()).await;
-    assert!(old.feed.watch_progress().borrow().feature_level <= OLD_LEVEL);
+    assert!(old.feed.watch_apply_progress().borrow().feature_level <= OLD_LEVEL);
     old.stop().await;
 
     let third = site.start(site.config(3)).await.unwrap();

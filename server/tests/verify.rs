@@ -73,7 +73,7 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
             namespace: "shop".into(),
             id: format!("{round}-{place}"),
             generation: scheduled(place).generation.number(),
-            token: Some(FencingToken { epoch: 1, term: 1, counter: 1 }),
+            fencing_token: Some(FencingToken { epoch: 1, term: 1, counter: 1 }),
             attempt: 1,
             executor: "e".into(),
         };
@@ -126,7 +126,7 @@ async fn digests(dir: &Path) -> Option<Vec<[u8; 32]>> {
                 return None;
             }
         }
-        digests.push(read::digest(&StoreReadAdapter(&group.store()?)).ok()?);
+        digests.push(read::digest(&StoreReadAdapter(&group.store_if_open()?)).ok()?);
     }
     node.shutdown().await;
     Some(digests)
@@ -192,7 +192,7 @@ fn damage(dir: &Path, random: &mut Random) -> String {
 async fn damage_is_reported_or_harmless() {
     let whole = directory().await;
     let report = verify(whole.path()).unwrap();
-    assert!(report.is_fine(), "{}", report.text());
+    assert!(report.is_intact_and_consistent(), "{}", report.text());
     let expected = digests(copy(whole.path()).path()).await.expect("a copy starts");
 
     let seed = std::env::var("SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(1);
@@ -205,7 +205,7 @@ async fn damage_is_reported_or_harmless() {
         let before = tree(dir.path());
         let report = verify(dir.path()).unwrap();
         assert!(tree(dir.path()) == before, "{what}: verify changed something");
-        if report.is_fine() {
+        if report.is_intact_and_consistent() {
             let found = digests(dir.path()).await;
             assert_eq!(found.as_ref(), Some(&expected), "{what}: not reported, and not harmless\n{}", report.text());
             harmless += 1;
@@ -282,7 +282,7 @@ async fn a_damaged_row_is_never_answered() {
     let sound = open(truth.path()).await.unwrap();
     leads(&sound, 0).await.unwrap();
     sound.group(0).unwrap().read_barrier().await.unwrap();
-    let sound_store = sound.group(0).unwrap().store().unwrap();
+    let sound_store = sound.group(0).unwrap().store_if_open().unwrap();
     let ids: Vec<String> = (0..ROUNDS).flat_map(|round| (0..16).map(move |place| format!("{round}-{place}"))).collect();
 
     let node = open(dir.path()).await.expect("the damage is found only after the start");
@@ -298,7 +298,7 @@ async fn a_damaged_row_is_never_answered() {
         if leads(&node, 0).await.is_none() || group.read_barrier().await.is_err() {
             continue;
         }
-        let Some(store) = group.store() else { continue };
+        let Some(store) = group.store_if_open() else { continue };
         for id in ids.iter().filter(|_| !compared) {
             match read::get_trigger(&StoreReadAdapter(&store), "shop", id) {
                 Ok(view) => assert_eq!(view, read::get_trigger(&StoreReadAdapter(&sound_store), "shop", id).unwrap()),
@@ -315,7 +315,7 @@ async fn a_damaged_row_is_never_answered() {
             }
         }
     }
-    assert!(ends() || group.store().is_none() && group.read_barrier().await.is_err());
+    assert!(ends() || group.store_if_open().is_none() && group.read_barrier().await.is_err());
     node.shutdown().await;
     sound.shutdown().await;
 }

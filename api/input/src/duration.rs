@@ -17,7 +17,7 @@ pub fn parse(text: &str) -> Option<Duration> {
     loop {
         let (number, after) = split_while(rest, |c| c.is_ascii_digit() || c == '.');
         let (unit, after) = split_while(after.trim_start(), |c| c.is_ascii_alphabetic());
-        total_ms = total_ms.checked_add(part_ms(number, unit)?)?;
+        total_ms = total_ms.checked_add(number_with_unit_to_ms(number, unit)?)?;
         rest = after.trim_start();
         if rest.is_empty() {
             return Some(Duration::from_millis(total_ms));
@@ -44,7 +44,7 @@ fn split_while(text: &str, predicate: impl Fn(char) -> bool) -> (&str, &str) {
     text.split_at(text.find(|c| !predicate(c)).unwrap_or(text.len()))
 }
 
-fn part_ms(number: &str, unit: &str) -> Option<u64> {
+fn number_with_unit_to_ms(number: &str, unit: &str) -> Option<u64> {
     let (_, unit_ms) = UNITS_MS.into_iter().find(|(name, _)| *name == unit)?;
     let (whole, nanos) = match number.split_once('.') {
         None => (number, 0),

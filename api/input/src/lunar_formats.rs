@@ -7,7 +7,7 @@ use std::fmt;
 
 use jiff::civil::{Date, DateTime};
 
-use crate::text::{fold_lookalikes_and_trim, to_nfc, truncate};
+use crate::text::{fold_lookalikes_and_trim, to_nfc, truncate_to_code_points};
 use crate::{date_formats, lunar};
 
 /// The markers of a lunar date, and whether each means a leap month. A word comes before its own prefixes.
@@ -85,7 +85,7 @@ fn split_solar_date_and_rest(input: &str) -> Result<Option<(Date, String)>, Erro
 }
 
 fn unreadable_error(input: &str) -> Error {
-    Error::Unreadable(truncate(input, 64).to_owned())
+    Error::Unreadable(truncate_to_code_points(input, 64).to_owned())
 }
 
 struct LunarDateReader<'a> {

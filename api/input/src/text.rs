@@ -14,7 +14,7 @@ pub fn normalize_single_line(input: &str) -> String {
 /// Normalizes a message: converts it to NFC with LF line endings, and removes control characters and surrounding
 /// blanks. Returns an empty string if it has no visible character.
 pub fn normalize_multiline(input: &str) -> String {
-    if input.chars().all(|c| looks_like_white_space(c) || is_invisible_control(c) || is_joiner(c)) {
+    if input.chars().all(|c| looks_like_white_space(c) || is_invisible_control(c) || is_meaningful_invisible_char(c)) {
         return String::new();
     }
     let text: String = normalize_line_endings(input).chars().filter(|c| !is_invisible_control(*c)).collect();
@@ -33,7 +33,11 @@ pub fn fold_lookalikes_and_trim(input: &str) -> String {
         c if looks_like_white_space(c) => ' ',
         c => c,
     };
-    let text: String = input.chars().filter(|c| !is_invisible_control(*c) && !is_joiner(*c)).map(to_ascii).collect();
+    let text: String = input
+        .chars()
+        .filter(|c| !is_invisible_control(*c) && !is_meaningful_invisible_char(*c))
+        .map(to_ascii)
+        .collect();
     text.trim().to_owned()
 }
 
@@ -67,7 +71,7 @@ pub fn grapheme_count(text: &str) -> usize {
 
 /// Truncates a text to at most `code_points` code points, without splitting a grapheme cluster. Message providers count
 /// code points.
-pub fn truncate(text: &str, code_points: usize) -> &str {
+pub fn truncate_to_code_points(text: &str, code_points: usize) -> &str {
     let Some((limit, _)) = text.char_indices().nth(code_points) else { return text };
     let starts = text.grapheme_indices(true).map(|(offset, _)| offset);
     &text[..starts.take_while(|offset| *offset <= limit).last().unwrap_or_default()]
@@ -86,6 +90,6 @@ pub(crate) fn is_invisible_control(c: char) -> bool {
 }
 
 /// Matches the invisible characters that emoji and some scripts need.
-fn is_joiner(c: char) -> bool {
+fn is_meaningful_invisible_char(c: char) -> bool {
     matches!(c, '\u{200c}'..='\u{200f}' | '\u{fe00}'..='\u{fe0f}' | '\u{115f}' | '\u{1160}')
 }

@@ -136,7 +136,7 @@ fn copied_blanks_are_replaced_outside_of_quotes_only() {
 #[test]
 fn no_character_is_cut_in_two() {
     assert_eq!(
-        [0, 1, 2, 3, 4, 5].map(|most| text::truncate("가👍🏽🇰🇷", most)),
+        [0, 1, 2, 3, 4, 5].map(|most| text::truncate_to_code_points("가👍🏽🇰🇷", most)),
         ["", "가", "가", "가👍🏽", "가👍🏽", "가👍🏽🇰🇷"]
     );
 }

@@ -19,7 +19,7 @@ pub(crate) fn expand_to_local_time(object: RawJson<'_>) -> Result<Option<String>
         };
     };
     if object.members_except(KEYS)?.any(|(_, value)| !value.is_null()) {
-        return Err(Error::for_whole_message("expected one of date, local, at, got several"));
+        return Err(Error::without_field_path("expected one of date, local, at, got several"));
     }
     let text = date.decode_string().ok().flatten().unwrap_or_default();
     // Converts a lunar date to the Gregorian calendar. `None` means that the date is not lunar.

@@ -42,8 +42,8 @@ impl EncodedMessage {
         // The fast writer does not support every value, so fall back to reflection.
         out.truncate(start);
         let message = DynamicMessage::decode(self.layout.descriptor.clone(), self.bytes.as_slice());
-        let json = field_options::dynamic_to_http_json(&message.map_err(Error::for_whole_message)?)?;
-        serde_json::to_writer(out, &json).map_err(Error::for_whole_message)
+        let json = field_options::dynamic_to_http_json(&message.map_err(Error::without_field_path)?)?;
+        serde_json::to_writer(out, &json).map_err(Error::without_field_path)
     }
 
     /// Returns a string field, or `None` if the message has no such field.
@@ -84,7 +84,7 @@ impl EncodedMessage {
     }
 
     fn singular_field(&self, name: &str) -> Option<&'static FieldLayout> {
-        self.layout.fields.iter().find(|field| field.name == name && field.cardinality == Cardinality::Single)
+        self.layout.fields.iter().find(|field| field.name == name && field.cardinality == Cardinality::NotRepeated)
     }
 
     fn value(&self, field: &FieldLayout) -> WireValue<'_> {

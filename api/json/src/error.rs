@@ -21,7 +21,7 @@ impl Error {
     }
 
     /// Returns an error about the whole message.
-    pub(crate) fn for_whole_message(expected: impl ToString) -> Error {
+    pub(crate) fn without_field_path(expected: impl ToString) -> Error {
         Error::for_field("", expected.to_string())
     }
 

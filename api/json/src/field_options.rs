@@ -27,7 +27,7 @@ pub struct JsonOptions {
     /// Requests may give a date and a time instead of a local time.
     pub accepts_date_shorthand: bool,
     /// The bytes are usually text, so requests and responses may also have them as a string.
-    pub has_text_form: bool,
+    pub allows_bytes_as_text: bool,
     /// Protobuf cannot distinguish 0 or an empty list from "not set". So an explicit `0` or `[]` in JSON becomes the
     /// sentinel [`proto::NONE`], which is `u32::MAX`.
     pub zero_means_none: bool,
@@ -53,7 +53,7 @@ fn parse_json_options(declared: &DynamicMessage) -> JsonOptions {
         is_written_as_number: flag("number"),
         is_required: flag("required"),
         accepts_date_shorthand: flag("day"),
-        has_text_form: flag("text"),
+        allows_bytes_as_text: flag("text"),
         zero_means_none: flag("none"),
     }
 }
@@ -73,7 +73,7 @@ pub fn http_field_name(field: &FieldDescriptor) -> String {
 /// Converts a dynamic message into ProtoJSON. Fails if a value has no JSON representation.
 pub fn dynamic_to_proto_json(message: &DynamicMessage) -> Result<Value, Error> {
     let options = SerializeOptions::new().skip_default_fields(false);
-    message.serialize_with_options(serde_json::value::Serializer, &options).map_err(Error::for_whole_message)
+    message.serialize_with_options(serde_json::value::Serializer, &options).map_err(Error::without_field_path)
 }
 
 /// Converts a dynamic message into the JSON of an HTTP response. Fails if a value has no JSON representation.
@@ -106,7 +106,7 @@ fn apply_json_options(message: &DynamicMessage, json: &mut Value) {
         {
             *field_json = Value::Number(number);
         }
-        if json_options(&field).has_text_form
+        if json_options(&field).allows_bytes_as_text
             && let Some(bytes) = message.get_field(&field).as_bytes()
             && let Ok(text) = std::str::from_utf8(bytes)
         {

@@ -51,7 +51,7 @@ pub(crate) struct FieldLayout {
     pub kind: ValueKind,
     pub options: &'static JsonOptions,
     /// A response omits the field if it is not set.
-    pub is_omitted_if_unset: bool,
+    pub has_explicit_presence: bool,
     /// The first field of the same oneof, or else this field.
     pub oneof_group: usize,
     /// The `_local` field that is an alternative to this timestamp.
@@ -63,7 +63,7 @@ pub(crate) struct FieldLayout {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Cardinality {
     /// A field that is not repeated.
-    Single,
+    NotRepeated,
     List,
     /// A map with string keys. Other maps have the kind [`ValueKind::Unsupported`].
     Map,
@@ -95,7 +95,7 @@ static LAYOUTS: LazyLock<Vec<MessageLayout>> =
 
 /// Returns the layout of the message with this full name.
 pub(crate) fn by_name(name: &str) -> Result<&'static MessageLayout, Error> {
-    let unknown = || Error::for_whole_message(format!("{name} is not a message of the protocol"));
+    let unknown = || Error::without_field_path(format!("{name} is not a message of the protocol"));
     LAYOUT_INDEX_BY_NAME.get(name).copied().map(by_index).ok_or_else(unknown)
 }
 
@@ -132,7 +132,11 @@ impl MessageLayout {
                 let spellings = [("", KeySpelling::Plain), ("Text", KeySpelling::Text), ("Json", KeySpelling::Json)];
                 let key =
                     |(suffix, spelling)| JsonKey { name: format!("{name}{suffix}"), field_index: index, spelling };
-                spellings.into_iter().take(if options.has_text_form { 3 } else { 1 }).map(key).collect::<Vec<_>>()
+                spellings
+                    .into_iter()
+                    .take(if options.allows_bytes_as_text { 3 } else { 1 })
+                    .map(key)
+                    .collect::<Vec<_>>()
             };
             response_keys.extend(keys(json_name).into_iter().filter(|key| key.spelling != KeySpelling::Json));
             request_keys.extend(keys(json_name));
@@ -151,7 +155,7 @@ impl MessageLayout {
                 cardinality,
                 kind,
                 options,
-                is_omitted_if_unset: field.supports_presence(),
+                has_explicit_presence: field.supports_presence(),
                 oneof_group: first_of_oneof.unwrap_or(index),
                 local_time_field: declared.iter().position(|other| other.name() == local),
                 items_max: proto::limits::max_items(descriptor.full_name(), field.number()),
@@ -178,7 +182,7 @@ fn cardinality_and_kind(field: &FieldDescriptor) -> (Cardinality, ValueKind) {
             let is_plain = entry.map_entry_key_field().kind() == ProtoKind::String && value.as_message().is_none();
             (Cardinality::Map, if is_plain { value_kind(value) } else { ValueKind::Unsupported })
         }
-        declared => (if field.is_list() { Cardinality::List } else { Cardinality::Single }, value_kind(declared)),
+        declared => (if field.is_list() { Cardinality::List } else { Cardinality::NotRepeated }, value_kind(declared)),
     }
 }
 

@@ -53,7 +53,7 @@ pub use layout::find_field;
 pub use payload::legacy_rounded_payload;
 pub use prost_reflect;
 pub use raw::{Member, RawJson};
-pub use syntax::{Document, split_values};
+pub use syntax::{Document, split_top_level_values};
 pub use text::{find_enum_value, parse_duration, parse_timestamp};
 
 /// Returns the descriptor of a message, given its full name.
@@ -69,7 +69,7 @@ pub fn message_from_object_members<'a, M: Name + Default>(
 }
 
 fn decode<M: Name + Default>(bytes: &[u8]) -> Result<M, Error> {
-    M::decode(bytes).map_err(Error::for_whole_message)
+    M::decode(bytes).map_err(Error::without_field_path)
 }
 
 /// Converts JSON text into a message.
@@ -107,7 +107,9 @@ pub fn parse_batch_items<B: Name, I: Name + Default>(text: &str) -> Result<Vec<R
     let within_items = |error: Error| error.with_path_prefix("items");
     let mut items = Vec::new();
     for item in list.items().map_err(within_items)? {
-        reader.count_item(&batch_layout.fields[key.field_index], items.len() + 1).map_err(within_items)?;
+        reader
+            .count_item_against_limits(&batch_layout.fields[key.field_index], items.len() + 1)
+            .map_err(within_items)?;
         items.push(
             syntax::require_object_or_empty(item)
                 .and_then(|item| decode(reader.encode_as_protobuf(item_layout, &mut item.members()?)?)),
@@ -133,5 +135,5 @@ pub fn to_http_json<M: Name>(message: &M) -> Result<Value, Error> {
 
 fn to_dynamic<M: Name>(message: &M) -> Result<DynamicMessage, Error> {
     DynamicMessage::decode(message_descriptor(&M::full_name())?, message.encode_to_vec().as_slice())
-        .map_err(Error::for_whole_message)
+        .map_err(Error::without_field_path)
 }

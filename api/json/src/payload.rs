@@ -63,7 +63,7 @@ impl<'a> PayloadWriter<'a, '_> {
     fn write_value(&mut self, token: &str, depth: usize) -> Result<(), Error> {
         match token {
             "[" | "{" if depth == DEPTH_MAX => {
-                return Err(Error::for_whole_message(format!(
+                return Err(Error::without_field_path(format!(
                     "expected at most {DEPTH_MAX} levels of lists and objects"
                 )));
             }
@@ -71,7 +71,7 @@ impl<'a> PayloadWriter<'a, '_> {
             "{" => self.write_object(depth + 1)?,
             _ if token.starts_with('"') && token.contains('\\') => {
                 let text = tokens::decode_string(token)?;
-                serde_json::to_writer(&mut *self.out, &text).map_err(Error::for_whole_message)?;
+                serde_json::to_writer(&mut *self.out, &text).map_err(Error::without_field_path)?;
             }
             _ => match self.rounded_number(token) {
                 Some(number) => self.out.extend_from_slice(number.to_string().as_bytes()),
@@ -146,7 +146,7 @@ mod tests {
 
     fn stored(text: &str, payload_form: PayloadForm) -> Result<String, Error> {
         let mut out = Vec::new();
-        write_canonical(crate::split_values(text)?[0].0, payload_form, &mut out)
+        write_canonical(crate::split_top_level_values(text)?[0].0, payload_form, &mut out)
             .map(|()| String::from_utf8(out).expect("UTF-8"))
     }
 

@@ -71,7 +71,7 @@ impl<'a> RawJson<'a> {
 
     /// Returns the error for a value that is not `expectation`.
     pub(crate) fn mismatch_error(self, expectation: &str) -> Error {
-        Error::for_whole_message(format!("expected {expectation}, got {}", truncate_for_error(&self.canonical_text())))
+        Error::without_field_path(format!("expected {expectation}, got {}", truncate_for_error(&self.canonical_text())))
     }
 
     /// Returns the canonical form. With `Exact`, numbers keep their text, and repeated keys their order. Falls back to

@@ -64,11 +64,11 @@ impl RequestReader {
     }
 
     /// Counts one more item of a list or a map, and checks the limits. `count` is its length including that item.
-    pub fn count_item(&mut self, field: &FieldLayout, count: usize) -> Result<(), Error> {
+    pub fn count_item_against_limits(&mut self, field: &FieldLayout, count: usize) -> Result<(), Error> {
         self.items_total += 1;
         match field.items_max {
             // Only the text of `Exceeded` is used, so its field name is empty. The callers add the path.
-            Some(max) if count > max => Err(Error::for_whole_message(Exceeded::items("", max).expected)),
+            Some(max) if count > max => Err(Error::without_field_path(Exceeded::items("", max).expected)),
             _ => self.check_total_items(),
         }
     }
@@ -78,7 +78,7 @@ impl RequestReader {
             return Ok(());
         }
         let expected = Exceeded::items("", ITEMS_TOTAL_MAX).expected;
-        Err(Error::for_whole_message(format!("{expected} in all lists and maps of the request")))
+        Err(Error::without_field_path(format!("{expected} in all lists and maps of the request")))
     }
 
     fn encode_message(
@@ -176,12 +176,12 @@ impl RequestReader {
         match (field.cardinality, key.spelling) {
             (Cardinality::List, _) => self.encode_list(field, value)?,
             (Cardinality::Map, _) => self.encode_map(field, value)?,
-            (Cardinality::Single, KeySpelling::Plain) => self.encode_value(field, field.number, value)?,
-            (Cardinality::Single, KeySpelling::Text) => {
+            (Cardinality::NotRepeated, KeySpelling::Plain) => self.encode_value(field, field.number, value)?,
+            (Cardinality::NotRepeated, KeySpelling::Text) => {
                 let text = value.decode_string()?.ok_or_else(|| value.mismatch_error("text"))?;
                 wire::put_bytes(&mut self.out, field.number, text.as_bytes());
             }
-            (Cardinality::Single, KeySpelling::Json) => {
+            (Cardinality::NotRepeated, KeySpelling::Json) => {
                 // The field's bytes are the JSON value itself. With `Exact`, its numbers keep their text.
                 let start = wire::begin_delimited(&mut self.out, field.number);
                 payload::write_canonical(value.0, PayloadForm::Exact, &mut self.out)?;
@@ -192,7 +192,7 @@ impl RequestReader {
             wire::take_field(&mut &self.out[value_start..]),
             Some((_, WireValue::Varint(0) | WireValue::Bytes([])))
         );
-        if is_default && field.cardinality == Cardinality::Single && !field.is_omitted_if_unset {
+        if is_default && field.cardinality == Cardinality::NotRepeated && !field.has_explicit_presence {
             self.out.truncate(value_start);
         }
         Ok(key.field_index)
@@ -201,7 +201,7 @@ impl RequestReader {
     fn encode_list(&mut self, field: &FieldLayout, value: RawJson<'_>) -> Result<(), Error> {
         let start = self.out.len();
         for (index, item) in value.items()?.enumerate() {
-            self.count_item(field, index + 1)?;
+            self.count_item_against_limits(field, index + 1)?;
             self.encode_value(field, field.number, item)
                 .map_err(|error| error.with_path_prefix(&format!("[{index}]")))?;
         }
@@ -231,7 +231,7 @@ impl RequestReader {
                 None if value.is_null() => {}
                 None => {
                     entries.insert(key, value_start..self.out.len());
-                    self.count_item(field, entries.len())?;
+                    self.count_item_against_limits(field, entries.len())?;
                 }
             }
         }
@@ -279,7 +279,7 @@ fn conflict_error(layout: &MessageLayout, earlier: &EncodedField<'_>, key: &Json
     let field = &layout.fields[index];
     if earlier.written_field_index != index && earlier.key.field_index != key.field_index {
         let choices = join_names(layout.fields.iter().filter(|other| other.oneof_group == field.oneof_group));
-        return Error::for_whole_message(format!("expected one of {choices}, got several"));
+        return Error::without_field_path(format!("expected one of {choices}, got several"));
     }
     if earlier.key.field_index != key.field_index {
         let [short, long] =

@@ -44,7 +44,10 @@ pub(crate) fn write(field: &FieldLayout, number: u32, value: RawJson<'_>, out: &
         }
         // No JSON request has a field of another kind.
         _ => {
-            return Err(Error::for_whole_message(format!("no value of kind {:?} can be read", field.descriptor.kind())));
+            return Err(Error::without_field_path(format!(
+                "no value of kind {:?} can be read",
+                field.descriptor.kind()
+            )));
         }
     }
     Ok(())
@@ -70,7 +73,9 @@ fn parse_unsigned(field: &FieldLayout, value: RawJson<'_>, text: Option<&str>, m
     });
     match number.filter(|number| *number <= max) {
         // Protobuf cannot tell an explicit 0 from an unset field, so this 0 is sent as the sentinel `proto::NONE`.
-        Some(0) if field.options.zero_means_none && field.cardinality == Cardinality::Single => Ok(proto::NONE.into()),
+        Some(0) if field.options.zero_means_none && field.cardinality == Cardinality::NotRepeated => {
+            Ok(proto::NONE.into())
+        }
         Some(number) => Ok(number),
         None if is_money() => Err(value.mismatch_error("a whole number of won such as 4500")),
         None => Err(value.mismatch_error(&format!("a whole number from 0 to {max}"))),

@@ -35,7 +35,7 @@ impl<'a> Document<'a> {
 }
 
 /// Checks the syntax of a text with any number of values, such as one on each line, and returns them.
-pub fn split_values(text: &str) -> Result<Vec<RawJson<'_>>, Error> {
+pub fn split_top_level_values(text: &str) -> Result<Vec<RawJson<'_>>, Error> {
     let values = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>();
     values.map(|value| value.map(|value| RawJson(value.get())).map_err(|error| syntax_error("", &error))).collect()
 }
@@ -51,9 +51,9 @@ fn is_empty_object(text: &str) -> Result<bool, Error> {
         "" | "null" | "[]" => Ok(true),
         text if text.starts_with('{') => Ok(false),
         text => {
-            let beginning = input::text::normalize_single_line(input::text::truncate(text, 20));
+            let beginning = input::text::normalize_single_line(input::text::truncate_to_code_points(text, 20));
             let expected = r#"expected an object in JSON such as {"id": "a"}"#;
-            Err(Error::for_whole_message(format!("{expected}, got text that begins with {beginning}")))
+            Err(Error::without_field_path(format!("{expected}, got text that begins with {beginning}")))
         }
     }
 }

@@ -54,7 +54,7 @@ pub(crate) fn decode_string(token: &str) -> Result<Option<Cow<'_, str>>, Error> 
         return Ok(Some(inner.into()));
     }
     let expected = "expected whole characters, got half of an emoji: the text was cut inside a surrogate pair";
-    serde_json::from_str(token).map(|text| Some(Cow::Owned(text))).map_err(|_| Error::for_whole_message(expected))
+    serde_json::from_str(token).map(|text| Some(Cow::Owned(text))).map_err(|_| Error::without_field_path(expected))
 }
 
 /// Returns whether a token ends a list, an object or the text.

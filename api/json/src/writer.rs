@@ -43,7 +43,7 @@ impl<'a> ResponseWriter<'a, '_> {
         for key in &layout.response_keys {
             let field = &layout.fields[key.field_index];
             let raw = self.value_stack[stack_start + key.field_index];
-            if field.is_omitted_if_unset && matches!(raw, WireValue::Absent) {
+            if field.has_explicit_presence && matches!(raw, WireValue::Absent) {
                 continue;
             }
             // A key such as `payloadText` repeats a bytes field as a string, if it is valid UTF-8.
@@ -55,7 +55,7 @@ impl<'a> ResponseWriter<'a, '_> {
             } else {
                 self.write_key(&key.name);
                 match field.cardinality {
-                    Cardinality::Single => self.write_value(field, raw)?,
+                    Cardinality::NotRepeated => self.write_value(field, raw)?,
                     Cardinality::List => self.write_list(field, raw.bytes()?)?,
                     Cardinality::Map => self.write_map(field, raw.bytes()?)?,
                 }
@@ -77,8 +77,8 @@ impl<'a> ResponseWriter<'a, '_> {
             let index = (*layout.field_index_by_number.get(number as usize)?)?;
             let entry = &mut self.value_stack[stack_start + index];
             match (layout.fields[index].cardinality, *entry) {
-                (Cardinality::Single, WireValue::Absent) => *entry = raw,
-                (Cardinality::Single, _) => return None,
+                (Cardinality::NotRepeated, WireValue::Absent) => *entry = raw,
+                (Cardinality::NotRepeated, _) => return None,
                 (_, WireValue::Absent) => *entry = WireValue::Bytes(from_here),
                 _ => {}
             }
@@ -101,12 +101,12 @@ impl<'a> ResponseWriter<'a, '_> {
             match raw {
                 WireValue::Bytes(mut packed) if may_be_packed => {
                     while !packed.is_empty() {
-                        self.write_comma();
+                        self.write_comma_unless_first();
                         self.write_value(field, WireValue::Varint(wire::take_varint(&mut packed)?))?;
                     }
                 }
                 _ => {
-                    self.write_comma();
+                    self.write_comma_unless_first();
                     self.write_value(field, raw)?;
                 }
             }
@@ -127,7 +127,7 @@ impl<'a> ResponseWriter<'a, '_> {
         entries.sort_by_key(|(key, _)| *key);
         self.out.push(b'{');
         for (key, value) in entries {
-            self.write_comma();
+            self.write_comma_unless_first();
             self.write_json(key)?;
             self.out.push(b':');
             self.write_value(field, value)?;
@@ -171,7 +171,7 @@ impl<'a> ResponseWriter<'a, '_> {
 
     /// Writes a 64-bit integer as a string, unless the field is singular and its options ask for a number.
     fn write_int64(&mut self, field: &FieldLayout, number: impl Serialize) -> Option<()> {
-        if field.options.is_written_as_number && field.cardinality == Cardinality::Single {
+        if field.options.is_written_as_number && field.cardinality == Cardinality::NotRepeated {
             return self.write_json(number);
         }
         self.out.push(b'"');
@@ -196,14 +196,14 @@ impl<'a> ResponseWriter<'a, '_> {
 
     /// Writes the name of a field, which needs no escapes.
     fn write_key(&mut self, name: &str) {
-        self.write_comma();
+        self.write_comma_unless_first();
         self.out.push(b'"');
         self.out.extend_from_slice(name.as_bytes());
         self.out.extend_from_slice(b"\":");
     }
 
     /// Writes a comma, except at the start of an object or a list. No value ends with an opening bracket.
-    fn write_comma(&mut self) {
+    fn write_comma_unless_first(&mut self) {
         if !matches!(self.out.last(), Some(b'{' | b'[')) {
             self.out.push(b',');
         }

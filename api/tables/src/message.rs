@@ -9,7 +9,7 @@ use std::fmt::Arguments;
 /// "Korean"`. Variables that are messages themselves are listed before the texts: `[cause] "row 2: {cause}", …`.
 macro_rules! message {
     ($([$($part:ident),+])? cli: $cli:literal, $english:literal, $korean:literal $(,)?) => {
-        $crate::message::Message([
+        $crate::message::LocalizedMessage([
             message!(@ Cli, $cli, $($($part)+)?),
             message!(@ English, $english, $($($part)+)?),
             message!(@ Korean, $korean, $($($part)+)?),
@@ -38,13 +38,13 @@ pub enum Audience {
 
 /// A text for each [`Audience`]. It does not implement `Display`, so one language cannot slip into another.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Message(pub(crate) [Cow<'static, str>; 3]);
+pub struct LocalizedMessage(pub(crate) [Cow<'static, str>; 3]);
 
-impl Message {
+impl LocalizedMessage {
     /// Returns a message that is the same for every audience: a quotation, or a text that only the CLI shows.
-    pub fn for_all_audiences(text: impl Into<Cow<'static, str>>) -> Message {
+    pub fn untranslated(text: impl Into<Cow<'static, str>>) -> LocalizedMessage {
         let text = text.into();
-        Message([text.clone(), text.clone(), text])
+        LocalizedMessage([text.clone(), text.clone(), text])
     }
 
     pub fn text(&self, audience: Audience) -> &str {
@@ -61,20 +61,20 @@ impl Message {
         text
     }
 
-    pub(crate) fn with_row_number(self, row: u32) -> Message {
+    pub(crate) fn with_row_number(self, row: u32) -> LocalizedMessage {
         let cause = self;
         message!([cause] "row {row}: {cause}", "{row}행: {cause}")
     }
 
     /// Escapes the control characters of the quoted parts.
-    pub(crate) fn escape_controls(self) -> Message {
-        Message(self.0.map(|text| crate::text::escape_controls(&text).into()))
+    pub(crate) fn escape_controls(self) -> LocalizedMessage {
+        LocalizedMessage(self.0.map(|text| crate::text::escape_controls(&text).into()))
     }
 }
 
 /// Returns the text for the command line.
-impl From<Message> for String {
-    fn from(message: Message) -> String {
+impl From<LocalizedMessage> for String {
+    fn from(message: LocalizedMessage) -> String {
         message.text(Audience::Cli).to_owned()
     }
 }
@@ -86,7 +86,10 @@ pub(crate) fn format_or_borrow(text: Arguments<'_>) -> Cow<'static, str> {
 }
 
 /// Returns a warning that lists the first few items, or `None` if there are none.
-pub(crate) fn warning_with_list(text: Message, items: impl Iterator<Item = impl ToString>) -> Option<Message> {
+pub(crate) fn warning_with_list(
+    text: LocalizedMessage,
+    items: impl Iterator<Item = impl ToString>,
+) -> Option<LocalizedMessage> {
     const SHOWN_MAX: usize = 20;
     let items: Vec<String> = items.map(|item| item.to_string()).collect();
     let first_items = items[..items.len().min(SHOWN_MAX)].join(", ");

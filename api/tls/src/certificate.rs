@@ -107,7 +107,7 @@ impl Pem {
         let client_verifier = WebPkiClientVerifier::builder_with_provider(ca.root_store()?, crypto_provider()).build();
         let server_verifier = server_verifier.map_err(|error| ca.error_with_origin(error))?;
         let client_verifier = client_verifier.map_err(|error| ca.error_with_origin(error))?;
-        let rejected = |error| self.error_with_origin(explain_rejection(&error, &ca.origin));
+        let rejected = |error| self.error_with_origin(explain_certificate_rejection(&error, &ca.origin));
         // `&[]`: there is no OCSP response.
         server_verifier.verify_server_cert(leaf, intermediates, &name, &[], now).map_err(rejected)?;
         client_verifier.verify_client_cert(leaf, intermediates, now).map(drop).map_err(rejected)
@@ -167,7 +167,7 @@ fn not_after(certificate: &CertificateDer<'_>) -> yasna::ASN1Result<i64> {
 }
 
 /// Explains why a certificate was rejected and how to fix it. `ca_origin` names the CA file.
-pub fn explain_rejection(error: &rustls::Error, ca_origin: &str) -> String {
+pub fn explain_certificate_rejection(error: &rustls::Error, ca_origin: &str) -> String {
     let rustls::Error::InvalidCertificate(error) = error else { return error.to_string() };
     match error {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => format!(

@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::certificate::explain_rejection;
+use crate::certificate::explain_certificate_rejection;
 use crate::{Error, Pem, crypto_provider};
 
 /// A TLS connector for HTTP/2 that always verifies the server. It is cheap to clone.
@@ -76,7 +76,7 @@ impl Connector {
             match error.get_ref().and_then(|cause| cause.downcast_ref()) {
                 None => HandshakeError::NoTls(error.to_string()),
                 Some(rustls::Error::InvalidMessage(_)) => HandshakeError::NoTls("the answer is plain text".into()),
-                Some(error) => refused(explain_rejection(error, &self.ca_name_for_errors)),
+                Some(error) => refused(explain_certificate_rejection(error, &self.ca_name_for_errors)),
             }
         })
     }

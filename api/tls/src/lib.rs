@@ -27,7 +27,7 @@ use std::sync::Arc;
 pub use access::Access;
 pub use api_key::{ApiKey, new_secret};
 pub use authority::{Authority, CertificateAndKey};
-pub use certificate::{Pem, explain_rejection};
+pub use certificate::{Pem, explain_certificate_rejection};
 pub use connector::{Connector, HandshakeError};
 
 /// An error in a file. The message names the file and the expected content.

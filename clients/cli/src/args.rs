@@ -188,7 +188,7 @@ pub fn unused_namespace_warning(matches: &ArgMatches) -> Option<String> {
 ///
 /// Returns `None` for commands that do not work in a namespace. Redemption codes, gift URLs and tokens are secret, and
 /// are never included.
-pub fn describe_named_objects(matches: &ArgMatches) -> Option<String> {
+pub fn describe_objects_in_arguments(matches: &ArgMatches) -> Option<String> {
     let (command_name, mut leaf) = matches.subcommand()?;
     if matches!(command_name, "cluster" | "namespace" | "clock" | "alert" | "audit") {
         return None;

@@ -86,7 +86,7 @@ fn main() -> ExitCode {
 fn reword_for_command(failure: Failure, command: &clap::Command, matches: &clap::ArgMatches) -> Failure {
     let invoked = InvokedCommand::new(command, matches);
     let failure = failure.reword_fields(|field| invoked.describe_violation(field));
-    match args::describe_named_objects(matches) {
+    match args::describe_objects_in_arguments(matches) {
         // Some messages of the server name the object and its namespace already.
         Some(subject)
             if failure.exit_code() == failure::EXIT_NOT_FOUND && !failure.message().contains(" in namespace ") =>

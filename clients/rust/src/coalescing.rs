@@ -48,7 +48,7 @@ pub struct CoalescingStream {
 struct Outbox {
     /// The wrapper keeps the public stream unwind safe.
     state: AssertUnwindSafe<Mutex<OutboxState>>,
-    wake_sender: Notify,
+    wake_sending_task: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -64,7 +64,7 @@ struct OutboxState {
 impl Outbox {
     fn close(&self) {
         self.state.lock().closing = true;
-        self.wake_sender.notify_one();
+        self.wake_sending_task.notify_one();
     }
 
     fn finish_sending(&self, outcome: Result<(), io::ErrorKind>) {
@@ -128,7 +128,7 @@ impl CoalescingStream {
         }
         drop(state);
         if was_empty && added > 0 {
-            self.outbox.wake_sender.notify_one();
+            self.outbox.wake_sending_task.notify_one();
         }
         Poll::Ready(Ok(added))
     }
@@ -148,7 +148,7 @@ async fn send_until_closed(outbox: Arc<Outbox>, mut write: OwnedWriteHalf) {
             if chunk.capacity() > IDLE_BUFFER_BYTES_MAX {
                 chunk = Vec::new();
             }
-            outbox.wake_sender.notified().await;
+            outbox.wake_sending_task.notified().await;
             loop {
                 // Let the other ready tasks run first, since they may write more.
                 tokio::task::yield_now().await;
@@ -175,7 +175,7 @@ async fn send_until_closed(outbox: Arc<Outbox>, mut write: OwnedWriteHalf) {
 async fn wait_after_close(outbox: &Outbox, delay: Duration) {
     // Consuming notifications here is safe: `send_until_closed` checks the outbox again before it waits for one.
     while !outbox.state.lock().closing {
-        outbox.wake_sender.notified().await;
+        outbox.wake_sending_task.notified().await;
     }
     tokio::time::sleep(delay).await;
 }

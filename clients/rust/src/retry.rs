@@ -111,11 +111,11 @@ pub struct Attempts {
 
 impl Attempts {
     /// Creates the state for a call that begins `now`. Only an idempotent call is retried after an unknown outcome.
-    pub fn new(policy: Policy, now: Duration, repeatable: bool) -> Self {
+    pub fn new(policy: Policy, now: Duration, is_idempotent: bool) -> Self {
         Attempts {
             policy,
             deadline: now.saturating_add(policy.total),
-            is_idempotent: repeatable,
+            is_idempotent,
             attempt_count: 0,
             elapsed: Duration::ZERO,
             followed_leader_hint: false,

@@ -35,7 +35,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Creates the context for handling a dead letter. That cannot be rejected, so a trigger that cannot be scheduled
-    /// is skipped. [`Context::take_has_skipped_trigger`] reports this.
+    /// is skipped. [`Context::take_skipped_trigger_flag`] reports this.
     pub(crate) fn for_dead_letter(cx: &'a mut DomainContext<'c, 's, 'o>, namespace: &'a str) -> Self {
         Context { cannot_reject: true, ..Context::new(cx, namespace) }
     }
@@ -46,11 +46,11 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Returns whether a trigger was skipped since the last call.
-    pub(crate) fn take_has_skipped_trigger(&mut self) -> bool {
+    pub(crate) fn take_skipped_trigger_flag(&mut self) -> bool {
         std::mem::take(&mut self.skipped_triggers) > 0
     }
 
-    /// Returns the number of triggers skipped since the last [`Context::take_has_skipped_trigger`].
+    /// Returns the number of triggers skipped since the last [`Context::take_skipped_trigger_flag`].
     pub(crate) fn skipped_trigger_count(&self) -> u32 {
         self.skipped_triggers
     }
@@ -189,7 +189,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         &mut self,
         schedule: Schedule,
     ) -> Result<Option<Receipt>, DomainError> {
-        match self.cx.replace(schedule)? {
+        match self.cx.replace_unfired_trigger(schedule)? {
             Ok(Reply::KeptOrReplaced { receipt, .. }) => Ok(Some(receipt)),
             Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
             Err(SchedulerRefusal::NotFound | SchedulerRefusal::AlreadyFired(_) | SchedulerRefusal::AlreadyEnded(_)) => {

@@ -28,7 +28,7 @@ pub(crate) fn schedule(cx: &mut Context, event: SellerEvent<'_>) -> Result<(), D
     let retry = triggers::retry_policy(36, 1_000, 3_600_000);
     let plan =
         TriggerPlan { subject, purpose, topic, due: cx.now(), local_time: None, payload, class: Class::Normal, retry };
-    let mut trigger = triggers::to_command(cx, plan);
+    let mut trigger = triggers::to_schedule_command(cx, plan);
     if cx.has_feature_level_3() {
         // Labels are sorted by key, and this one precedes those of the subject.
         trigger.labels.insert(0, Label { key: "event".to_owned(), value: name.to_owned() });
@@ -53,7 +53,7 @@ pub(crate) fn encode_json(payload: &impl serde::Serialize) -> Result<Vec<u8>, Do
 }
 
 /// Formats a timestamp as the HTTP API does.
-pub(crate) fn rfc3339(ms: u64) -> String {
+pub(crate) fn format_rfc3339(ms: u64) -> String {
     // The casts lose nothing, because timestamps end in the year 10000.
     prost_types::Timestamp { seconds: (ms / 1_000) as i64, nanos: (ms % 1_000) as i32 * 1_000_000 }.to_string()
 }
@@ -65,7 +65,7 @@ mod tests {
         for (ms, expected) in
             [(1_803_870_000_000, "2027-03-01T03:00:00Z"), (1_803_870_000_042, "2027-03-01T03:00:00.042Z")]
         {
-            assert_eq!(super::rfc3339(ms), expected);
+            assert_eq!(super::format_rfc3339(ms), expected);
         }
     }
 }

@@ -44,7 +44,7 @@ pub(crate) enum RequestKind {
     ResendGift = 30,
     RefundGift = 31,
     CorrectGift = 32,
-    ReturnGift = 33,
+    UndoRedemption = 33,
     ReissueVoucher = 50,
 }
 
@@ -93,7 +93,7 @@ impl IdempotentRequest {
 
     /// Returns the entry that applied the request, if one did. Rejects an id that was used with other content.
     /// `inline_list` is that of the gift or order.
-    pub fn find_original(
+    pub fn find_earlier_application(
         &self,
         cx: &Context,
         subject: &str,
@@ -106,8 +106,8 @@ impl IdempotentRequest {
         }
     }
 
-    /// Returns the time at which this very request was applied. Unlike [`Self::find_original`], it returns `None` if
-    /// the id was used with other content.
+    /// Returns the time at which this very request was applied. Unlike [`Self::find_earlier_application`], it returns
+    /// `None` if the id was used with other content.
     pub fn applied_at(&self, cx: &Context, subject: &str) -> Result<Option<u64>, DomainError> {
         let row =
             cx.get::<IdempotencyRecord>("request", &keys::idempotency_record(cx.namespace(), subject, &self.id))?;
@@ -126,7 +126,12 @@ impl IdempotentRequest {
     }
 
     /// Records that the current entry applies the request.
-    pub fn remember(&self, cx: &mut Context, subject: &str, inline_list: &mut Vec<Bytes>) -> Result<(), DomainError> {
+    pub fn record_as_applied(
+        &self,
+        cx: &mut Context,
+        subject: &str,
+        inline_list: &mut Vec<Bytes>,
+    ) -> Result<(), DomainError> {
         let is_limited = cx.has_feature_level_4() && matches!(self.kind, RequestKind::Edit | RequestKind::Cancel);
         let is_full = is_limited && record_keys(cx, subject, RECORDS_MAX)?.len() == RECORDS_MAX;
         if is_full || !cx.has_feature_level_3() || self.id.len() != REQUEST_ID_BYTES {

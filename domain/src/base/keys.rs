@@ -27,7 +27,7 @@ pub const PAYMENT: u8 = 0x86;
 /// (namespace, time, generation, number) → movement of money.
 pub const LEDGER_JOURNAL: u8 = 0x87;
 /// (namespace, day, account) → counter of the account's net change on that day, in won.
-pub const LEDGER_DAY: u8 = 0x88;
+pub const LEDGER_DAY_TOTAL: u8 = 0x88;
 /// (namespace, gift) → nothing: gifts that need manual review.
 pub const GIFT_NEEDING_REVIEW: u8 = 0x89;
 /// (namespace, gift) → its newest notifications.
@@ -50,13 +50,13 @@ pub const UNPAID_ORDER: u8 = 0x91;
 /// (namespace, sale, item, user) → the units that the user has.
 pub const BUYER_UNITS: u8 = 0x92;
 /// (namespace, user, newest first) → order, for lists.
-pub const ORDER_OF_USER: u8 = 0x93;
+pub const USER_ORDER_INDEX: u8 = 0x93;
 /// (namespace, sale, item, seat) → the order that has the seat. Free seats have no row.
 pub const SEAT: u8 = 0x94;
 /// (namespace, sale, user) → place in the line.
 pub const PLACE_IN_LINE: u8 = 0x95;
 /// (namespace, hash of the voucher's code) → voucher.
-pub const VOUCHER: u8 = 0x96;
+pub const VOUCHER_OF_CODE: u8 = 0x96;
 /// (namespace, user) → wallet.
 pub const WALLET: u8 = 0x97;
 /// (namespace, sale, order) → nothing: orders that need manual review.
@@ -64,7 +64,7 @@ pub const ORDER_NEEDING_REVIEW: u8 = 0x98;
 /// (namespace, sale) → the counters of its line.
 pub const LINE_COUNTERS: u8 = 0x99;
 /// (namespace, user, id) → the first response to a top-up, a debit or a refund, which a retry gets again.
-pub const WALLET_MOVEMENT: u8 = 0x9a;
+pub const WALLET_IDEMPOTENCY_RECORD: u8 = 0x9a;
 /// (namespace) → counter of won in all wallets.
 pub const WALLET_TOTAL: u8 = 0x9b;
 /// (namespace, sale, order) → the start of the payment: orders whose payment is UNKNOWN.
@@ -74,7 +74,7 @@ pub const PAYMENT_OUTCOME_COUNTER: u8 = 0x9d;
 /// (namespace, user) → user, with its sessions.
 pub const USER: u8 = 0x9e;
 /// (namespace, keyed hash of the login) → user id.
-pub const LOGIN: u8 = 0x9f;
+pub const USER_OF_LOGIN: u8 = 0x9f;
 /// (due, user), for all namespaces → erased user whose gifts are still to be overwritten.
 pub const PENDING_ERASURE: u8 = 0xa0;
 /// (time, number), for all namespaces → entry of the audit log.
@@ -99,11 +99,11 @@ pub const SERIES_THAT_KEEPS_SKIPPING: u8 = 0xac;
 /// (namespace, subject, request) → a request that has changed a gift or an order.
 pub const IDEMPOTENCY_RECORD: u8 = 0xad;
 /// (namespace, order's subject, voucher, number) → an older use of the voucher, moved out of the order's own row.
-pub const VOUCHER_USE: u8 = 0xae;
+pub const ARCHIVED_VOUCHER_USE: u8 = 0xae;
 /// (namespace, order's subject, voucher, request id) → the number of a use in [`ARCHIVED_VOUCHER_USE`], or a request to
 /// undo a use that arrived before the use itself. With the digest of a code and a shop in place of the request id: a
 /// count of that shop's calls.
-pub const VOUCHER_REQUEST: u8 = 0xaf;
+pub const VOUCHER_USE_REQUEST_ID: u8 = 0xaf;
 /// (namespace, user, newest first) → a change of a wallet's balance. From feature level 3 on.
 pub const WALLET_HISTORY: u8 = 0xb0;
 /// (namespace, gift) → nothing: gifts whose payment is UNKNOWN. From feature level 3 on.
@@ -118,7 +118,7 @@ pub const ARCHIVED_PAYMENT: u8 = 0xb9;
 pub const GIFT_OF_DAY: u8 = 0xba;
 /// () → the cursor of the scan that adds older gifts to [`GIFT_OF_DAY`] and [`GIFT_OF_PHONE`]. A second key, with the
 /// byte 1 after the tag, has the cursor of the scan that removes erased people from them.
-pub const GIFT_BACKFILL_PROGRESS: u8 = 0xbb;
+pub const GIFT_INDEXING_AND_ERASURE_CURSORS: u8 = 0xbb;
 /// (namespace, gift) → the second, small row of a prepared gift, until it is settled (merged into the gift's row). From
 /// feature level 3 on.
 pub const PREPARED_GIFT: u8 = 0xbc;
@@ -215,7 +215,7 @@ pub fn gift_phone_index(namespace: &str, phone: &str, id: &str) -> Vec<u8> {
 }
 
 /// Returns the day or the digest, and the gift, in a key of [`gift_day_index`] or [`gift_phone_index`].
-pub(crate) fn gift_index_fields(key: &[u8]) -> Option<(u32, &str)> {
+pub(crate) fn parse_gift_index_key(key: &[u8]) -> Option<(u32, &str)> {
     let namespace_end = key.iter().position(|byte| *byte == 0)?;
     let (number, id) = key[namespace_end + 1..].split_first_chunk()?;
     Some((u32::from_be_bytes(*number), std::str::from_utf8(id).ok()?))
@@ -260,7 +260,7 @@ pub fn ledger_movements_start(namespace: &str, time: Timestamp) -> Vec<u8> {
 }
 
 /// Returns the key of an account's net change on a ledger day.
-pub fn ledger_day(namespace: &str, day: u32, account: u8) -> Vec<u8> {
+pub fn ledger_day_total(namespace: &str, day: u32, account: u8) -> Vec<u8> {
     let mut key = ledger_day_totals_start(namespace, day);
     key.push(account);
     key
@@ -268,11 +268,11 @@ pub fn ledger_day(namespace: &str, day: u32, account: u8) -> Vec<u8> {
 
 /// Returns the lowest key of a ledger day.
 pub fn ledger_day_totals_start(namespace: &str, day: u32) -> Vec<u8> {
-    one_field_key(LEDGER_DAY, namespace, &day.to_be_bytes())
+    one_field_key(LEDGER_DAY_TOTAL, namespace, &day.to_be_bytes())
 }
 
 /// Returns the day and the account number in a key of [`ledger_day_total`].
-pub fn ledger_day_fields(key: &[u8]) -> Option<(u32, u8)> {
+pub fn ledger_day_total_fields(key: &[u8]) -> Option<(u32, u8)> {
     let (rest, account) = key.split_last_chunk::<1>()?;
     let (_, day) = rest.split_last_chunk::<4>()?;
     Some((u32::from_be_bytes(*day), account[0]))
@@ -379,8 +379,8 @@ pub fn buyer_units(namespace: &str, sale: &str, item: &str, user: &str) -> Vec<u
 
 /// Returns the key of an order in its user's index. `created_generation` is the generation of the command that created
 /// it.
-pub fn order_of_user(namespace: &str, user: &str, created_generation: Generation) -> Vec<u8> {
-    let mut key = table_prefix(ORDER_OF_USER, namespace);
+pub fn user_order_index(namespace: &str, user: &str, created_generation: Generation) -> Vec<u8> {
+    let mut key = table_prefix(USER_ORDER_INDEX, namespace);
     push_text(&mut key, user);
     key.extend_from_slice(&(!created_generation.number()).to_be_bytes());
     key
@@ -389,7 +389,7 @@ pub fn order_of_user(namespace: &str, user: &str, created_generation: Generation
 /// Returns the half-open range of a user's orders, newest first. Unless `before` is 0, they were created before the
 /// command with that generation.
 pub fn orders_of_user_range(namespace: &str, user: &str, before: u64) -> (Vec<u8>, Vec<u8>) {
-    let mut from = table_prefix(ORDER_OF_USER, namespace);
+    let mut from = table_prefix(USER_ORDER_INDEX, namespace);
     push_text(&mut from, user);
     let mut to = from.clone();
     // Raise the zero byte that terminates the user.
@@ -403,8 +403,8 @@ pub fn orders_of_user_range(namespace: &str, user: &str, before: u64) -> (Vec<u8
 }
 
 /// Returns the key that maps a code to its voucher.
-pub fn voucher(namespace: &str, hash: &[u8]) -> Vec<u8> {
-    one_field_key(VOUCHER, namespace, hash)
+pub fn voucher_of_code(namespace: &str, hash: &[u8]) -> Vec<u8> {
+    one_field_key(VOUCHER_OF_CODE, namespace, hash)
 }
 
 /// Returns the key of a request that has changed a gift or an order.
@@ -413,13 +413,14 @@ pub fn idempotency_record(namespace: &str, subject: &str, request: &[u8]) -> Vec
 }
 
 /// Returns the key of an archived use of an order's voucher.
-pub fn voucher_use(namespace: &str, subject: &str, voucher: u32, number: u32) -> Vec<u8> {
-    [&two_field_key(VOUCHER_USE, namespace, subject, "")[..], &voucher.to_be_bytes(), &number.to_be_bytes()].concat()
+pub fn archived_voucher_use(namespace: &str, subject: &str, voucher: u32, number: u32) -> Vec<u8> {
+    [&two_field_key(ARCHIVED_VOUCHER_USE, namespace, subject, "")[..], &voucher.to_be_bytes(), &number.to_be_bytes()]
+        .concat()
 }
 
 /// Returns the key of a request id of an order's voucher.
-pub fn voucher_request(namespace: &str, subject: &str, voucher: u32, request: &[u8]) -> Vec<u8> {
-    [&two_field_key(VOUCHER_REQUEST, namespace, subject, "")[..], &voucher.to_be_bytes(), request].concat()
+pub fn voucher_use_request_id(namespace: &str, subject: &str, voucher: u32, request: &[u8]) -> Vec<u8> {
+    [&two_field_key(VOUCHER_USE_REQUEST_ID, namespace, subject, "")[..], &voucher.to_be_bytes(), request].concat()
 }
 
 /// Returns the key of a seat that is held or sold.
@@ -494,8 +495,8 @@ pub fn user(namespace: &str, id: &str) -> Vec<u8> {
 }
 
 /// Returns the key that maps a login to its user.
-pub fn login(namespace: &str, hash: &[u8]) -> Vec<u8> {
-    one_field_key(LOGIN, namespace, hash)
+pub fn user_of_login(namespace: &str, hash: &[u8]) -> Vec<u8> {
+    one_field_key(USER_OF_LOGIN, namespace, hash)
 }
 
 /// Returns the key of an erasure that is due at this time.
@@ -516,8 +517,8 @@ pub fn wallet(namespace: &str, user: &str) -> Vec<u8> {
     one_field_key(WALLET, namespace, user.as_bytes())
 }
 
-pub fn wallet_movement(namespace: &str, user: &str, id: &str) -> Vec<u8> {
-    two_field_key(WALLET_MOVEMENT, namespace, user, id)
+pub fn wallet_idempotency_record(namespace: &str, user: &str, id: &str) -> Vec<u8> {
+    two_field_key(WALLET_IDEMPOTENCY_RECORD, namespace, user, id)
 }
 
 /// Returns the key of an entry in a wallet's history. `created_generation` is the generation of the command that made
@@ -581,7 +582,7 @@ mod tests {
         assert!(sorted.is_sorted());
         let (from, to) = namespace_range(GIFT, "a");
         assert!((from..to).contains(&gift("a", "x")));
-        let orders = [order_of_user("a", "kim", made(9)), order_of_user("a", "kim", made(2))];
+        let orders = [user_order_index("a", "kim", made(9)), user_order_index("a", "kim", made(2))];
         assert!(orders.is_sorted());
         let all = orders_of_user_range("a", "kim", 0);
         let before = orders_of_user_range("a", "kim", made(9).number());
@@ -605,8 +606,8 @@ mod tests {
 
     #[test]
     fn days_are_read_back() {
-        let key = ledger_day("shop", 20_000, 2);
-        assert_eq!(ledger_day_fields(&key), Some((20_000, 2)));
-        assert_eq!(ledger_day_fields(&[1, 2]), None);
+        let key = ledger_day_total("shop", 20_000, 2);
+        assert_eq!(ledger_day_total_fields(&key), Some((20_000, 2)));
+        assert_eq!(ledger_day_total_fields(&[1, 2]), None);
     }
 }

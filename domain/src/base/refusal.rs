@@ -123,13 +123,13 @@ impl Refusal {
     }
 
     /// Rejects a command about a missing record.
-    pub fn not_found(name: &str) -> Refusal {
-        Refusal { field: name.to_owned(), ..Refusal::new(Reason::NotFound) }
+    pub fn not_found(record_kind: &str) -> Refusal {
+        Refusal { field: record_kind.to_owned(), ..Refusal::new(Reason::NotFound) }
     }
 
     /// Rejects an id that is in use.
-    pub fn already_exists(name: &str) -> Refusal {
-        Refusal { field: name.to_owned(), ..Refusal::new(Reason::AlreadyExists) }
+    pub fn already_exists(record_kind: &str) -> Refusal {
+        Refusal { field: record_kind.to_owned(), ..Refusal::new(Reason::AlreadyExists) }
     }
 
     /// Rejects an invalid transition of a gift.
@@ -138,9 +138,9 @@ impl Refusal {
     }
 
     /// Rejects an operator's command about a payment or refund that is still handled automatically, or has ended.
-    pub fn no_review_needed(name: &str, payment_state: &str, target_payment_state: &str) -> Refusal {
+    pub fn no_review_needed(record_kind: &str, payment_state: &str, target_payment_state: &str) -> Refusal {
         Refusal {
-            field: name.to_owned(),
+            field: record_kind.to_owned(),
             payment_state: payment_state.to_owned(),
             target_payment_state: target_payment_state.to_owned(),
             ..Refusal::new(Reason::WrongState)
@@ -170,8 +170,8 @@ impl Refusal {
     }
 
     /// Rejects a generated code or link that is in use.
-    pub fn secret_collision(name: &str) -> Refusal {
-        Refusal { field: name.to_owned(), ..Refusal::new(Reason::SecretCollision) }
+    pub fn secret_collision(secret_kind: &str) -> Refusal {
+        Refusal { field: secret_kind.to_owned(), ..Refusal::new(Reason::SecretCollision) }
     }
 
     /// Rejects a command because there is no room for its triggers.
@@ -186,7 +186,7 @@ impl Refusal {
 
     /// Rejects a terminal that is locked after too many failures.
     pub fn terminal_locked(until: Timestamp, now: Timestamp) -> Refusal {
-        let left_ms = until.since(now).as_millis();
+        let left_ms = until.saturating_since(now).as_millis();
         Refusal {
             field: "terminal".to_owned(),
             locked_until: until.as_millis(),
@@ -210,8 +210,8 @@ impl Refusal {
     }
 
     /// Rejects the link or nonce of an earlier holder.
-    pub fn stale_link(name: &str) -> Refusal {
-        Refusal { field: name.to_owned(), ..Refusal::new(Reason::StaleLink) }
+    pub fn stale_link_or_nonce(secret_kind: &str) -> Refusal {
+        Refusal { field: secret_kind.to_owned(), ..Refusal::new(Reason::StaleLink) }
     }
 
     /// Returns the names of the current and the target state.

@@ -12,7 +12,7 @@ pub fn id_of_order(sale: &str, order: &str) -> String {
 }
 
 /// Returns the subject of a sale, for triggers that belong to none of its orders.
-pub fn of_sale(sale: &str) -> String {
+pub fn id_of_sale(sale: &str) -> String {
     id_of_order(sale, "")
 }
 

@@ -12,6 +12,6 @@ pub fn is_valid(id: &str) -> bool {
 }
 
 /// Returns whether an id is valid at every feature level: 1 to 64 characters of `[A-Za-z0-9._-]`.
-pub fn is_valid_at_every_level(id: &str) -> bool {
+pub fn is_valid_before_level_3(id: &str) -> bool {
     is_valid(id) && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
 }

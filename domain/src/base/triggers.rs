@@ -173,7 +173,7 @@ pub fn parse_id(id: &str) -> Option<ParsedTriggerId> {
             let (order, rest) = rest.split_once('.')?;
             (subject::id_of_order(tag, order), rest)
         }
-        OwningRecordKind::Sale => (subject::of_sale(tag), rest),
+        OwningRecordKind::Sale => (subject::id_of_sale(tag), rest),
         OwningRecordKind::Shop => return None,
     };
     let (name, number) = rest.split_once('.')?;
@@ -223,14 +223,14 @@ pub(crate) struct TriggerPlan<'a> {
 
 /// Schedules a trigger and returns its id.
 pub(crate) fn schedule(cx: &mut Context, plan: TriggerPlan<'_>) -> Result<String, DomainError> {
-    let trigger = to_command(cx, plan);
+    let trigger = to_schedule_command(cx, plan);
     let id = trigger.id.clone();
     cx.schedule(trigger)?;
     Ok(id)
 }
 
 /// Returns the command for a trigger. Schedule it before preparing another, which could otherwise get the same id.
-pub(crate) fn to_command(cx: &Context, plan: TriggerPlan<'_>) -> Schedule {
+pub(crate) fn to_schedule_command(cx: &Context, plan: TriggerPlan<'_>) -> Schedule {
     let when = if plan.due > cx.now() { When::At(plan.due.as_millis()) } else { When::After(0) };
     Schedule {
         namespace: cx.namespace().to_owned(),

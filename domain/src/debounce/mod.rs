@@ -129,7 +129,7 @@ fn check_call(cx: &Context, id: &str, call: &DebounceCall) -> Result<(), Refusal
     // The id becomes the `{tag}` in the ids of its triggers, so it must be a valid tag.
     match cx.has_feature_level_3() {
         true => require(tag_id::is_valid(id), "id", tag_id::EXPECTED_FORMAT)?,
-        false => require(tag_id::is_valid_at_every_level(id), "id", "1..64 characters of [A-Za-z0-9._-]")?,
+        false => require(tag_id::is_valid_before_level_3(id), "id", "1..64 characters of [A-Za-z0-9._-]")?,
     }
     require((QUIET_MS_MIN..=QUIET_MS_MAX).contains(&call.quiet_ms), "quiet", "100 ms..1 h")?;
     require((call.quiet_ms..=WAIT_MS_MAX).contains(&call.max_wait_ms), "max_wait", "quiet..24 h")?;
@@ -145,7 +145,11 @@ impl Round {
 
     /// Returns when its trigger is due, unless the previous round is still running then.
     pub fn due(&self) -> Timestamp {
-        Timestamp::from_millis(if self.awaited_round == 0 { self.receipt.due_ms } else { self.due_when_unparked })
+        Timestamp::from_millis(if self.awaited_round == 0 {
+            self.trigger_receipt.due_ms
+        } else {
+            self.due_when_unparked
+        })
     }
 }
 
@@ -154,12 +158,12 @@ fn join_round(cx: &mut Context, id: &str, call: &DebounceCall, round: &Round) ->
     if round.is_over(cx.now()) {
         return Ok(None);
     }
-    let mut joined_round = Round { calls: round.calls.saturating_add(1), ..round.clone() };
+    let mut joined_round = Round { call_count: round.call_count.saturating_add(1), ..round.clone() };
     let schedule = plan_trigger(cx, id, call, &mut joined_round)?;
     // `None`: the round's trigger has already fired or ended.
     let Some(receipt) = cx.replace_unfired_in_caller_topic(schedule)? else { return Ok(None) };
     drop_dead_letter_of(cx, id, round.awaited_round)?;
-    Ok(Some(Round { receipt: StoredReceipt::from(&receipt), ..joined_round }))
+    Ok(Some(Round { trigger_receipt: StoredReceipt::from(&receipt), ..joined_round }))
 }
 
 fn start_round(cx: &mut Context, id: &str, call: &DebounceCall, last_round: &Round) -> Result<Round, DomainError> {
@@ -173,14 +177,14 @@ fn start_round(cx: &mut Context, id: &str, call: &DebounceCall, last_round: &Rou
         // The generation of this command is unique in the partition. So round numbers are not consecutive.
         number: cx.generation().number(),
         deadline: cx.now().as_millis() + call.max_wait_ms,
-        calls: 1,
+        call_count: 1,
         awaited_round,
         ..Round::default()
     };
     let schedule = plan_trigger(cx, id, call, &mut round)?;
     let receipt = cx.schedule_with_caller_limits(schedule)?;
     drop_dead_letter_of(cx, id, awaited_round)?;
-    Ok(Round { receipt: StoredReceipt::from(&receipt), ..round })
+    Ok(Round { trigger_receipt: StoredReceipt::from(&receipt), ..round })
 }
 
 /// Returns the trigger of a round after this call, and notes in the round whether it is parked.

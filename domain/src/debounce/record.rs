@@ -56,10 +56,10 @@ pub struct Round {
     pub deadline: u64,
     /// The number of calls so far.
     #[prost(uint32, tag = "3")]
-    pub calls: u32,
+    pub call_count: u32,
     /// The log entry, generation and due time of the newest version of its trigger.
     #[prost(message, required, tag = "4")]
-    pub receipt: StoredReceipt,
+    pub trigger_receipt: StoredReceipt,
     /// The number of the earlier round whose trigger must end first; else 0. Since feature level 3.
     #[prost(uint64, tag = "5")]
     pub awaited_round: u64,

@@ -68,7 +68,7 @@ fn unpark(cx: &mut Context, id: &str, round: &mut Round) -> Result<(), DomainErr
             ..Default::default()
         })?;
         if let Ok(receipt) = move_result {
-            round.receipt = StoredReceipt::from(&receipt);
+            round.trigger_receipt = StoredReceipt::from(&receipt);
         }
         drop_dead_letter_of(cx, id, round.awaited_round)?;
     } else {

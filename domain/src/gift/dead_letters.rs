@@ -36,7 +36,7 @@ fn update_gift(cx: &mut Context, trigger_id: &str, trigger: &ParsedTriggerId) ->
         };
     }
     let Some(gift) = get(cx, cx.namespace(), &trigger.subject)? else { return Ok(()) };
-    let payment = payment::find(cx, &gift.id)?;
+    let payment = payment::get_or_reject(cx, &gift.id)?;
     let gift_waits_for_trigger = match trigger.purpose {
         // This trigger asks the provider whether the gift's message was sent.
         Purpose::CheckSend => gift.state() == State::SendUnknown,
@@ -56,7 +56,7 @@ fn update_gift(cx: &mut Context, trigger_id: &str, trigger: &ParsedTriggerId) ->
         _ => {}
     }
     // The gift's next trigger could not be scheduled, so the gift would be stuck.
-    if cx.take_has_skipped_trigger() {
+    if cx.take_skipped_trigger_flag() {
         request_review(cx, &trigger.subject, "what comes next could not be scheduled")?;
     }
     Ok(())

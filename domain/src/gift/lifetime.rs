@@ -14,22 +14,23 @@ use crate::notification::NotificationKind;
 
 use super::sending::undelivered;
 use super::{
-    Expire, Gift, Remind, State, add_history_event, change_state, end_review_unless_link_lost, find, notify, save,
-    start_refund,
+    Expire, Gift, Remind, State, add_history_event, change_state, end_review_unless_link_lost, notify,
+    require_for_update, save, start_refund,
 };
 
 /// Reminds the recipient, unless the gift has been used.
 pub(crate) fn remind(cx: &mut Context, command: &Remind) -> Result<CommandOutcome<Gift>, DomainError> {
-    let mut gift = find(cx, &command.gift_id)?;
-    let due = usize::try_from(command.reminder_index).ok().and_then(|number| gift.remind_at.get(number).copied());
+    let mut gift = require_for_update(cx, &command.gift_id)?;
+    let remind_at_ms =
+        usize::try_from(command.reminder_index).ok().and_then(|number| gift.remind_at.get(number).copied());
     if !gift.state().is_held_by_recipient() || command.reminder_index != gift.next_reminder_index {
         // The gift has ended, or this is a duplicate and the next timer exists already.
         return Ok(CommandOutcome::replayed(gift));
     }
-    if due.is_none_or(|due| due > cx.now().as_millis()) {
+    if remind_at_ms.is_none_or(|due| due > cx.now().as_millis()) {
         return reschedule_timer(cx, gift);
     }
-    if gift.expires_after(cx.now()) {
+    if gift.is_unexpired_at(cx.now()) {
         let description = match notify::schedule(cx, &gift, NotificationKind::ExpiresSoon)? {
             true => "a reminder goes to the recipient",
             false => "nobody is reminded: no channel reaches the recipient",
@@ -45,12 +46,12 @@ pub(crate) fn remind(cx: &mut Context, command: &Remind) -> Result<CommandOutcom
 
 /// Expires an unused gift and starts the refund.
 pub(crate) fn expire(cx: &mut Context, command: &Expire) -> Result<CommandOutcome<Gift>, DomainError> {
-    let mut gift = find(cx, &command.gift_id)?;
+    let mut gift = require_for_update(cx, &command.gift_id)?;
     if !gift.state().is_held_by_recipient() {
         // `replayed` also stands for a command that has nothing left to do.
         return Ok(CommandOutcome::replayed(gift));
     }
-    if gift.expires_after(cx.now()) {
+    if gift.is_unexpired_at(cx.now()) {
         return reschedule_timer(cx, gift);
     }
     change_state(cx, &mut gift, State::Expired, "not used in time")?;

@@ -15,23 +15,23 @@ use super::lists::time_index;
 use super::personal_data::redaction;
 use super::sending::{redirect, undelivered};
 use super::{
-    Cancel, EDIT_CUTOFF_BEFORE_SEND, Edit, Gift, State, add_history_event, change_state, check_expected_version, find,
-    save, start_refund, validate,
+    Cancel, EDIT_CUTOFF_BEFORE_SEND, Edit, Gift, State, add_history_event, change_state, check_expected_version,
+    require_for_update, save, start_refund, validate,
 };
 
 const SELLER_CANCELLED_DURING_PAYMENT_EVENT: &str = "cancelled by the seller during the payment";
 
 pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<CommandOutcome<Gift>, DomainError> {
-    let mut gift = require_sender(find(cx, &command.gift_id)?, &command.expected_sender_id)?;
+    let mut gift = require_gift_of_sender(require_for_update(cx, &command.gift_id)?, &command.expected_sender_id)?;
     let request = IdempotentRequest::new(RequestKind::Edit, &command.request_id, &command.request_checksum);
-    if let Some(original) = request.find_original(cx, &gift.id, &gift.recent_requests)? {
+    if let Some(original) = request.find_earlier_application(cx, &gift.id, &gift.recent_requests)? {
         return Ok(original.replayed_outcome(gift));
     }
     check_expected_version(&gift, command.expected_version)?;
     // A gift whose link (the recipient's secret URL) could not be delivered can still get another recipient.
     if cx.has_feature_level_2() && gift.state().is_held_by_recipient() && undelivered::is_link_undelivered(&gift) {
         redirect::edit_recipient(cx, &mut gift, command)?;
-        request.remember(cx, &gift.id, &mut gift.recent_requests)?;
+        request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
         save(cx, &mut gift)?;
         return Ok(CommandOutcome::applied(gift));
     }
@@ -42,7 +42,7 @@ pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<CommandOutcome<Gif
         // The two states are the current one and the requested one.
         return Err(Refusal::too_late(State::Reserved, State::Reserved, "until an hour before it is sent").into());
     }
-    request.remember(cx, &gift.id, &mut gift.recent_requests)?;
+    request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
     if let Some(recipient) = command.recipient {
         validate::check_party("recipient", &recipient)?;
         redaction::replace_and_erase_former_recipient(cx, &mut gift, recipient)?;
@@ -69,7 +69,7 @@ fn change_send_time(
 ) -> Result<(), DomainError> {
     validate::check_send_time(send_at, cx.now())?;
     validate::check_local_time(send_at_local.as_ref())?;
-    time_index::set_send_time(cx, gift, send_at)?;
+    time_index::set_send_time_and_reindex(cx, gift, send_at)?;
     gift.send_at_local = send_at_local;
     let move_result = cx.reschedule_trigger(Reschedule {
         namespace: cx.namespace().to_owned(),
@@ -87,17 +87,17 @@ fn change_send_time(
 }
 
 pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome<Gift>, DomainError> {
-    let mut gift = require_sender(find(cx, &command.gift_id)?, &command.expected_sender_id)?;
+    let mut gift = require_gift_of_sender(require_for_update(cx, &command.gift_id)?, &command.expected_sender_id)?;
     // `()`: a cancellation has no content that a duplicate request must repeat.
     let request = IdempotentRequest::new(RequestKind::Cancel, &command.request_id, &());
-    if let Some(original) = request.find_original(cx, &gift.id, &gift.recent_requests)? {
+    if let Some(original) = request.find_earlier_application(cx, &gift.id, &gift.recent_requests)? {
         return Ok(original.replayed_outcome(gift));
     }
     check_expected_version(&gift, command.expected_version)?;
     let by_seller = command.by_seller && cx.has_feature_level_4();
     if gift.state() == State::PendingPayment {
         // The result of the payment is not known yet, and may not be for a day, so no refund can start.
-        request.remember(cx, &gift.id, &mut gift.recent_requests)?;
+        request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
         if !gift.is_cancel_requested {
             gift.is_cancel_requested = true;
             // If the provider is to be asked again to capture the payment, only query the payment's status instead.
@@ -115,7 +115,7 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome
     // After a restore from backup, the lost cluster may already have sent the gift. Its sender cannot cancel it then,
     // but a caller who does not act for a sender can.
     if command.expected_sender_id.is_empty() && super::restored::may_have_been_sent(cx, &gift) {
-        request.remember(cx, &gift.id, &mut gift.recent_requests)?;
+        request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
         super::restored::cancel_possibly_sent(cx, &mut gift)?;
         save(cx, &mut gift)?;
         return Ok(CommandOutcome::applied(gift));
@@ -129,7 +129,7 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome
         let refusal = Refusal::too_late(State::Reserved, State::Cancelled, "until the moment it is sent");
         return Err(refusal.with_deciding_entry(&receipt).into());
     }
-    request.remember(cx, &gift.id, &mut gift.recent_requests)?;
+    request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
     cancel_paid(cx, &mut gift, by_seller)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
@@ -137,7 +137,7 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome
 
 /// Completes a cancellation that was requested before the payment was captured.
 pub(super) fn finish_cancellation(cx: &mut Context, gift: &mut Gift) -> Result<Payment, DomainError> {
-    let by_seller = gift.events.iter().any(|event| event.what == SELLER_CANCELLED_DURING_PAYMENT_EVENT);
+    let by_seller = gift.events.iter().any(|event| event.description == SELLER_CANCELLED_DURING_PAYMENT_EVENT);
     cancel_paid(cx, gift, by_seller)
 }
 
@@ -153,7 +153,7 @@ fn cancel_paid(cx: &mut Context, gift: &mut Gift, by_seller: bool) -> Result<Pay
 }
 
 /// Returns the gift, or NOT_FOUND if it belongs to another sender. An empty `sender` matches any.
-fn require_sender(gift: Gift, sender: &str) -> Result<Gift, Refusal> {
+fn require_gift_of_sender(gift: Gift, sender: &str) -> Result<Gift, Refusal> {
     let is_allowed = sender.is_empty() || gift.sender.as_ref().is_some_and(|party| party.id == sender);
     if is_allowed { Ok(gift) } else { Err(Refusal::not_found("gift")) }
 }

@@ -63,7 +63,7 @@ pub use command::{
 };
 pub(crate) use dead_letters::handle_dead_letter;
 pub(crate) use lifetime::{expire, remind};
-pub use lists::backfill::{IndexBackfillBusiness, Level4CleanupBusiness, has_gifts};
+pub use lists::backfill::{FeatureLevel4MigrationBusiness, IndexBackfillBusiness, has_gifts};
 pub use lists::backfill_progress::{is_index_backfill_complete, is_level_4_cleanup_complete};
 pub use lists::phone_index::list_by_phone;
 pub use lists::read::{
@@ -86,7 +86,7 @@ pub use record::{Event, Gift, GiftSecrets, Redemption, RestoreMarks, SendAttempt
 pub(crate) use redeem::redeem;
 pub use redeem::{UndoRedemption, UndoRedemptionAnswer, UndoRedemptionBusiness};
 pub(crate) use reserve::reserve;
-pub(crate) use restored::{mark_gift_key_lost, mark_possibly_sent, record_lost_redemption};
+pub(crate) use restored::{mark_gift_key_lost, mark_possibly_sent, record_redemption_lost_in_restore};
 pub use sending::channels::NextChannel;
 pub(crate) use sending::delivery_reports::apply_notification_result;
 pub use sending::outcomes::send_outcome_counts;
@@ -103,6 +103,6 @@ pub use zone_moves::{LocalTimeGift, TimeZoneMove, TimeZoneMoveBusiness, scan_loc
 
 use lists::manual_review::end_review_unless_link_lost;
 use payments::refund::start_refund;
-use store::load::{find, find_by_secret, load};
+use store::load::{load_for_update, require_for_update, require_for_update_by_secret};
 use store::review::request_review;
 use store::save::{add_history_event, change_state, check_expected_version, save};

@@ -13,14 +13,14 @@ use crate::notification::NotificationKind;
 use super::personal_data::redaction;
 use super::sending::{arrival, evidence, undelivered};
 use super::{
-    Accept, Gift, GiftSecrets, Party, State, Transfer, add_history_event, change_state, find_by_secret, notify, save,
-    validate,
+    Accept, Gift, GiftSecrets, Party, State, Transfer, add_history_event, change_state, notify,
+    require_for_update_by_secret, save, validate,
 };
 
 pub(crate) fn accept(cx: &mut Context, command: Accept) -> Result<CommandOutcome<Gift>, DomainError> {
     let mut gift = find_by_current_link(cx, &command.link_hash, State::Accepted)?;
     let request = IdempotentRequest::new(RequestKind::Accept, &command.request_id, &command.link_hash);
-    if let Some(original) = request.find_original(cx, &gift.id, &gift.recent_requests)? {
+    if let Some(original) = request.find_earlier_application(cx, &gift.id, &gift.recent_requests)? {
         return Ok(original.replayed_outcome(gift));
     }
     if gift.state() == State::Accepted {
@@ -29,8 +29,8 @@ pub(crate) fn accept(cx: &mut Context, command: Accept) -> Result<CommandOutcome
     check_not_expired(cx, &gift, State::Accepted)?;
     change_state(cx, &mut gift, State::Accepted, arrival::ACCEPTED_EVENT)?;
     arrival::mark_link_arrived(cx, &mut gift);
-    request.remember(cx, &gift.id, &mut gift.recent_requests)?;
-    undelivered::clear_review_mark(cx, &mut gift)?;
+    request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
+    undelivered::clear_link_undelivered_mark(cx, &mut gift)?;
     // `Received` notifies the sender that the gift was accepted.
     notify::schedule(cx, &gift, NotificationKind::Received)?;
     save(cx, &mut gift)?;
@@ -41,7 +41,7 @@ pub(crate) fn transfer(cx: &mut Context, command: Transfer) -> Result<CommandOut
     let mut gift = find_by_current_link(cx, &command.link_hash, State::Sent)?;
     // The request's digest is kept after personal data is erased, so it must not include the new recipient.
     let request = IdempotentRequest::new(RequestKind::Transfer, &command.request_id, &command.link_hash);
-    if let Some(original) = request.find_original(cx, &gift.id, &gift.recent_requests)? {
+    if let Some(original) = request.find_earlier_application(cx, &gift.id, &gift.recent_requests)? {
         return Ok(original.replayed_outcome(gift));
     }
     if !gift.state().is_held_by_recipient() {
@@ -56,12 +56,12 @@ pub(crate) fn transfer(cx: &mut Context, command: Transfer) -> Result<CommandOut
     check_not_expired(cx, &gift, state)?;
     let recipient = command.to.ok_or_else(|| Refusal::invalid("to", "present"))?;
     validate::check_party("to", &recipient)?;
-    if recipient.gift_channels().is_empty() {
+    if recipient.gift_delivery_channels().is_empty() {
         return Err(Refusal::invalid("to", "a phone number, a Kakao id or an e-mail address").into());
     }
     change_holder(cx, &mut gift, recipient, command.secrets)?;
     gift.transferred = true;
-    request.remember(cx, &gift.id, &mut gift.recent_requests)?;
+    request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
     add_history_event(cx, &mut gift, arrival::TRANSFERRED_EVENT);
     // `Arrived` is the notification that brings a recipient the link.
     notify::schedule(cx, &gift, NotificationKind::Arrived)?;
@@ -100,16 +100,16 @@ pub(super) fn change_holder(
     gift.holder_number += 1;
     gift.has_link_arrived = false;
     redaction::replace_and_erase_former_recipient(cx, gift, recipient)?;
-    undelivered::clear_review_mark(cx, gift)?;
+    undelivered::clear_link_undelivered_mark(cx, gift)?;
     Ok(())
 }
 
 /// Returns the gift with this link hash, and rejects the link of an earlier holder. Using the link proves that it was
 /// sent, so a gift in SEND_UNKNOWN becomes SENT. `target_state` is only reported in the rejection.
 fn find_by_current_link(cx: &mut Context, link_hash: &[u8], target_state: State) -> Result<Gift, DomainError> {
-    let mut gift = find_by_secret(cx, &keys::gift_link_index(cx.namespace(), link_hash), "link")?;
+    let mut gift = require_for_update_by_secret(cx, &keys::gift_link_index(cx.namespace(), link_hash), "link")?;
     if !gift.is_current_link(link_hash) {
-        return Err(Refusal { target_state: target_state.into(), ..Refusal::stale_link("link") }.into());
+        return Err(Refusal { target_state: target_state.into(), ..Refusal::stale_link_or_nonce("link") }.into());
     }
     evidence::handle_link_used(cx, &mut gift)?;
     Ok(gift)
@@ -118,7 +118,7 @@ fn find_by_current_link(cx: &mut Context, link_hash: &[u8], target_state: State)
 /// Rejects an expired gift. Only the time counts, not whether the expiry trigger has run. `target_state` is only
 /// reported in the rejection.
 pub(super) fn check_not_expired(cx: &Context, gift: &Gift, target_state: State) -> Result<(), Refusal> {
-    match gift.state().is_held_by_recipient() && !gift.expires_after(cx.now()) {
+    match gift.state().is_held_by_recipient() && !gift.is_unexpired_at(cx.now()) {
         true => Err(Refusal::too_late(gift.state(), target_state, "until it expired")),
         false => Ok(()),
     }

@@ -67,7 +67,7 @@ pub struct SendProgress {
     pub rejected_attempts: Vec<SendAttempt>,
     /// The attempt that a provider accepted.
     #[prost(message, optional, tag = "4")]
-    pub accepted_attempt: Option<SendAttempt>,
+    pub attempt_accepted_by_provider: Option<SendAttempt>,
     /// The number of failed rounds, not counting those during a provider outage.
     #[prost(uint32, tag = "5")]
     pub failed_rounds: u32,
@@ -82,7 +82,7 @@ pub struct SendProgress {
     pub newest_turn_nonce: u64,
     /// True if that request has a nonce, and its turn was resumed.
     #[prost(bool, tag = "9")]
-    pub was_resumed: bool,
+    pub was_newest_turn_resumed: bool,
     /// If the newest turn was resumed, the nonce of the turn that began the attempt; 0: unknown. Stored from feature
     /// level 5 on.
     #[prost(fixed64, tag = "10")]
@@ -92,7 +92,7 @@ pub struct SendProgress {
 impl SendProgress {
     /// Returns the nonce of the turn that began the attempt in flight, or 0 if it is unknown.
     pub(super) fn nonce_that_began_attempt(&self) -> u64 {
-        if self.was_resumed || self.newest_turn_nonce == 0 {
+        if self.was_newest_turn_resumed || self.newest_turn_nonce == 0 {
             self.resumed_attempt_nonce
         } else {
             self.newest_turn_nonce
@@ -100,7 +100,7 @@ impl SendProgress {
     }
 
     /// Returns the channel of the attempt in flight, or `Unspecified` if there is none.
-    pub(super) fn channel_of_attempt(&self) -> Channel {
+    pub(super) fn channel_of_attempt_in_flight(&self) -> Channel {
         self.attempt_in_flight.as_ref().map_or(Channel::Unspecified, SendAttempt::channel)
     }
 }
@@ -116,7 +116,7 @@ pub struct Event {
     pub state: i32,
     /// A short description without personal data.
     #[prost(string, tag = "3")]
-    pub what: String,
+    pub description: String,
     /// The log entry that caused the event.
     #[prost(uint64, tag = "4")]
     pub log_index: u64,
@@ -308,7 +308,7 @@ impl Gift {
     }
 
     /// Returns whether `now` is before the expiry. The state is not checked.
-    pub fn expires_after(&self, now: scheduler::time::Timestamp) -> bool {
+    pub fn is_unexpired_at(&self, now: scheduler::time::Timestamp) -> bool {
         now.as_millis() < self.expires_at
     }
 
@@ -336,7 +336,7 @@ impl Gift {
     pub(super) fn accepted_attempt_with_current_link(&self) -> Option<&SendAttempt> {
         self.send_progress
             .as_ref()
-            .and_then(|sending| sending.accepted_attempt.as_ref())
+            .and_then(|sending| sending.attempt_accepted_by_provider.as_ref())
             // Every later holder has a link other than the one in this message.
             .filter(|_| self.holder_number == 1)
     }

@@ -10,7 +10,8 @@ use scheduler::upgrade::LEVEL_0_5;
 use super::receive::check_not_expired;
 use super::sending::{arrival, undelivered};
 use super::{
-    Gift, Redeem, State, add_history_event, change_state, end_review_unless_link_lost, find_by_secret, save, timers,
+    Gift, Redeem, State, add_history_event, change_state, end_review_unless_link_lost, require_for_update_by_secret,
+    save, timers,
 };
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
@@ -54,7 +55,8 @@ pub struct UndoRedemptionAnswer {
 }
 
 pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<CommandOutcome<Gift>, DomainError> {
-    let mut gift = find_by_secret(cx, &keys::gift_code_index(cx.namespace(), &command.code_hash), "code")?;
+    let mut gift =
+        require_for_update_by_secret(cx, &keys::gift_code_index(cx.namespace(), &command.code_hash), "code")?;
     // A code of digits is easier to guess, so only a shop's registered terminal may redeem it. The server has already
     // checked this; here is the second line of defence.
     if gift.product().code_form() == CodeForm::Digits && command.terminal.is_empty() {
@@ -66,7 +68,7 @@ pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<CommandOut
         return Err(redemption_already_undone_error(at).into());
     }
     let request = IdempotentRequest::new(RequestKind::Redeem, &command.request_id, &command);
-    if let Some(original) = request.find_original(cx, &gift.id, &gift.recent_requests)? {
+    if let Some(original) = request.find_earlier_application(cx, &gift.id, &gift.recent_requests)? {
         return match &gift.redemption {
             Some(current) if current.request_id != command.request_id => {
                 Err(redemption_already_undone_error(current.returned_at).into())
@@ -78,7 +80,7 @@ pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<CommandOut
     check_not_expired(cx, &gift, State::Used)?;
     // The text describes the event in the gift's history.
     change_state(cx, &mut gift, State::Used, "used")?;
-    request.remember(cx, &gift.id, &mut gift.recent_requests)?;
+    request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
     if cx.has_feature_level_5() {
         load_shop_allowance(cx, &gift, &command.code_hash, shop_key.as_ref())?
             // The text is the advice in the error, if the shop has reached its limit.
@@ -102,7 +104,8 @@ impl Business for UndoRedemptionBusiness {
     type Answer = UndoRedemptionAnswer;
 
     fn apply(cx: &mut Context, command: UndoRedemption) -> Result<CommandOutcome<UndoRedemptionAnswer>, DomainError> {
-        let mut gift = find_by_secret(cx, &keys::gift_code_index(cx.namespace(), &command.code_hash), "code")?;
+        let mut gift =
+            require_for_update_by_secret(cx, &keys::gift_code_index(cx.namespace(), &command.code_hash), "code")?;
         let allowance = load_shop_allowance(cx, &gift, &command.code_hash, command.shop_key.as_ref())?;
         let unknown_use = UndoRedemptionAnswer { is_use_unknown: true, ..UndoRedemptionAnswer::default() };
         let early_return = early_return_request(&command.redemption_request_id);
@@ -114,7 +117,7 @@ impl Business for UndoRedemptionBusiness {
             // This is an early return. Remember it, unless the shop has reached its limit for this code.
             if !allowance.is_exhausted() {
                 allowance.count_return(cx)?;
-                early_return.remember(cx, &gift.id, &mut gift.recent_requests)?;
+                early_return.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
             }
             return Ok(CommandOutcome::applied(unknown_use));
         }
@@ -150,7 +153,7 @@ fn undo_redemption(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError>
     // The holder has shown the code, which proves that the link arrived. So the sender can no longer redirect the gift
     // to another address.
     arrival::mark_link_arrived(cx, gift);
-    undelivered::clear_review_mark(cx, gift)?;
+    undelivered::clear_link_undelivered_mark(cx, gift)?;
     let next_reminder = gift.next_reminder_index;
     timers::schedule_reminder_or_expiry(cx, gift, next_reminder)?;
     save(cx, gift)
@@ -158,7 +161,7 @@ fn undo_redemption(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError>
 
 /// Returns the idempotency request that records an early return of the redemption with this request id.
 fn early_return_request(id: &Bytes) -> IdempotentRequest {
-    IdempotentRequest::new(RequestKind::ReturnGift, id, &())
+    IdempotentRequest::new(RequestKind::UndoRedemption, id, &())
 }
 
 /// Loads the counters that limit how often the calling shop may use and return this code.
@@ -169,7 +172,9 @@ fn load_shop_allowance(
     caller: Option<&ShopApiKey>,
 ) -> Result<ShopCallAllowance, DomainError> {
     // The counters are stored in the table of the gift's idempotency records.
-    ShopCallAllowance::load(cx, code_hash, caller, |name| keys::idempotency_record(cx.namespace(), &gift.id, name))
+    ShopCallAllowance::load(cx, code_hash, caller, |shop_and_code_digest| {
+        keys::idempotency_record(cx.namespace(), &gift.id, shop_and_code_digest)
+    })
 }
 
 fn return_answer(gift: Gift) -> UndoRedemptionAnswer {

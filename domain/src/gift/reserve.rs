@@ -26,8 +26,8 @@ use super::lists::{phone_index, time_index};
 use super::manage::finish_cancellation;
 use super::personal_data::redaction;
 use super::{
-    Gift, Reserve, State, add_history_event, change_state, end_review_unless_link_lost, find, get, notify, save,
-    start_refund, validate,
+    Gift, Reserve, State, add_history_event, change_state, end_review_unless_link_lost, get, notify,
+    require_for_update, save, start_refund, validate,
 };
 
 /// A sender is notified of a declined payment only after this time. Before it, the reply to the reservation can report
@@ -75,7 +75,7 @@ pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<CommandOutco
         ..Gift::default()
     };
     change_state(cx, &mut gift, State::PendingPayment, "reserved, the payment begins")?;
-    payment::begin(cx, &gift.id, payment, gift.price_won())?;
+    payment::create_and_schedule_confirmation(cx, &gift.id, payment, gift.price_won())?;
     let sender_index_key = keys::gift_sender_index(cx.namespace(), &gift.sender().id, created_generation);
     cx.put_raw(&sender_index_key, gift.id.as_bytes())?;
     time_index::add(cx, &gift)?;
@@ -87,7 +87,7 @@ pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<CommandOutco
 /// Schedules a gift whose payment was captured, or refunds it if it can no longer be sent. `refundable_until` is the
 /// provider's deadline for refunds; 0: none.
 pub(crate) fn handle_paid(cx: &mut Context, payment: &mut Payment, refundable_until: u64) -> Result<Gift, DomainError> {
-    let mut gift = find(cx, &payment.id)?;
+    let mut gift = require_for_update(cx, &payment.id)?;
     if gift.is_cancel_requested {
         end_review_unless_link_lost(cx, &mut gift)?;
         *payment = finish_cancellation(cx, &mut gift)?;
@@ -131,8 +131,12 @@ fn refund_failed_gift(
 }
 
 /// Fails a gift whose payment was declined, or was captured wrongly and is being refunded.
-pub(crate) fn handle_unpaid(cx: &mut Context, payment: &Payment, was_captured: bool) -> Result<Gift, DomainError> {
-    let mut gift = find(cx, &payment.id)?;
+pub(crate) fn handle_payment_failed(
+    cx: &mut Context,
+    payment: &Payment,
+    was_captured: bool,
+) -> Result<Gift, DomainError> {
+    let mut gift = require_for_update(cx, &payment.id)?;
     gift.trouble = format!("not paid: {}", payment.error);
     gift.has_failed_without_capture = !was_captured;
     if gift.state() == State::PendingPayment {
@@ -158,7 +162,7 @@ pub(crate) fn handle_unpaid(cx: &mut Context, payment: &Payment, was_captured: b
 
 /// Returns the time of the reservation, from which the gift has waited for its payment. `None` if the gift is missing
 /// or cancelled, or it is too late to send it.
-pub(crate) fn awaits_payment_since(cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
+pub(crate) fn payment_start_if_still_wanted(cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
     let is_wanted = |gift: &Gift| {
         !gift.is_cancel_requested && cx.now() <= Timestamp::from_millis(gift.send_at).after(PAYMENT_LATENESS_MAX)
     };
@@ -176,12 +180,12 @@ pub(crate) fn may_delete_reservation(cx: &Context, id: &str) -> Result<bool, Dom
 
 /// Deletes a gift and its payment, because the provider was never reached.
 pub(crate) fn delete_reservation(cx: &mut Context, id: &str) -> Result<(), DomainError> {
-    let gift = find(cx, id)?;
+    let gift = require_for_update(cx, id)?;
     if gift.state() != State::PendingPayment {
         // The second argument is the target state, and a deletion has none.
         return Err(Refusal::wrong_state(gift.state(), State::Unspecified).into());
     }
-    redaction::before_deleting_reservation(cx, id)?;
+    redaction::remove_notifications_of_reservation(cx, id)?;
     let sender_index_key =
         keys::gift_sender_index(cx.namespace(), &gift.sender().id, Generation::from_number(gift.created_generation));
     let gift_key = keys::gift(cx.namespace(), id);
@@ -199,7 +203,7 @@ pub(crate) fn delete_reservation(cx: &mut Context, id: &str) -> Result<(), Domai
 
 /// Records that the refund is complete.
 pub(crate) fn handle_refunded(cx: &mut Context, payment: &Payment) -> Result<Gift, DomainError> {
-    let mut gift = find(cx, &payment.id)?;
+    let mut gift = require_for_update(cx, &payment.id)?;
     change_state(cx, &mut gift, State::Refunded, "the money is back")?;
     end_review_unless_link_lost(cx, &mut gift)?;
     notify::schedule(cx, &gift, NotificationKind::Refunded)?;

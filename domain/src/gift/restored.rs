@@ -12,7 +12,9 @@ use scheduler::domain::DomainError;
 
 use super::lists::manual_review::{LINK_LOST_REASON, end_review_unless_link_lost};
 use super::store::secrets;
-use super::{Gift, GiftSecrets, State, add_history_event, change_state, find, request_review, save, start_refund};
+use super::{
+    Gift, GiftSecrets, State, add_history_event, change_state, request_review, require_for_update, save, start_refund,
+};
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::base::{keys, triggers};
@@ -26,7 +28,7 @@ pub(crate) fn mark_possibly_sent(
     restored_at: u64,
     pre_restore_secrets: Option<GiftSecrets>,
 ) -> Result<(), DomainError> {
-    let mut gift = find(cx, id)?;
+    let mut gift = require_for_update(cx, id)?;
     gift.restored_while_due_at = restored_at;
     if cx.has_feature_level_4() {
         let marks = gift.restore_marks.get_or_insert_default();
@@ -47,7 +49,7 @@ pub(crate) fn mark_possibly_sent(
 /// Records that no link of the gift works any more. A gift that is still to be sent is sent anew, without a search for
 /// earlier messages. Any other needs manual review once it is SENT.
 pub(crate) fn mark_gift_key_lost(cx: &mut Context, id: &str, restored_at: u64) -> Result<(), DomainError> {
-    let mut gift = find(cx, id)?;
+    let mut gift = require_for_update(cx, id)?;
     let is_unsent = matches!(gift.state(), State::PendingPayment | State::Reserved | State::Sending);
     gift.restore_marks.get_or_insert_default().is_link_lost = gift.secrets.is_some();
     // The limit on resends must not delay the new link.
@@ -69,9 +71,9 @@ pub(super) fn reset_for_new_link(cx: &mut Context, gift: &mut Gift, restored_at:
     gift.restore_marks.get_or_insert_default().new_link_decided_at = restored_at;
     // With 0, executors no longer search for messages of the lost cluster.
     gift.restored_while_due_at = 0;
-    if let Some(sending) = &mut gift.send_progress {
-        sending.attempt_in_flight = None;
-        sending.newest_turn_nonce = 0;
+    if let Some(send_progress) = &mut gift.send_progress {
+        send_progress.attempt_in_flight = None;
+        send_progress.newest_turn_nonce = 0;
     }
     unindex_pre_restore_secrets(cx, gift)
 }
@@ -105,7 +107,7 @@ pub(super) fn renew_lost_link(
     gift.has_link_arrived = false;
     gift.restore_marks.get_or_insert_default().holder_number_after_renewal = gift.holder_number;
     add_history_event(cx, gift, "it got a new link and code");
-    super::sending::undelivered::clear_review_mark(cx, gift).map(drop)
+    super::sending::undelivered::clear_link_undelivered_mark(cx, gift).map(drop)
 }
 
 /// Invalidates the pre-restore code of a gift that has got a new link and code, and ends its review for a lost link.
@@ -158,13 +160,13 @@ pub(super) fn cancel_possibly_sent(cx: &mut Context, gift: &mut Gift) -> Result<
 
 /// Records a redemption that the restore has lost. Its code may be unknown to this cluster, and the gift may have
 /// expired since, or look unsent.
-pub(crate) fn record_lost_redemption(
+pub(crate) fn record_redemption_lost_in_restore(
     cx: &mut Context,
     id: &str,
     shop: String,
     operator: String,
 ) -> Result<(), DomainError> {
-    let mut gift = find(cx, id)?;
+    let mut gift = require_for_update(cx, id)?;
     if gift.state() == State::Used {
         return Ok(());
     }

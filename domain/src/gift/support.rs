@@ -9,7 +9,7 @@ use scheduler::upgrade::LEVEL_0_3;
 use super::sending::{arrival, redirect, undelivered};
 use super::{
     Gift, PhoneCorrection, State, add_history_event, change_state, check_expected_version, end_review_unless_link_lost,
-    find, notify, receive, save, start_refund,
+    notify, receive, require_for_update, save, start_refund,
 };
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
@@ -42,7 +42,7 @@ pub struct SupportCommand {
     pub kind: Option<SupportAction>,
     /// The new link and code for a resend, if a restore from a backup has made the stored ones unusable.
     #[prost(message, optional, tag = "10")]
-    pub secrets: Option<super::GiftSecrets>,
+    pub replacement_secrets: Option<super::GiftSecrets>,
 }
 
 /// The action of a [`SupportCommand`].
@@ -78,22 +78,22 @@ impl Business for GiftSupportBusiness {
                 IdempotentRequest::new(RequestKind::CorrectGift, &command.request_id, &correction.phone_checksum)
             }
         };
-        let mut gift = find(cx, &command.gift_id)?;
-        if let Some(original) = request.find_original(cx, &gift.id, &gift.recent_requests)? {
+        let mut gift = require_for_update(cx, &command.gift_id)?;
+        if let Some(original) = request.find_earlier_application(cx, &gift.id, &gift.recent_requests)? {
             return Ok(original.replayed_outcome(without_secrets(gift)));
         }
         check_expected_version(&gift, command.expected_version)?;
         match kind {
             SupportAction::Resend(()) => {
                 if gift.is_link_lost_in_restore() && gift.state().is_held_by_recipient() {
-                    super::restored::renew_lost_link(cx, &mut gift, command.secrets.as_ref())?;
+                    super::restored::renew_lost_link(cx, &mut gift, command.replacement_secrets.as_ref())?;
                 }
                 resend(cx, &mut gift)?;
             }
             SupportAction::Refund(()) => refund(cx, &mut gift)?,
             SupportAction::CorrectPhone(correction) => correct_phone(cx, &mut gift, correction)?,
         }
-        request.remember(cx, &gift.id, &mut gift.recent_requests)?;
+        request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
         save(cx, &mut gift)?;
         Ok(CommandOutcome::applied(without_secrets(gift)))
     }
@@ -118,7 +118,7 @@ fn resend(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     }
     // The link takes the same route as the first time. If the recipient has no address for gifts, the sender gets it to
     // forward (`PassOn`). Otherwise the recipient gets it (`Arrived`), but not as a push notification.
-    let is_scheduled = if gift.recipient().gift_channels().is_empty() {
+    let is_scheduled = if gift.recipient().gift_delivery_channels().is_empty() {
         notify::schedule(cx, gift, NotificationKind::PassOn)?
     } else {
         notify::schedule_excluding_channels(cx, gift, NotificationKind::Arrived, &[Channel::Push])?
@@ -161,7 +161,7 @@ fn refund(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     redirect::notify_link_revoked(cx, gift)?;
     change_state(cx, gift, State::Cancelled, "cancelled by the seller after it was sent")?;
     triggers::cancel_and_clear_id(cx, &mut gift.reminder_or_expiry_trigger_id)?;
-    undelivered::clear_review_mark(cx, gift)?;
+    undelivered::clear_link_undelivered_mark(cx, gift)?;
     end_review_unless_link_lost(cx, gift)?;
     // The refund is taken from the ledger account `Delivered`, which has the money of sent gifts.
     start_refund(cx, gift, Account::Delivered, "the seller cancelled the gift").map(drop)

@@ -47,7 +47,7 @@ pub(super) fn check_reservation(command: &Reserve, now: Timestamp) -> Result<(),
 /// Requires that the gift's secret URL can reach the recipient, or the sender who then forwards it.
 pub(super) fn check_recipient_or_sender_reachable(recipient: &Party, sender: &Party) -> Result<(), Refusal> {
     require(
-        !recipient.gift_channels().is_empty() || !sender.notification_channels().is_empty(),
+        !recipient.gift_delivery_channels().is_empty() || !sender.notification_channels().is_empty(),
         "recipient",
         "a phone number, Kakao id or e-mail address, or a sender with one who can pass the link on",
     )

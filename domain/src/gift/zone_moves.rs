@@ -6,7 +6,7 @@ use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_0_2;
 
 use super::lists::time_index;
-use super::{Gift, State, add_history_event, find, save, validate};
+use super::{Gift, State, add_history_event, require_for_update, save, validate};
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::{keys, stored};
@@ -39,7 +39,7 @@ impl Business for TimeZoneMoveBusiness {
 
     fn apply(cx: &mut Context, command: TimeZoneMove) -> Result<CommandOutcome<bool>, DomainError> {
         validate::check_local_time(command.send_at_local.as_ref())?;
-        let mut gift = find(cx, &command.gift_id)?;
+        let mut gift = require_for_update(cx, &command.gift_id)?;
         let local_times = gift.send_at_local.as_ref().zip(command.send_at_local.as_ref());
         let is_same_local_time = local_times
             .is_some_and(|(old, new)| *old == LocalTime { tzdb_version: old.tzdb_version.clone(), ..new.clone() });
@@ -60,7 +60,7 @@ impl Business for TimeZoneMoveBusiness {
                 return Ok(CommandOutcome::applied(false));
             }
         }
-        time_index::set_send_time(cx, &mut gift, command.new_send_at)?;
+        time_index::set_send_time_and_reindex(cx, &mut gift, command.new_send_at)?;
         gift.send_at_local = command.send_at_local;
         add_history_event(cx, &mut gift, "moved, because the rules of its time zone have changed");
         save(cx, &mut gift)?;

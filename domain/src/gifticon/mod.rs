@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn letters_that_look_like_digits_are_taken_for_them() {
+    fn letters_that_look_like_digits_parse_as_digits() {
         let text = (0..200)
             .map(|bits| build_code(CodeForm::Base32, 7, RandomBits(bits * 77_777_777_777)))
             .find(|text| text.contains('0') && text.contains('1'));
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn the_slot_does_not_show() {
+    fn the_hash_slot_is_not_visible_in_a_code() {
         // Codes of one slot differ in the part that holds it.
         let low = |bits| build_code(CodeForm::Base32, 99, RandomBits(bits))[12..15].to_owned();
         let distinct: std::collections::BTreeSet<String> = (0..64).map(low).collect();
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn shapes_that_are_none() {
+    fn texts_that_are_not_codes_are_malformed() {
         for text in ["", "1234", "12345678901234567", "가나다라마바사아자차카타파하거너"] {
             assert_eq!(parse(text), Err(CodeError::Malformed), "{text}");
         }

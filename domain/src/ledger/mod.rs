@@ -55,6 +55,6 @@ pub(crate) fn post_movement(
     cx.ledger_movement_count += 1;
     cx.put(&key, &Movement { payment_id: payment_id.to_owned(), from: from.into(), to: to.into(), won })?;
     let won = i64::try_from(won).map_err(|_| DomainError::Halt("an amount beyond every bound".to_owned()))?;
-    cx.add_to_counter(&keys::ledger_day(cx.namespace(), day.0, from as u8), -won)?;
-    cx.add_to_counter(&keys::ledger_day(cx.namespace(), day.0, to as u8), won)
+    cx.add_to_counter(&keys::ledger_day_total(cx.namespace(), day.0, from as u8), -won)?;
+    cx.add_to_counter(&keys::ledger_day_total(cx.namespace(), day.0, to as u8), won)
 }

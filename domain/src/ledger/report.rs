@@ -109,7 +109,7 @@ pub fn report(rows: &dyn Read, namespace: &str, as_of: Timestamp) -> Result<Repo
     let mut is_damaged = false;
     let first_key = keys::ledger_day_totals_start(namespace, 0);
     rows.scan(&first_key, &keys::ledger_day_totals_start(namespace, last_day.0), &mut |key, value| {
-        match keys::ledger_day_fields(key)
+        match keys::ledger_day_total_fields(key)
             .and_then(|(day, account)| Some((KoreanDay(day), Account::try_from(i32::from(account)).ok()?)))
         {
             Some((day, account)) => {

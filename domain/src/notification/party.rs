@@ -36,7 +36,7 @@ pub struct Party {
 
 impl Party {
     /// Returns the channels that can deliver a gift to this person, in the order in which they are tried.
-    pub fn gift_channels(&self) -> Vec<Channel> {
+    pub fn gift_delivery_channels(&self) -> Vec<Channel> {
         self.reachable_channels(&[Channel::Kakao, Channel::Sms, Channel::Email])
     }
 
@@ -46,7 +46,7 @@ impl Party {
     }
 
     /// Returns a copy without the name and the addresses.
-    pub(crate) fn without_personal_data(&self) -> Party {
+    pub(crate) fn without_name_and_addresses(&self) -> Party {
         Party {
             id: self.id.clone(),
             time_zone: self.time_zone.clone(),

@@ -76,7 +76,7 @@ pub struct Notification {
     pub holder_number: u32,
     /// True if the provider accepted it and later reported that it was not delivered.
     #[prost(bool, tag = "11")]
-    pub undelivered: bool,
+    pub is_reported_undelivered: bool,
 }
 
 /// The newest notifications of a gift, oldest first.
@@ -130,14 +130,15 @@ pub(super) fn append(cx: &mut Context, gift_id: &str, notification: Notification
 fn set_status(
     cx: &mut Context,
     gift_id: &str,
-    number: u64,
+    trigger_number: u64,
     status: NotificationStatus,
     update: impl FnOnce(&mut Notification),
 ) -> Result<Option<Notification>, DomainError> {
     let key = keys::notifications(cx.namespace(), gift_id);
     let Some(mut row) = cx.get::<NotificationsRow>("notifications", &key)? else { return Ok(None) };
     let now = cx.now().as_millis();
-    let Some(notification) = row.notifications.iter_mut().find(|notification| notification.trigger_number == number)
+    let Some(notification) =
+        row.notifications.iter_mut().find(|notification| notification.trigger_number == trigger_number)
     else {
         return Ok(None);
     };
@@ -180,9 +181,9 @@ pub(crate) fn apply_report(cx: &mut Context, command: NotificationReport) -> Res
 pub(crate) fn record_dead_letter(
     cx: &mut Context,
     gift_id: &str,
-    number: u64,
+    trigger_number: u64,
 ) -> Result<Option<Notification>, DomainError> {
-    set_status(cx, gift_id, number, NotificationStatus::Dead, |_| {})
+    set_status(cx, gift_id, trigger_number, NotificationStatus::Dead, |_| {})
 }
 
 /// Records a provider's report that a message was not delivered. Returns the kind of the notification, if it was to
@@ -204,11 +205,11 @@ pub(crate) fn mark_undelivered(
     let mut failed_kind = None;
     let mut failed_channels = Vec::new();
     for notification in row.notifications.iter_mut().filter(carried_link) {
-        if notification.provider_id == provider_id && !notification.undelivered {
-            notification.undelivered = true;
+        if notification.provider_id == provider_id && !notification.is_reported_undelivered {
+            notification.is_reported_undelivered = true;
             failed_kind = Some(notification.news());
         }
-        if notification.undelivered {
+        if notification.is_reported_undelivered {
             failed_channels.push(notification.channel());
         }
     }
@@ -230,7 +231,8 @@ pub(crate) fn may_have_delivered_link(
     let mut link_notifications = row.notifications.iter().filter(|notification| {
         notification.holder_number == holder_number && notification.news().is_first_link_delivery()
     });
-    Ok(link_notifications.any(|notification| notification.provider_id == provider_id && !notification.undelivered))
+    Ok(link_notifications
+        .any(|notification| notification.provider_id == provider_id && !notification.is_reported_undelivered))
 }
 
 /// Removes the masked names and addresses from a gift's notifications, below feature level 4.

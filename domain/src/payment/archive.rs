@@ -12,13 +12,13 @@ use crate::base::context::Context;
 use crate::base::{keys, stored};
 
 /// Returns whether no money is owed, and the provider is no longer asked about the payment.
-pub(crate) fn has_no_pending_work(cx: &Context, id: &str) -> Result<bool, DomainError> {
+pub(crate) fn is_fully_settled(cx: &Context, id: &str) -> Result<bool, DomainError> {
     let Some(payment) = get(cx, cx.namespace(), id)? else { return Ok(true) };
     // A trigger that does not exist gives `None`, so `Some(false)` means that it can still run.
-    let is_queried = payment.may_still_be_captured
+    let has_pending_status_query = payment.may_still_be_captured
         && !payment.confirm_or_query_trigger_id.is_empty()
         && cx.has_trigger_ended_or_is_dead(&payment.confirm_or_query_trigger_id)? == Some(false);
-    Ok(!payment.awaits_capture_result() && !payment.owes_refund() && !is_queried)
+    Ok(!payment.awaits_capture_result() && !payment.owes_refund() && !has_pending_status_query)
 }
 
 /// Deletes a payment. From feature level 3 on, a captured one leaves its summary. `events` are the texts in the history

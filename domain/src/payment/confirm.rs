@@ -8,8 +8,8 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
 
-use super::settle::schedule_status_query;
-use super::{PayWork, Payment, PaymentHooks, build_trigger_payload, find, save};
+use super::settle::try_schedule_status_query;
+use super::{PayWork, Payment, PaymentHooks, build_trigger_payload, get_or_reject, save};
 use crate::base::context::Context;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 
@@ -22,7 +22,7 @@ pub(super) fn schedule(cx: &mut Context, payment: &mut Payment, work: &PayWork) 
     let plan = TriggerPlan {
         subject: &payment.id,
         purpose: Purpose::ConfirmPayment,
-        topic: payment.wallet_topic_or(triggers::PAYMENT_CONFIRM_TOPIC),
+        topic: payment.topic_unless_paid_by_wallet(triggers::PAYMENT_CONFIRM_TOPIC),
         due: cx.now(),
         local_time: None,
         payload: work.encode_to_vec(),
@@ -42,10 +42,12 @@ pub(super) fn may_confirm_again(
     hooks: &impl PaymentHooks,
     payment: &Payment,
 ) -> Result<bool, DomainError> {
-    if !cx.has_feature_level_4() || !payment.has_trigger_for(Purpose::QueryPayment) {
+    if !cx.has_feature_level_4() || !payment.is_current_trigger_for(Purpose::QueryPayment) {
         return Ok(false);
     }
-    Ok(hooks.awaits_payment_since(cx, &payment.id)?.is_some_and(|since| cx.now() < since.after(AUTHORIZATION_LIFETIME)))
+    Ok(hooks
+        .payment_start_if_still_wanted(cx, &payment.id)?
+        .is_some_and(|since| cx.now() < since.after(AUTHORIZATION_LIFETIME)))
 }
 
 /// Replaces the query with a confirmation. The payment stays UNKNOWN, because an earlier confirmation may still be in
@@ -66,11 +68,11 @@ pub(super) fn confirm_again(cx: &mut Context, payment: &mut Payment) -> Result<(
 /// Replaces a repeated confirmation with a query, because the payment is no longer wanted. If an executor is already
 /// calling the provider, the query finds the capture.
 pub(crate) fn replace_reconfirmation_with_query(cx: &mut Context, id: &str) -> Result<(), DomainError> {
-    let mut payment = find(cx, id)?;
-    if payment.is_confirmation_repeated && payment.has_trigger_for(Purpose::ConfirmPayment) {
+    let mut payment = get_or_reject(cx, id)?;
+    if payment.is_confirmation_repeated && payment.is_current_trigger_for(Purpose::ConfirmPayment) {
         // Unlike cancelling, aborting also stops a trigger that has fired.
         cx.abort_trigger(&payment.confirm_or_query_trigger_id)?;
-        schedule_status_query(cx, &mut payment)?;
+        try_schedule_status_query(cx, &mut payment)?;
     }
     Ok(())
 }

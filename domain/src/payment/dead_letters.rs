@@ -4,7 +4,7 @@
 use scheduler::domain::DomainError;
 
 use super::refund::handle_refund_dead_letter;
-use super::settle::{mark_result_unknown, schedule_status_query};
+use super::settle::{mark_result_unknown, try_schedule_status_query};
 use super::{Payment, PaymentHooks, RefundState};
 use crate::base::context::Context;
 use crate::base::triggers::Purpose;
@@ -29,7 +29,7 @@ pub(crate) fn handle_dead_letter(
         }
         // The payment has failed, but a late capture would have to be refunded. So keep querying.
         Purpose::QueryPayment if payment.may_still_be_captured && payment.confirm_or_query_trigger_id == trigger_id => {
-            schedule_status_query(cx, &mut payment).map(drop)
+            try_schedule_status_query(cx, &mut payment).map(drop)
         }
         Purpose::Refund if payment.refund() == RefundState::Requested => handle_refund_dead_letter(cx, hooks, payment),
         _ => Ok(()),

@@ -27,7 +27,7 @@ impl<R> PaymentAnswer<R> {
 /// payment has the id of its record.
 pub(crate) trait PaymentHooks {
     /// The part of the record that replies to payment commands include.
-    type Record;
+    type SubjectInReply;
 
     /// Handles the capture of the full price. The provider accepts refunds until `refundable_until`; 0: without limit.
     fn handle_paid(
@@ -35,7 +35,7 @@ pub(crate) trait PaymentHooks {
         cx: &mut Context,
         payment: &mut Payment,
         refundable_until: u64,
-    ) -> Result<Self::Record, DomainError>;
+    ) -> Result<Self::SubjectInReply, DomainError>;
 
     /// Handles a failed payment. If `was_captured` is true, the wrong amount was captured, or it came too late, and it
     /// is being refunded.
@@ -44,10 +44,10 @@ pub(crate) trait PaymentHooks {
         cx: &mut Context,
         payment: &Payment,
         was_captured: bool,
-    ) -> Result<Self::Record, DomainError>;
+    ) -> Result<Self::SubjectInReply, DomainError>;
 
     /// Returns the time at which a payment without a result began, or `None` if a capture now would only be refunded.
-    fn awaits_payment_since(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError>;
+    fn payment_start_if_still_wanted(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError>;
 
     /// Returns whether a payment that never reached the provider may be undone. Otherwise it fails.
     fn may_undo_unsent_payment(&self, _cx: &Context, _id: &str) -> Result<bool, DomainError> {
@@ -63,10 +63,10 @@ pub(crate) trait PaymentHooks {
     }
 
     /// Handles a completed refund. The next partial refund may have begun already.
-    fn handle_refunded(&self, cx: &mut Context, payment: &Payment) -> Result<Self::Record, DomainError>;
+    fn handle_refunded(&self, cx: &mut Context, payment: &Payment) -> Result<Self::SubjectInReply, DomainError>;
 
     /// Marks the record for manual review, because automatic handling cannot continue.
-    fn request_review(&self, cx: &mut Context, id: &str, reason: &str) -> Result<Self::Record, DomainError>;
+    fn request_review(&self, cx: &mut Context, id: &str, reason: &str) -> Result<Self::SubjectInReply, DomainError>;
 
     /// Returns whether an operator must, or may, resolve the payment.
     fn needs_review(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError>;
@@ -81,7 +81,7 @@ pub(crate) trait PaymentHooks {
         cx: &Context,
         id: &str,
         request: &IdempotentRequest,
-    ) -> Result<Option<CommandOutcome<Self::Record>>, DomainError>;
+    ) -> Result<Option<CommandOutcome<Self::SubjectInReply>>, DomainError>;
 
     /// Records an operator's decision, and ends the manual review.
     fn record_operator_decision(
@@ -90,5 +90,5 @@ pub(crate) trait PaymentHooks {
         id: &str,
         request: &IdempotentRequest,
         description: &str,
-    ) -> Result<Self::Record, DomainError>;
+    ) -> Result<Self::SubjectInReply, DomainError>;
 }

@@ -17,7 +17,7 @@ pub fn list(
     max: usize,
 ) -> Result<Vec<Payment>, StoreError> {
     // The id of an order's payment starts with the id of its sale.
-    let prefix = keys::payment(namespace, &sale.map(subject::of_sale).unwrap_or_default());
+    let prefix = keys::payment(namespace, &sale.map(subject::id_of_sale).unwrap_or_default());
     // UTF-8 never contains the byte 0xff, so `to` is above every key with the prefix.
     let to = [&prefix[..], &[0xff]].concat();
     // Appending a zero byte gives the first possible key after that of `after`.

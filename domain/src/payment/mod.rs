@@ -31,7 +31,7 @@ mod settle;
 
 pub use crate::ledger::PAYMENT_WON_MAX;
 pub use archive::get_archived_summary;
-pub(crate) use archive::{archive_and_delete, has_no_pending_work};
+pub(crate) use archive::{archive_and_delete, is_fully_settled};
 pub(crate) use confirm::replace_reconfirmation_with_query;
 pub(crate) use dead_letters::handle_dead_letter;
 pub(crate) use hooks::{PaymentAnswer, PaymentHooks};
@@ -54,7 +54,7 @@ use crate::base::refusal::Refusal;
 use crate::base::{keys, stored, subject};
 
 /// Creates the payment of a gift or an order, and schedules its confirmation.
-pub(crate) fn begin(
+pub(crate) fn create_and_schedule_confirmation(
     cx: &mut Context,
     payment_id: &str,
     authorization: PaymentAuthorization,
@@ -113,7 +113,7 @@ pub fn wallet_debit_id(namespace: &str, payment: &Payment) -> String {
     per_payment_idempotency_prefix(&build_trigger_payload(namespace, payment).idempotency_key).to_owned()
 }
 
-pub(crate) fn find(cx: &Context, id: &str) -> Result<Payment, DomainError> {
+pub(crate) fn get_or_reject(cx: &Context, id: &str) -> Result<Payment, DomainError> {
     let payment = cx.get("payment", &keys::payment(cx.namespace(), id))?;
     Ok(payment.ok_or_else(|| Refusal::not_found("payment"))?)
 }

@@ -201,7 +201,7 @@ impl Payment {
     ///
     /// At a provider, a full refund returns only the remaining balance, so it is safe even if the failed one did move
     /// money. A wallet would pay out both refunds.
-    pub fn can_merge_refunds(&self) -> bool {
+    pub fn can_merge_into_full_refund(&self) -> bool {
         let has_failed_part = self.refund() == RefundState::Failed && self.partial_refund_number != 0;
         has_failed_part && self.total_owed_refund_won() == self.captured_won && !self.is_from_wallet()
     }
@@ -212,25 +212,26 @@ impl Payment {
     }
 
     /// Returns the topic for the payment's triggers. Nodes handle wallet payments, and executors all others.
-    pub(super) fn wallet_topic_or(&self, executor_topic: &'static str) -> &'static str {
+    pub(super) fn topic_unless_paid_by_wallet(&self, executor_topic: &'static str) -> &'static str {
         if self.is_from_wallet() { triggers::REMOTE_STEP_TOPIC } else { executor_topic }
     }
 
     /// Returns the payer's account in the ledger: the wallet account for a wallet payment, and otherwise
     /// `provider_account`.
-    pub(super) fn wallet_account_or(&self, provider_account: Account) -> Account {
+    pub(super) fn account_unless_paid_by_wallet(&self, provider_account: Account) -> Account {
         if self.is_from_wallet() { Account::Wallet } else { provider_account }
     }
 
     /// Returns whether its current trigger has this purpose.
-    pub(super) fn has_trigger_for(&self, purpose: triggers::Purpose) -> bool {
+    pub(super) fn is_current_trigger_for(&self, purpose: triggers::Purpose) -> bool {
         triggers::parse_id(&self.confirm_or_query_trigger_id).is_some_and(|parsed_id| parsed_id.purpose == purpose)
     }
 
     /// Returns whether it waits for the result of its first confirmation. That includes one that is UNKNOWN only
     /// because the result is overdue.
     pub(crate) fn awaits_first_confirmation(&self) -> bool {
-        let is_first = || !self.is_confirmation_repeated && self.has_trigger_for(triggers::Purpose::ConfirmPayment);
+        let is_first =
+            || !self.is_confirmation_repeated && self.is_current_trigger_for(triggers::Purpose::ConfirmPayment);
         self.state() == PaymentState::InProgress || self.state() == PaymentState::Unknown && is_first()
     }
 

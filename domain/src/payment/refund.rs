@@ -6,7 +6,7 @@ use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
-use super::{Payment, PaymentAnswer, PaymentHooks, RefundState, RefundWork, find, save};
+use super::{Payment, PaymentAnswer, PaymentHooks, RefundState, RefundWork, get_or_reject, save};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
@@ -76,10 +76,10 @@ pub(crate) fn request_partial_refund(
 }
 
 /// Some payments can only be refunded in full. So after a partial refund has failed, this turns it and the queued ones
-/// into one full refund, if [they cover the whole payment](Payment::can_merge_refunds). If it returns true, the caller
-/// must request that refund.
+/// into one full refund, if [they cover the whole payment](Payment::can_merge_into_full_refund). If it returns true,
+/// the caller must request that refund.
 fn try_merge_into_full_refund(cx: &Context, payment: &mut Payment) -> bool {
-    let can_merge = cx.has_feature_level_4() && payment.can_merge_refunds();
+    let can_merge = cx.has_feature_level_4() && payment.can_merge_into_full_refund();
     if can_merge {
         payment.partial_refund_number = 0;
         payment.partial_refund_won = 0;
@@ -136,7 +136,7 @@ fn schedule_refund(cx: &mut Context, payment: &mut Payment, idempotency_key: Str
     let plan = TriggerPlan {
         subject: &payment.id,
         purpose: Purpose::Refund,
-        topic: payment.wallet_topic_or(topic),
+        topic: payment.topic_unless_paid_by_wallet(topic),
         due: cx.now(),
         local_time: None,
         payload: work.encode_to_vec(),
@@ -154,8 +154,8 @@ pub(crate) fn settle_refund<O: PaymentHooks>(
     cx: &mut Context,
     hooks: &O,
     command: SettleRefund,
-) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
-    let mut payment = find(cx, &command.payment)?;
+) -> Result<CommandOutcome<PaymentAnswer<O::SubjectInReply>>, DomainError> {
+    let mut payment = get_or_reject(cx, &command.payment)?;
     if payment.partial_refund_number != 0 && !(1..=payment.partial_refund_number).contains(&command.part) {
         return Err(Refusal::invalid("part", "the number in the work that was done").into());
     }
@@ -173,7 +173,7 @@ pub(crate) fn settle_refund<O: PaymentHooks>(
                 cx,
                 &payment.id,
                 Account::InTransit,
-                payment.wallet_account_or(Account::Refunded),
+                payment.account_unless_paid_by_wallet(Account::Refunded),
                 payment.newest_refund_won(),
             )?;
             payment.partially_refunded_won += payment.partial_refund_won;

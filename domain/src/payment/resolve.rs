@@ -5,10 +5,10 @@ use bytes::Bytes;
 use scheduler::domain::DomainError;
 
 use super::refund::schedule_refund_retry;
-use super::settle::{STATUS_QUERIES_MAX, schedule_status_query};
+use super::settle::{STATUS_QUERIES_MAX, try_schedule_status_query};
 use super::{
     Outcome, Payment, PaymentAnswer, PaymentHooks, PaymentState, RefundOutcome, RefundState, SettlePayment,
-    SettleRefund, find, save, settle_payment, settle_refund,
+    SettleRefund, get_or_reject, save, settle_payment, settle_refund,
 };
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
@@ -77,10 +77,10 @@ pub(crate) fn resolve_payment<O: PaymentHooks>(
     cx: &mut Context,
     hooks: &O,
     command: ResolvePayment,
-) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
+) -> Result<CommandOutcome<PaymentAnswer<O::SubjectInReply>>, DomainError> {
     let request = IdempotentRequest::new(RequestKind::ResolvePayment, &command.request_id, &command);
     let ResolvePayment { payment: id, was_captured: captured, payment_key, captured_won, operator, .. } = command;
-    let payment = find(cx, &id)?;
+    let payment = get_or_reject(cx, &id)?;
     if let Some(original) = hooks.answer_if_duplicate(cx, &id, &request)? {
         return Ok(original.map(|record| PaymentAnswer::new(payment, Some(record))));
     }
@@ -90,8 +90,8 @@ pub(crate) fn resolve_payment<O: PaymentHooks>(
     let is_stalled =
         cx.has_feature_level_3() && payment.awaits_capture_result() && hooks.is_payment_stalled(cx, &payment)?;
     if !needs_review && !is_stalled {
-        let wanted = if captured { PaymentState::Done } else { PaymentState::Fail };
-        return Err(Refusal::no_review_needed("payment", payment.state().name(), wanted.name()).into());
+        let target_state = if captured { PaymentState::Done } else { PaymentState::Fail };
+        return Err(Refusal::no_review_needed("payment", payment.state().name(), target_state.name()).into());
     }
     // An operator who looked at the wrong payment would release a gift that was not paid for.
     if captured && payment_key != payment.payment_key {
@@ -122,7 +122,7 @@ pub(crate) fn resolve_payment<O: PaymentHooks>(
         && payment.status_query_count < STATUS_QUERIES_MAX
     {
         payment.may_still_be_captured = true;
-        schedule_status_query(cx, payment)?;
+        try_schedule_status_query(cx, payment)?;
     }
     Ok(reply)
 }
@@ -135,10 +135,10 @@ pub(crate) fn resolve_refund<O: PaymentHooks>(
     cx: &mut Context,
     hooks: &O,
     command: ResolveRefund,
-) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
+) -> Result<CommandOutcome<PaymentAnswer<O::SubjectInReply>>, DomainError> {
     let request = IdempotentRequest::new(RequestKind::ResolveRefund, &command.request_id, &command);
     let ResolveRefund { payment: id, note, operator, .. } = command;
-    let mut payment = find(cx, &id)?;
+    let mut payment = get_or_reject(cx, &id)?;
     if let Some(original) = hooks.answer_if_duplicate(cx, &id, &request)? {
         return Ok(original.map(|record| PaymentAnswer::new(payment, Some(record))));
     }
@@ -168,10 +168,10 @@ pub(crate) fn retry_refund<O: PaymentHooks>(
     cx: &mut Context,
     hooks: &O,
     command: RetryRefund,
-) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
+) -> Result<CommandOutcome<PaymentAnswer<O::SubjectInReply>>, DomainError> {
     let request = IdempotentRequest::new(RequestKind::RetryRefund, &command.request_id, &command);
     let RetryRefund { payment: id, operator, .. } = command;
-    let mut payment = find(cx, &id)?;
+    let mut payment = get_or_reject(cx, &id)?;
     if let Some(original) = hooks.answer_if_duplicate(cx, &id, &request)? {
         return Ok(original.map(|record| PaymentAnswer::new(payment, Some(record))));
     }
@@ -184,10 +184,10 @@ pub(crate) fn retry_refund<O: PaymentHooks>(
 }
 
 /// Rejects a refund that has not failed. One in flight could be paid twice, and a completed one needs no action.
-fn check_refund_failed(payment: &Payment, wanted: RefundState) -> Result<(), Refusal> {
+fn check_refund_failed(payment: &Payment, target_state: RefundState) -> Result<(), Refusal> {
     match payment.refund() {
         RefundState::Failed => Ok(()),
-        state => Err(Refusal::no_review_needed("refund", state.name(), wanted.name())),
+        state => Err(Refusal::no_review_needed("refund", state.name(), target_state.name())),
     }
 }
 

@@ -7,7 +7,8 @@ use scheduler::lane::Class;
 use scheduler::time::Delay;
 
 use super::{
-    Payment, PaymentAnswer, PaymentHooks, PaymentState, build_trigger_payload, confirm, find, request_full_refund, save,
+    Payment, PaymentAnswer, PaymentHooks, PaymentState, build_trigger_payload, confirm, get_or_reject,
+    request_full_refund, save,
 };
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
@@ -74,8 +75,8 @@ pub(crate) fn settle_payment<O: PaymentHooks>(
     cx: &mut Context,
     hooks: &O,
     command: SettlePayment,
-) -> Result<CommandOutcome<PaymentAnswer<O::Record>>, DomainError> {
-    let mut payment = match find(cx, &command.payment) {
+) -> Result<CommandOutcome<PaymentAnswer<O::SubjectInReply>>, DomainError> {
+    let mut payment = match get_or_reject(cx, &command.payment) {
         // The payment never reached the provider and was deleted, so this report is a duplicate. A capture is still an
         // error, because money has moved.
         Err(DomainError::Refused(_)) if command.outcome() != Outcome::Captured => {
@@ -140,7 +141,7 @@ pub(crate) fn settle_payment<O: PaymentHooks>(
             // An earlier confirmation may still be in flight. If it captures the money, that is refunded.
             if payment.is_confirmation_repeated {
                 payment.may_still_be_captured = true;
-                schedule_status_query(cx, &mut payment)?;
+                try_schedule_status_query(cx, &mut payment)?;
             }
             Some(record)
         }
@@ -153,10 +154,10 @@ pub(crate) fn settle_payment<O: PaymentHooks>(
             confirm::confirm_again(cx, &mut payment)?;
             None
         }
-        (true, Outcome::NotReached | Outcome::Unknown) => query_or_escalate(cx, hooks, &mut payment)?,
+        (true, Outcome::NotReached | Outcome::Unknown) => schedule_query_or_request_review(cx, hooks, &mut payment)?,
         (_, Outcome::Unspecified) => return Err(Refusal::invalid("outcome", "one of the outcomes").into()),
         (false, Outcome::NotReached | Outcome::Unknown) if payment.may_still_be_captured => {
-            schedule_status_query(cx, &mut payment)?;
+            try_schedule_status_query(cx, &mut payment)?;
             None
         }
         (false, _) => return Ok(CommandOutcome::replayed(PaymentAnswer::new(payment, None))),
@@ -172,7 +173,7 @@ pub(super) fn mark_result_unknown(
     error: &str,
 ) -> Result<(), DomainError> {
     payment.error = error.to_owned();
-    query_or_escalate(cx, hooks, &mut payment).map(drop)
+    schedule_query_or_request_review(cx, hooks, &mut payment).map(drop)
 }
 
 /// Makes a payment UNKNOWN whose confirmation is overdue. It keeps its trigger, and no query starts: a query that
@@ -201,28 +202,28 @@ fn record_capture(
     payment.captured_won = won;
     payment.captured_at = cx.now().as_millis();
     payment.method = truncate(method, 64);
-    ledger::post_movement(cx, &payment.id, payment.wallet_account_or(Account::Payer), to, won)
+    ledger::post_movement(cx, &payment.id, payment.account_unless_paid_by_wallet(Account::Payer), to, won)
 }
 
 /// Makes a payment UNKNOWN and schedules a query. After the last query it asks for manual review, and returns the gift
 /// or order.
-fn query_or_escalate<O: PaymentHooks>(
+fn schedule_query_or_request_review<O: PaymentHooks>(
     cx: &mut Context,
     hooks: &O,
     payment: &mut Payment,
-) -> Result<Option<O::Record>, DomainError> {
+) -> Result<Option<O::SubjectInReply>, DomainError> {
     if payment.state() != PaymentState::Unknown {
         hooks.handle_result_unknown(cx, payment)?;
     }
     payment.state = PaymentState::Unknown.into();
-    match schedule_status_query(cx, payment)? {
+    match try_schedule_status_query(cx, payment)? {
         true => Ok(None),
         false => hooks.request_review(cx, &payment.id, "the payment's fate is unknown").map(Some),
     }
 }
 
 /// Schedules the next query after a growing pause. Returns false if all queries are used up.
-pub(super) fn schedule_status_query(cx: &mut Context, payment: &mut Payment) -> Result<bool, DomainError> {
+pub(super) fn try_schedule_status_query(cx: &mut Context, payment: &mut Payment) -> Result<bool, DomainError> {
     let pause = Delay::from_secs(5_u64.saturating_mul(1 << payment.status_query_count.min(10)).min(3_600));
     payment.status_query_count = payment.status_query_count.saturating_add(1);
     // Cancel the previous query, so that a duplicate report does not start a second chain of queries.
@@ -236,7 +237,7 @@ pub(super) fn schedule_status_query(cx: &mut Context, payment: &mut Payment) -> 
     let plan = TriggerPlan {
         subject: &payment.id,
         purpose: Purpose::QueryPayment,
-        topic: payment.wallet_topic_or(triggers::PAYMENT_QUERY_TOPIC),
+        topic: payment.topic_unless_paid_by_wallet(triggers::PAYMENT_QUERY_TOPIC),
         due,
         local_time: None,
         payload,

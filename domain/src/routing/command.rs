@@ -195,7 +195,7 @@ pub(crate) fn apply(cx: &mut Context, kind: CommandKind) -> Result<Reply, Domain
     // The reply to a duplicate request may already name the log entry of the original.
     if reply.log_index == 0 {
         reply.log_index = log_index;
-        reply.time = time;
+        reply.decided_at_ms = time;
     }
     if let Some(gift) = reply.gift.as_mut().filter(|_| !shows_secrets) {
         gift.secrets = None;

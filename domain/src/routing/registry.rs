@@ -44,11 +44,11 @@ businesses!(
     gift::GiftPrivacyBusiness,
     gift::TimeZoneMoveBusiness,
     gift::IndexBackfillBusiness,
-    gift::Level4CleanupBusiness,
+    gift::FeatureLevel4MigrationBusiness,
     gift::prepared::PreparedGiftBusiness,
     gift::GiftSupportBusiness,
     gift::UndoRedemptionBusiness,
-    shifts::ShiftBusiness
+    shifts::BulkShiftBusiness
 );
 
 fn decode_and_apply<B: Business>(cx: &mut Context, command: Bytes) -> Result<CommandOutcome<Bytes>, DomainError> {

@@ -34,7 +34,7 @@ pub struct Reply {
     pub log_index: u64,
     /// The time of that entry.
     #[prost(uint64, tag = "7")]
-    pub time: u64,
+    pub decided_at_ms: u64,
     #[prost(message, optional, tag = "8")]
     pub shop: Option<Shop>,
     /// The terminal, without secrets.
@@ -53,7 +53,12 @@ impl Reply {
     /// Decodes the answer of the business `B`. This can fail if another business or an incompatible build answered.
     pub fn decode_business_answer<B: Business>(self) -> Result<CommandOutcome<B::Answer>, prost::DecodeError> {
         let answer = B::Answer::decode(self.business_answer)?;
-        Ok(CommandOutcome { answer, replayed: self.replayed, log_index: self.log_index, decided_at_ms: self.time })
+        Ok(CommandOutcome {
+            answer,
+            replayed: self.replayed,
+            log_index: self.log_index,
+            decided_at_ms: self.decided_at_ms,
+        })
     }
 }
 
@@ -65,7 +70,7 @@ struct BusinessReply {
     #[prost(uint64, tag = "6")]
     log_index: u64,
     #[prost(uint64, tag = "7")]
-    time: u64,
+    decided_at_ms: u64,
     #[prost(bytes = "bytes", tag = "11")]
     business_answer: Bytes,
 }
@@ -74,12 +79,12 @@ struct BusinessReply {
 pub(crate) fn encode_business_reply(
     CommandOutcome { answer, replayed, log_index, decided_at_ms: time }: CommandOutcome<Bytes>,
 ) -> Vec<u8> {
-    BusinessReply { replayed, log_index, time, business_answer: answer }.encode_to_vec()
+    BusinessReply { replayed, log_index, decided_at_ms: time, business_answer: answer }.encode_to_vec()
 }
 
 impl<A: Into<Reply>> From<CommandOutcome<A>> for Reply {
     fn from(CommandOutcome { answer, replayed, log_index, decided_at_ms: time }: CommandOutcome<A>) -> Reply {
-        Reply { replayed, log_index, time, ..answer.into() }
+        Reply { replayed, log_index, decided_at_ms: time, ..answer.into() }
     }
 }
 
@@ -105,5 +110,5 @@ answers! {
     Gift: |gift| { gift: Some(gift) },
     (Gift, SendTurn): |(gift, turn)| { gift: Some(gift), turn: Some(turn) },
     Terminal: |terminal| { terminal: Some(terminal) },
-    (AttemptDecision, Option<Terminal>): |(verdict, known_terminal)| { terminal_decision: Some(verdict), terminal: known_terminal },
+    (AttemptDecision, Option<Terminal>): |(decision, known_terminal)| { terminal_decision: Some(decision), terminal: known_terminal },
 }

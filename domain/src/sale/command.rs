@@ -7,7 +7,7 @@ use bytes::Bytes;
 use scheduler::command::LocalTime;
 
 use super::ordering::order_record::Order;
-use super::ordering::tally::Tally;
+use super::ordering::tally::UnloggedOrderTally;
 use super::record::{Item, ItemCounts, Sale};
 use super::waiting_line::line_record::{LineCounters, Place};
 use crate::base::secret::HashedAndEncryptedSecret;
@@ -39,7 +39,7 @@ pub enum CommandKind {
     PlaceOrder(PlaceOrder),
     /// Adds to the counts of the orders that the leader answered without a log entry of their own.
     #[prost(message, tag = "5")]
-    Tally(Tally),
+    UnloggedOrderTally(UnloggedOrderTally),
     /// Uses a voucher.
     #[prost(message, tag = "6")]
     UseVoucher(UseVoucher),
@@ -57,7 +57,7 @@ pub enum CommandKind {
     ExpireOrder(ExpireOrder),
     /// Changes a user's place in the line.
     #[prost(message, tag = "11")]
-    MoveInLine(MoveInLine),
+    ChangePlaceInLine(ChangePlaceInLine),
     /// Expires unused offers to enter.
     #[prost(message, tag = "12")]
     ExpireOffers(ExpireOffers),
@@ -213,7 +213,7 @@ pub enum LineAction {
 
 /// Changes a user's place in the line.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct MoveInLine {
+pub struct ChangePlaceInLine {
     #[prost(string, tag = "1")]
     pub sale: String,
     #[prost(string, tag = "2")]
@@ -268,7 +268,7 @@ pub struct UseVoucher {
     pub amount_won: u64,
     /// The id of the caller's API key; empty: none.
     #[prost(string, tag = "5")]
-    pub key_id: String,
+    pub api_key_id: String,
     /// Present if that API key has the role `shop`.
     #[prost(message, optional, tag = "6")]
     pub shop_key: Option<ShopApiKey>,

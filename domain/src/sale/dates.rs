@@ -71,7 +71,7 @@ impl FormerDates {
 
 impl Item {
     /// Returns the dates that this version of the sale has replaced, if the item had sold or held tickets at that time.
-    pub fn dates_replaced_by(&self, version: u64) -> Option<&FormerDates> {
+    pub fn dates_replaced_in_version(&self, version: u64) -> Option<&FormerDates> {
         self.former_dates
             .last()
             .filter(|former| self.ticket_dates_ever_changed && former.replaced_by_version == version)
@@ -79,12 +79,12 @@ impl Item {
 
     /// Returns the expiry of a voucher that is issued at this time: the latest under all dates that the item has had
     /// since the order was placed.
-    pub(super) fn most_generous_voucher_expiry(&self, order: &Order, issued_at: Timestamp) -> u64 {
-        let former = self.former_dates_of(order).map(|former| former.voucher_expiry(issued_at));
+    pub(super) fn latest_voucher_expiry_since_ordered(&self, order: &Order, issued_at: Timestamp) -> u64 {
+        let former = self.former_dates_kept_by(order).map(|former| former.voucher_expiry(issued_at));
         former.fold(self.voucher_expiry(issued_at), u64::max)
     }
 
-    fn former_dates_of(&self, order: &Order) -> impl Iterator<Item = &FormerDates> {
+    fn former_dates_kept_by(&self, order: &Order) -> impl Iterator<Item = &FormerDates> {
         let covers = |former: &&FormerDates| {
             (former.last_order_before_mistake + 1..=former.last_order_number).contains(&order.number)
         };
@@ -156,7 +156,7 @@ pub(super) fn apply_item_dates(item: &Item, order: &mut Order) {
         return;
     }
     let issued_at =
-        if item.ticket_dates_ever_changed { order.placed_at.max(order.paying_since) } else { order.placed_at };
+        if item.ticket_dates_ever_changed { order.placed_at.max(order.payment_started_at) } else { order.placed_at };
     let issued_at = Timestamp::from_millis(issued_at);
     let latest_start = latest_show_start(item, order, issued_at);
     if item.starts_at != stored_start || latest_start > stored_start {
@@ -164,7 +164,7 @@ pub(super) fn apply_item_dates(item: &Item, order: &mut Order) {
         terms.starts_at = item.starts_at;
         terms.latest_show_start = terms.latest_show_start.max(latest_start);
     }
-    let expires_at = item.most_generous_voucher_expiry(order, issued_at);
+    let expires_at = item.latest_voucher_expiry_since_ordered(order, issued_at);
     // Only changes at feature level 3 could shorten the validity, unless they left the tickets without any date.
     let has_date = item.starts_at != 0 || item.valid_until != 0;
     let may_shrink = item.ticket_dates_ever_changed && item.former_dates.is_empty() && has_date;
@@ -180,12 +180,12 @@ fn latest_show_start(item: &Item, order: &Order, issued_at: Timestamp) -> u64 {
     // `refund_steps` is the schedule of refunded percentages, by the number of days before the show.
     let (stored_start, has_refund_steps) =
         order.refund_terms.as_ref().map_or((0, false), |terms| (terms.starts_at, !terms.refund_steps.is_empty()));
-    let latest = item.former_dates_of(order).map(|former| former.starts_at).fold(stored_start, u64::max);
+    let latest = item.former_dates_kept_by(order).map(|former| former.starts_at).fold(stored_start, u64::max);
     if stored_start != 0 || has_refund_steps || latest == 0 && item.starts_at == 0 {
         return latest;
     }
     // A voucher that was bought without a start could be cancelled until it expired.
-    let undated = item.former_dates_of(order).take_while(|former| former.starts_at == 0);
+    let undated = item.former_dates_kept_by(order).take_while(|former| former.starts_at == 0);
     let stored = order.vouchers.first().map_or(0, |voucher| voucher.expires_at);
     undated.map(|former| former.voucher_expiry(issued_at).max(stored)).fold(latest, u64::max)
 }
@@ -211,7 +211,7 @@ pub(super) fn row_without_provisional_dates(
     let mut row = Order { refund_terms: stored.refund_terms.clone(), ..order.clone() };
     for (unit, voucher) in row.vouchers.iter_mut().enumerate() {
         let firm_expiry = if stored.state() == OrderState::Pending {
-            item.former_dates_of(order).map(|former| former.voucher_expiry(cx.now())).max()
+            item.former_dates_kept_by(order).map(|former| former.voucher_expiry(cx.now())).max()
         } else {
             stored.vouchers.get(unit).map(|stored| stored.expires_at)
         };
@@ -236,15 +236,17 @@ struct DatesJson<'a> {
 }
 
 /// Schedules an event in the item's topic, if this version of the sale has changed the dates of its tickets.
-pub(super) fn schedule_dates_changed_event(
+pub(super) fn schedule_event_if_dates_changed(
     cx: &mut Context,
     sale: &str,
     item: &Item,
     version: u64,
 ) -> Result<(), DomainError> {
-    let Some(former) = item.dates_replaced_by(version).filter(|_| !item.topic.is_empty()) else { return Ok(()) };
+    let Some(former) = item.dates_replaced_in_version(version).filter(|_| !item.topic.is_empty()) else {
+        return Ok(());
+    };
     let name = "item.dates_changed";
-    let format_time = |ms: u64| (ms != 0).then(|| event::rfc3339(ms));
+    let format_time = |ms: u64| (ms != 0).then(|| event::format_rfc3339(ms));
     let payload = event::encode_json(&DatesJson {
         event: name,
         sale_id: sale,
@@ -253,7 +255,7 @@ pub(super) fn schedule_dates_changed_event(
         former_starts_at: format_time(former.starts_at),
         version: version.to_string(),
     })?;
-    let subject = subject::of_sale(sale);
+    let subject = subject::id_of_sale(sale);
     // The `purpose` only distinguishes the event's trigger from the sale's other triggers.
     event::schedule(cx, SellerEvent { name, subject: &subject, purpose: Purpose::Notify, topic: &item.topic, payload })
 }

@@ -33,24 +33,29 @@ const HISTORY_ROWS_PER_BATCH: usize = 50;
 /// Writes a changed sale, admits users if there is room, and reschedules its housekeeping.
 pub(super) fn save_and_reschedule(cx: &mut Context, mut sale: Sale) -> Result<(), DomainError> {
     triggers::cancel_if_possible(cx, &sale.housekeeping_trigger_id)?;
-    line::admit_waiting(cx, &sale)?;
+    line::make_offers_to_waiting_users(cx, &sale)?;
     // Users may still be waiting although the line was removed from the sale's settings.
     let has_line = sale.line.is_some() || line::read_counters(cx, cx.namespace(), &sale.id)?.waiting_count() > 0;
     let opens_later = has_line && cx.now().as_millis() < sale.opens_at;
     let due = if opens_later { sale.opens_at } else { cleanup_starts_at(&sale) };
-    schedule_next(cx, &mut sale, due, Housekeeping::default())
+    schedule_batch_and_save_sale(cx, &mut sale, due, Housekeeping::default())
 }
 
 fn cleanup_starts_at(sale: &Sale) -> u64 {
     sale.closes_at.saturating_add(DAY_MS)
 }
 
-fn schedule_next(cx: &mut Context, sale: &mut Sale, due: u64, progress: Housekeeping) -> Result<(), DomainError> {
+fn schedule_batch_and_save_sale(
+    cx: &mut Context,
+    sale: &mut Sale,
+    due: u64,
+    progress: Housekeeping,
+) -> Result<(), DomainError> {
     let command =
         CommandKind::Housekeeping(Housekeeping { sale: sale.id.clone(), sale_version: sale.version, ..progress });
     let due = due.min(cx.now().as_millis() + YEAR_MS);
     sale.housekeeping_trigger_id =
-        timer::schedule_command(cx, &subject::of_sale(&sale.id), Purpose::Housekeeping, due, command)?;
+        timer::schedule_command(cx, &subject::id_of_sale(&sale.id), Purpose::Housekeeping, due, command)?;
     cx.put(&keys::sale(cx.namespace(), &sale.id), sale)
 }
 
@@ -66,27 +71,27 @@ pub(super) fn run_batch(cx: &mut Context, mut sale: Sale, mut progress: Housekee
     }
     // The blocks are the bitmaps of the users who left the line. Each call returns whether it deleted anything.
     if delete_some_places(cx, &sale, &mut progress)? || departures::delete_some_bitmap_blocks(cx, &sale.id)? {
-        return schedule_next(cx, &mut sale, now, progress);
+        return schedule_batch_and_save_sale(cx, &mut sale, now, progress);
     }
     let keep_ms = u64::from(if sale.keep_days == 0 { DEFAULT_ORDER_RETENTION_DAYS } else { sale.keep_days }) * DAY_MS;
     let retention_ends_at = sale.closes_at + keep_ms;
     if now < retention_ends_at {
-        return schedule_next(cx, &mut sale, retention_ends_at, Housekeeping::default());
+        return schedule_batch_and_save_sale(cx, &mut sale, retention_ends_at, Housekeeping::default());
     }
-    let orders = read::orders(cx, cx.namespace(), &sale.id, &progress.after_order, ORDERS_PER_BATCH)?;
+    let orders = read::list_orders(cx, cx.namespace(), &sale.id, &progress.after_order, ORDERS_PER_BATCH)?;
     let has_more = orders.len() == ORDERS_PER_BATCH;
     for order in orders {
         let id = order.id.clone();
         // False means that this order needs another batch.
         if !delete_order_if_old(cx, order, keep_ms)? {
-            return schedule_next(cx, &mut sale, now, progress);
+            return schedule_batch_and_save_sale(cx, &mut sale, now, progress);
         }
         progress.after_order = id;
     }
     if has_more {
-        schedule_next(cx, &mut sale, now, progress)
+        schedule_batch_and_save_sale(cx, &mut sale, now, progress)
     } else {
-        schedule_next(cx, &mut sale, now + YEAR_MS, Housekeeping::default())
+        schedule_batch_and_save_sale(cx, &mut sale, now + YEAR_MS, Housekeeping::default())
     }
 }
 
@@ -99,15 +104,15 @@ fn delete_some_places(cx: &mut Context, sale: &Sale, progress: &mut Housekeeping
     let places: Vec<Place> = stored::scan(cx, "place", &from, &to, PLACES_PER_BATCH)?;
     let Some(last) = places.last() else { return Ok(false) };
     progress.after_user.clone_from(&last.user);
-    let mut line = line::read_counters(cx, namespace, &sale.id)?;
-    line.clear_waiting_and_offers();
+    let mut line_counters = line::read_counters(cx, namespace, &sale.id)?;
+    line_counters.clear_waiting_and_offers();
     for place in &places {
         if place.state() == PlaceState::Active {
-            line.record_active_user_left(cx.now());
+            line_counters.record_active_user_left(cx.now());
         }
         cx.delete(&keys::place_in_line(namespace, &sale.id, &place.user))?;
     }
-    cx.put(&keys::line_counters(namespace, &sale.id), &line)?;
+    cx.put(&keys::line_counters(namespace, &sale.id), &line_counters)?;
     Ok(true)
 }
 
@@ -120,8 +125,8 @@ fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Resu
     let has_balance = order.vouchers.iter().any(|voucher| voucher.revoked_at == 0 && voucher.balance_won() > 0);
     // So can the price of a ticket whose show waits for a new date.
     let is_postponed = cx.has_feature_level_4()
-        && order.refund_terms.as_ref().is_some_and(RefundTerms::is_postponed)
-        && order.vouchers.iter().any(|voucher| voucher.revoked_at == 0 && !voucher.is_used());
+        && order.refund_terms.as_ref().is_some_and(RefundTerms::is_postponed_without_date)
+        && order.vouchers.iter().any(|voucher| voucher.revoked_at == 0 && !voucher.has_unreturned_use());
     let keep_ms = if has_balance || is_postponed {
         keep_ms.max(u64::from(DEFAULT_ORDER_RETENTION_DAYS) * DAY_MS)
     } else {
@@ -139,18 +144,18 @@ fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Resu
     if !delete_some_history(cx, &order)? {
         return Ok(false);
     }
-    voucher::delete_all(cx, &mut order)?;
+    voucher::delete_all_of_order(cx, &mut order)?;
     // Before feature level 4, the event texts are the only record of a manual refund.
     payment::archive_and_delete(cx, &order.sale_and_order_id(), order.events.iter().map(|event| event.what.as_str()))?;
     cx.delete(&keys::buyer_units(namespace, &order.sale, &order.item_storage_name(), &order.user))?;
-    cx.delete(&keys::order_of_user(namespace, &order.user, Generation::from_number(order.created_generation)))?;
+    cx.delete(&keys::user_order_index(namespace, &order.user, Generation::from_number(order.created_generation)))?;
     cx.delete(&keys::order(namespace, &order.sale, &order.id))?;
     Ok(true)
 }
 
 /// Deletes some of an order's idempotency records and archived voucher uses. Returns whether none is left.
 fn delete_some_history(cx: &mut Context, order: &Order) -> Result<bool, DomainError> {
-    for table in [keys::IDEMPOTENCY_RECORD, keys::VOUCHER_REQUEST, keys::VOUCHER_USE] {
+    for table in [keys::IDEMPOTENCY_RECORD, keys::VOUCHER_USE_REQUEST_ID, keys::ARCHIVED_VOUCHER_USE] {
         let row_keys = cx.first_keys(
             keys::sale_or_subject_range(table, cx.namespace(), &order.sale_and_order_id()),
             HISTORY_ROWS_PER_BATCH,

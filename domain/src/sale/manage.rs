@@ -26,14 +26,14 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
     }
     items.sort_by(|one, other| one.id.cmp(&other.id));
     let namespace = cx.namespace();
-    let before = read::get(cx, namespace, &sale.id)?;
+    let before = read::get_with_items(cx, namespace, &sale.id)?;
     let stored_version = before.as_ref().and_then(|before| before.sale.as_ref()).map_or(0, |sale| sale.version);
     let stored_items = before.as_ref().map(|before| before.items.as_slice()).unwrap_or_default();
     sale.version = stored_version;
     let old_sale = before.as_ref().and_then(|before| before.sale.clone()).unwrap_or_default();
     sale.housekeeping_trigger_id.clone_from(&old_sale.housekeeping_trigger_id);
     let stays_sold_out = sale.close_when_sold_out && sale.opens_at == old_sale.opens_at;
-    sale.sold_out_at = if stays_sold_out { old_sale.sold_out_at } else { 0 };
+    sale.closed_as_sold_out_at = if stays_sold_out { old_sale.closed_as_sold_out_at } else { 0 };
     // If the stored sale is open although it is sold out, an operator has reopened it. This command must not close it.
     let is_kept_open = sold_out::should_close(cx, &old_sale)?;
     // Each item records the changes of its dates. `stored_version + 1` is the version that the sale is about to get.
@@ -63,10 +63,10 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
     sale.version = stored_version + 1;
     for item in &items {
         cx.put(&keys::item_of_sale(namespace, &sale.id, &item.id), item)?;
-        dates::schedule_dates_changed_event(cx, &sale.id, item, sale.version)?;
+        dates::schedule_event_if_dates_changed(cx, &sale.id, item, sale.version)?;
     }
     if !is_kept_open && sold_out::should_close(cx, &sale)? {
-        sale.sold_out_at = cx.now().as_millis();
+        sale.closed_as_sold_out_at = cx.now().as_millis();
     }
     // Also schedules the sale's housekeeping trigger, which starts admission from the waiting room, and later deletes
     // old rows.
@@ -150,10 +150,10 @@ fn item_has_orders_error(item: &str, counts: &ItemCounts) -> Refusal {
 }
 
 pub(super) fn open(cx: &mut Context, command: OpenSale) -> Result<CommandOutcome<Answer>, DomainError> {
-    let before = find_sale(cx, &command.sale)?;
+    let before = require_sale(cx, &command.sale)?;
     let now = cx.now().as_millis();
     let state = before.state(cx.now());
-    let mut sale = Sale { sold_out_at: 0, ..before.clone() };
+    let mut sale = Sale { closed_as_sold_out_at: 0, ..before.clone() };
     if state != State::Open {
         sale.opens_at = now;
         sale.opens_at_local = None;
@@ -174,12 +174,12 @@ pub(super) fn open(cx: &mut Context, command: OpenSale) -> Result<CommandOutcome
 }
 
 pub(super) fn close(cx: &mut Context, command: &CloseSale) -> Result<CommandOutcome<Answer>, DomainError> {
-    let before = find_sale(cx, &command.sale)?;
+    let before = require_sale(cx, &command.sale)?;
     let mut sale = before.clone();
     if cx.now().as_millis() < before.closes_at {
         sale.closes_at = cx.now().as_millis();
         sale.closes_at_local = None;
-        sale.sold_out_at = 0;
+        sale.closed_as_sold_out_at = 0;
         if sale.opens_at >= sale.closes_at {
             // Keep the sale valid, so that a caller can read it and put it again.
             sale.opens_at = sale.closes_at.saturating_sub(1);
@@ -198,12 +198,12 @@ fn save_if_changed(cx: &mut Context, before: &Sale, mut sale: Sale) -> Result<Co
     Ok(CommandOutcome { replayed: is_unchanged, ..sale_answer(cx, &sale.id)? })
 }
 
-pub(super) fn find_sale(cx: &Context, id: &str) -> Result<Sale, DomainError> {
+pub(super) fn require_sale(cx: &Context, id: &str) -> Result<Sale, DomainError> {
     let sale: Option<Sale> = stored::read(cx, "sale", &keys::sale(cx.namespace(), id))?;
     Ok(sale.ok_or_else(|| Refusal::not_found("sale"))?)
 }
 
 /// Returns the sale with its items as the answer.
 fn sale_answer(cx: &Context, id: &str) -> Result<CommandOutcome<Answer>, DomainError> {
-    Ok(CommandOutcome::applied(read::get(cx, cx.namespace(), id)?.unwrap_or_default()))
+    Ok(CommandOutcome::applied(read::get_with_items(cx, cx.namespace(), id)?.unwrap_or_default()))
 }

@@ -33,8 +33,8 @@ mod waiting_line;
 pub use crate::redemption::ShopApiKey;
 pub use availability::Availability;
 pub use command::{
-    Answer, CancelOrder, CloseSale, Command, CommandKind, DecideOrder, ExpireOffers, ExpireOrder, ExtendVoucher,
-    Housekeeping, ItemWithCounts, LineAction, MoveInLine, OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder,
+    Answer, CancelOrder, ChangePlaceInLine, CloseSale, Command, CommandKind, DecideOrder, ExpireOffers, ExpireOrder,
+    ExtendVoucher, Housekeeping, ItemWithCounts, LineAction, OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder,
     ReissueVoucher, ReturnVoucher, UseVoucher,
 };
 pub use dates::FormerDates;
@@ -46,14 +46,14 @@ pub use ordering::order_record::{Event, Order, OrderState, Voucher, VoucherState
 pub(crate) use ordering::payment_hooks::{OrderPaymentHooks, handle_order_dead_letter};
 pub use ordering::payment_metrics::{UnknownPaymentTotals, payment_outcome_counts, unknown_payment_totals};
 pub use ordering::quote::{CancelQuote, quote_cancellation};
-pub use ordering::rejections::{REJECTIONS_PER_EVENT_MAX, RejectedOrder, is_reported_to_seller};
-pub use ordering::tally::{Tally, TallyOfItem};
+pub use ordering::rejections::{REJECTIONS_PER_EVENT_MAX, RejectedOrder, is_rejection_reported_to_seller};
+pub use ordering::tally::{TallyOfItem, UnloggedOrderTally};
 pub use ordering::transition::order_watch_id;
 // When a hold ends, a payment whose trigger no executor has received can still be withdrawn.
 pub use ordering::withdrawal::find_capture_trigger_to_withdraw;
 pub use read::{
-    VoucherWithOrder, find_in_all_namespaces, get, item, item_stocks, list, order, orders, orders_in_review,
-    orders_of_user, voucher_by_code_hash,
+    VoucherWithOrder, find_in_all_namespaces, get_item, get_order, get_with_items, items_with_counts, list,
+    list_orders, orders_in_review, orders_of_user, voucher_by_code_hash,
 };
 pub use record::{Item, ItemCounts, RejectionCount, Sale, State};
 pub use seating::seat_map::SeatBlock;
@@ -90,20 +90,20 @@ impl Business for SaleBusiness {
             Some(CommandKind::Close(command)) => manage::close(cx, &command),
             Some(CommandKind::PlaceOrder(command)) => ordering::order::place_order(cx, command),
             // A tally counts the orders that the leader answered without a log entry.
-            Some(CommandKind::Tally(command)) => ordering::tally::add_to_counts(cx, command),
+            Some(CommandKind::UnloggedOrderTally(command)) => ordering::tally::add_to_counts(cx, command),
             Some(CommandKind::UseVoucher(command)) => vouchers::voucher::redeem(cx, command),
             Some(CommandKind::ReturnVoucher(command)) => vouchers::voucher::return_use(cx, &command),
             Some(CommandKind::PayOrder(command)) => ordering::pay::pay(cx, command),
             Some(CommandKind::CancelOrder(command)) => ordering::cancel::cancel(cx, &command),
             Some(CommandKind::ExpireOrder(command)) => ordering::payment_hooks::end_hold(cx, &command),
             // A user joins the line, enters or leaves, or the user's time to order is up.
-            Some(CommandKind::MoveInLine(command)) => waiting_line::line::apply(cx, &command),
+            Some(CommandKind::ChangePlaceInLine(command)) => waiting_line::line::apply(cx, &command),
             Some(CommandKind::ExpireOffers(command)) => {
-                waiting_line::line::expire_offers(cx, &manage::find_sale(cx, &command.sale)?)
+                waiting_line::line::expire_offers(cx, &manage::require_sale(cx, &command.sale)?)
                     .map(|()| CommandOutcome::default())
             }
             Some(CommandKind::Housekeeping(command)) => {
-                housekeeping::run_batch(cx, manage::find_sale(cx, &command.sale)?, command)
+                housekeeping::run_batch(cx, manage::require_sale(cx, &command.sale)?, command)
                     .map(|()| CommandOutcome::default())
             }
             Some(CommandKind::DecideOrder(_) | CommandKind::RefundOrder(_) | CommandKind::ExtendVoucher(_))
@@ -123,7 +123,7 @@ impl Business for SaleBusiness {
         // Only these commands are frequent enough to make prefetching worthwhile.
         match &command.kind {
             Some(CommandKind::PlaceOrder(command)) => ordering::order::prefetch_keys(command, namespace, prefetch_key),
-            Some(CommandKind::MoveInLine(command)) => {
+            Some(CommandKind::ChangePlaceInLine(command)) => {
                 prefetch_key(keys::place_in_line(namespace, &command.sale, &command.user))
             }
             _ => {}

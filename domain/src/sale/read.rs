@@ -10,15 +10,15 @@ use super::seating::{show, storage_names};
 use crate::base::{keys, stored, subject};
 
 /// Returns a sale with its items.
-pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Answer>, StoreError> {
+pub fn get_with_items(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Answer>, StoreError> {
     let Some(sale) = stored::read(rows, "sale", &keys::sale(namespace, id))? else { return Ok(None) };
-    let items = item_stocks(rows, namespace, id)?;
+    let items = items_with_counts(rows, namespace, id)?;
     let line_counters = stored::read(rows, "line", &keys::line_counters(namespace, id))?;
     Ok(Some(Answer { sale: Some(sale), items, line_counters, ..Answer::default() }))
 }
 
 /// Returns the items of a sale with their counters, in the order of their ids.
-pub fn item_stocks(rows: &dyn Read, namespace: &str, id: &str) -> Result<Vec<ItemWithCounts>, StoreError> {
+pub fn items_with_counts(rows: &dyn Read, namespace: &str, id: &str) -> Result<Vec<ItemWithCounts>, StoreError> {
     let mut stocks = Vec::new();
     for item in items(rows, namespace, id)? {
         let counts: Option<ItemCounts> = stored::read(rows, "counts", &keys::item_counts(namespace, id, &item.id))?;
@@ -33,7 +33,7 @@ pub fn item_stocks(rows: &dyn Read, namespace: &str, id: &str) -> Result<Vec<Ite
 }
 
 /// Returns an item of a sale.
-pub fn item(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<Option<Item>, StoreError> {
+pub fn get_item(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<Option<Item>, StoreError> {
     stored::read(rows, "item", &keys::item_of_sale(namespace, sale, id))
 }
 
@@ -78,7 +78,7 @@ pub fn find_in_all_namespaces(
 }
 
 /// Returns an order.
-pub fn order(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<Option<Order>, StoreError> {
+pub fn get_order(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<Option<Order>, StoreError> {
     let stored_order = stored::read(rows, "order", &keys::order(namespace, sale, id))?;
     stored_order.map(|order| update_from_item(rows, namespace, order)).transpose()
 }
@@ -86,7 +86,7 @@ pub fn order(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<O
 /// Copies the current [dates](dates::apply_item_dates) and show (the performance) of its item into an order of tickets.
 /// They may have changed since the order was stored.
 fn update_from_item(rows: &dyn Read, namespace: &str, mut order: Order) -> Result<Order, StoreError> {
-    if let Some(item) = item(rows, namespace, &order.sale, &order.item)? {
+    if let Some(item) = get_item(rows, namespace, &order.sale, &order.item)? {
         dates::apply_item_dates(&item, &mut order);
         storage_names::apply_item_show(&item, &mut order);
     }
@@ -94,7 +94,13 @@ fn update_from_item(rows: &dyn Read, namespace: &str, mut order: Order) -> Resul
 }
 
 /// Returns at most `max` orders of a sale whose ids follow `after`, in order.
-pub fn orders(rows: &dyn Read, namespace: &str, sale: &str, after: &str, max: usize) -> Result<Vec<Order>, StoreError> {
+pub fn list_orders(
+    rows: &dyn Read,
+    namespace: &str,
+    sale: &str,
+    after: &str,
+    max: usize,
+) -> Result<Vec<Order>, StoreError> {
     let (mut from, to) = keys::sale_or_subject_range(keys::ORDER, namespace, sale);
     if !after.is_empty() {
         from = keys::order(namespace, sale, after);
@@ -124,7 +130,7 @@ pub fn orders_in_review(rows: &dyn Read, namespace: &str, after: &str, max: usiz
         })?;
     }
     for (sale, id) in order_ids {
-        orders.extend(order(rows, namespace, &sale, &id)?);
+        orders.extend(get_order(rows, namespace, &sale, &id)?);
     }
     Ok(orders)
 }
@@ -140,7 +146,7 @@ pub fn orders_of_user(
 ) -> Result<Vec<Order>, StoreError> {
     let (from, to) = keys::orders_of_user_range(namespace, user, before);
     let locations: Vec<OrderLocation> = stored::scan(rows, "order of a user", &from, &to, max)?;
-    let orders = locations.iter().map(|location| order(rows, namespace, &location.sale, &location.order));
+    let orders = locations.iter().map(|location| get_order(rows, namespace, &location.sale, &location.order));
     Ok(orders.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
 }
 
@@ -176,10 +182,11 @@ pub fn voucher_by_code_hash(
     namespace: &str,
     code_hash: &[u8],
 ) -> Result<Option<VoucherWithOrder>, StoreError> {
-    let location: Option<VoucherLocation> = stored::read(rows, "voucher", &keys::voucher(namespace, code_hash))?;
+    let location: Option<VoucherLocation> =
+        stored::read(rows, "voucher", &keys::voucher_of_code(namespace, code_hash))?;
     let Some(VoucherLocation { sale, order: id, voucher_index }) = location else { return Ok(None) };
     let dangling_index = || StoreError(format!("a voucher of order {id:?} of sale {sale:?} is not there"));
-    let order = order(rows, namespace, &sale, &id)?.ok_or_else(dangling_index)?;
+    let order = get_order(rows, namespace, &sale, &id)?.ok_or_else(dangling_index)?;
     // A code counts as unknown unless its order is completed, cancelled or refunded.
     if !order.is_completed_cancelled_or_refunded() {
         return Ok(None);

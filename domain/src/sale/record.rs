@@ -54,7 +54,7 @@ pub struct Sale {
     pub rejection_topic: String,
     /// The time at which `close_when_sold_out` closed it; 0: it has not, or was reopened. Set by apply.
     #[prost(uint64, tag = "13")]
-    pub sold_out_at: u64,
+    pub closed_as_sold_out_at: u64,
 }
 
 /// Whether a sale accepts orders.
@@ -89,7 +89,7 @@ impl Sale {
 
     /// Returns the time from which orders are rejected: the planned one, unless it has sold out before.
     pub fn effective_closes_at(&self) -> u64 {
-        if self.sold_out_at == 0 { self.closes_at } else { self.closes_at.min(self.sold_out_at) }
+        if self.closed_as_sold_out_at == 0 { self.closes_at } else { self.closes_at.min(self.closed_as_sold_out_at) }
     }
 
     /// Returns the state at `now`.
@@ -208,12 +208,12 @@ impl Item {
 
     /// Returns the cancellation terms that an order copies from the item.
     pub(super) fn refund_terms(&self) -> Option<RefundTerms> {
-        let card_won = if self.gift_card.is_some() { self.price_won } else { 0 };
+        let gift_card_value_won = if self.gift_card.is_some() { self.price_won } else { 0 };
         let terms = RefundTerms {
             starts_at: self.starts_at,
             refund_steps: self.refund_steps.clone(),
             gift_card: self.gift_card.clone(),
-            gift_card_value_won: card_won,
+            gift_card_value_won,
             cancel_terms: self.cancel_terms.clone(),
             // Set only after the show's dates have changed.
             latest_show_start: 0,
@@ -265,13 +265,13 @@ pub struct ItemCounts {
     pub held_units: u32,
     /// Pending orders.
     #[prost(uint64, tag = "6")]
-    pub pending: u64,
+    pub pending_orders: u64,
     /// Failed orders.
     #[prost(uint64, tag = "7")]
-    pub failed: u64,
+    pub failed_orders: u64,
     /// Orders that were cancelled.
     #[prost(uint64, tag = "8")]
-    pub cancelled: u64,
+    pub cancelled_orders: u64,
     /// Orders whose payment has begun and has no result yet.
     #[prost(uint64, tag = "9")]
     pub paying: u64,
@@ -283,7 +283,7 @@ pub struct ItemCounts {
     pub rejected: u64,
     /// Vouchers that were used, fully or in part.
     #[prost(uint32, tag = "12")]
-    pub used: u32,
+    pub used_vouchers: u32,
     /// The sum that was spent of its gift cards.
     #[prost(uint64, tag = "13")]
     pub spent_won: u64,
@@ -302,7 +302,7 @@ impl ItemCounts {
 
     /// Returns the number of complete orders.
     pub fn completed_orders(&self) -> u64 {
-        self.orders_placed.saturating_sub(self.pending + self.failed + self.cancelled)
+        self.orders_placed.saturating_sub(self.pending_orders + self.failed_orders + self.cancelled_orders)
     }
 }
 

@@ -19,7 +19,7 @@ pub(super) fn should_close(cx: &Context, sale: &Sale) -> Result<bool, DomainErro
     if !sale.close_when_sold_out || sale.state(cx.now()) != State::Open {
         return Ok(false);
     }
-    let items = read::item_stocks(cx, cx.namespace(), &sale.id)?;
+    let items = read::items_with_counts(cx, cx.namespace(), &sale.id)?;
     let counts = || items.iter().filter_map(|stock| stock.counts.as_ref());
     let is_unavailable = |stock: &ItemWithCounts| {
         stock.free_units() == 0 || stock.item.as_ref().is_some_and(|item| item.has_show_begun(cx.now()))
@@ -31,7 +31,7 @@ pub(super) fn should_close(cx: &Context, sale: &Sale) -> Result<bool, DomainErro
 
 /// Closes the sale if this order, which is now complete, has sold it out.
 pub(super) fn close_sale_if_sold_out(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
-    let sale = manage::find_sale(cx, &order.sale)?;
+    let sale = manage::require_sale(cx, &order.sale)?;
     if !sale.close_when_sold_out {
         return Ok(());
     }
@@ -40,9 +40,9 @@ pub(super) fn close_sale_if_sold_out(cx: &mut Context, order: &Order) -> Result<
     let key = keys::item_counts(cx.namespace(), &order.sale, &order.item);
     let item = transition::item_of(cx, order)?;
     let counts = cx.get::<ItemCounts>("counts", &key)?.unwrap_or_default();
-    let has_more = counts.held_units > 0 || (item.show.is_empty() && counts.free_units(item.stock) > 0);
-    if has_more || !should_close(cx, &sale)? {
+    let has_unsold_units = counts.held_units > 0 || (item.show.is_empty() && counts.free_units(item.stock) > 0);
+    if has_unsold_units || !should_close(cx, &sale)? {
         return Ok(());
     }
-    cx.put(&keys::sale(cx.namespace(), &order.sale), &Sale { sold_out_at: cx.now().as_millis(), ..sale })
+    cx.put(&keys::sale(cx.namespace(), &order.sale), &Sale { closed_as_sold_out_at: cx.now().as_millis(), ..sale })
 }

@@ -71,7 +71,7 @@ pub struct GiftCardTerms {
 impl RefundTerms {
     /// Returns the terms with the start that is best for the buyer, so that moving a show earlier cuts no refund.
     pub(super) fn with_latest_show_start(self) -> RefundTerms {
-        if self.is_postponed() {
+        if self.is_postponed_without_date() {
             // The next start may be at any time, so not even the expiry of a ticket ends its refund.
             return RefundTerms { latest_show_start: u64::MAX, ..self };
         }
@@ -79,7 +79,7 @@ impl RefundTerms {
     }
 
     /// Returns whether the show had a start, and has none now. Meaningful from feature level 4 on.
-    pub(super) fn is_postponed(&self) -> bool {
+    pub(super) fn is_postponed_without_date(&self) -> bool {
         self.starts_at == 0 && (self.latest_show_start != 0 || !self.refund_steps.is_empty())
     }
 

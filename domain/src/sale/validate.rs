@@ -80,9 +80,9 @@ fn check_item(sale: &Sale, item: &Item, earlier: &[Item]) -> Result<(), Refusal>
     let is_unique = !earlier.iter().any(|other| other.id == item.id);
     require(is_unique, &field("id"), || format!("every id once, got {:?} again", item.id))?;
     require(text::fits_code_point_limit(&item.name, 100), &field("name"), || "at most 100 characters".into())?;
-    check_description(item, earlier, &field(""))?;
+    check_description_and_duration(item, earlier, &field(""))?;
     check_seats(item, &field("seats"))?;
-    check_terms(item, &field(""))?;
+    check_refund_and_card_terms(item, &field(""))?;
     require(item.stock <= STOCK_MAX, &field("stock"), || format!("0 to 10,000,000, got {}", item.stock))?;
     let limit = item.user_limit;
     require((1..=USER_LIMIT_MAX).contains(&limit), &field("user_limit"), || format!("1 to 100, got {limit}"))?;
@@ -128,7 +128,7 @@ fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
 }
 
 /// Checks the description and the show's running time against those of the `earlier` items of the same show.
-fn check_description(item: &Item, earlier: &[Item], prefix: &str) -> Result<(), Refusal> {
+fn check_description_and_duration(item: &Item, earlier: &[Item], prefix: &str) -> Result<(), Refusal> {
     let field = |name: &str| format!("{prefix}{name}");
     require(text::fits_code_point_limit(&item.description, 1_000), &field("description"), || {
         "at most 1,000 characters".into()
@@ -150,7 +150,7 @@ fn check_waiting_line(line: &LineSettings) -> Result<(), Refusal> {
     check_range("sale.line.active_max", line.active_max, 1..=1_000_000)?;
     check_range("sale.line.rejoin_max", line.rejoin_max, 0..=REJOINS_MAX)?;
     check_range("sale.line.waiting_max", line.waiting_max, 1..=10_000_000)?;
-    require(TIME_LIMIT_RANGE_MS.contains(&line.active_for), "sale.line.active_for", || "10 seconds to a day".into())
+    require(TIME_LIMIT_RANGE_MS.contains(&line.active_for_ms), "sale.line.active_for", || "10 seconds to a day".into())
 }
 
 fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
@@ -183,7 +183,7 @@ fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
 
 /// Validates an item's terms for refunds, cancellation and gift cards. A refund step is the percentage that is refunded
 /// until some days before the show starts. `prefix` is the path of the item in the request.
-fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
+fn check_refund_and_card_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
     let field = |name: &str| format!("{prefix}{name}");
     let steps = &item.refund_steps;
     require(steps.is_empty() || item.starts_at != 0, &field("starts_at"), || {
@@ -247,13 +247,13 @@ pub fn validate_order_fields(order: &PlaceOrder) -> Result<(), Refusal> {
 fn check_name(
     field: &str,
     text: &str,
-    min: usize,
-    max: usize,
+    length_min: usize,
+    length_max: usize,
     extra_chars: &[u8],
     expected: &str,
 ) -> Result<(), Refusal> {
     let has_valid_chars = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || extra_chars.contains(&byte));
-    require(has_valid_chars && (min..=max).contains(&text.len()), field, || expected.to_owned())
+    require(has_valid_chars && (length_min..=length_max).contains(&text.len()), field, || expected.to_owned())
 }
 
 fn check_range(field: &str, number: u32, range: RangeInclusive<u32>) -> Result<(), Refusal> {

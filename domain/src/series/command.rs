@@ -19,10 +19,10 @@ pub struct Command {
 pub enum CommandKind {
     /// Creates or changes the series.
     #[prost(message, tag = "2")]
-    Put(Box<Put>),
+    Put(Box<PutSeries>),
     /// Applies the dates that the leader calculated when the timer fired.
     #[prost(message, tag = "3")]
-    Advance(Box<Advance>),
+    Advance(Box<AdvanceSeries>),
     /// Pauses the series, which removes its timer.
     #[prost(message, tag = "4")]
     Pause(()),
@@ -53,7 +53,7 @@ pub struct RunNow {
 
 /// Creates or changes a series.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Put {
+pub struct PutSeries {
     #[prost(message, required, tag = "1")]
     pub settings: Settings,
     /// 0 matches any version.
@@ -74,23 +74,23 @@ pub struct Put {
     pub calendar_change_count: u64,
 }
 
-/// The dates that the leader calculated when a timer fired. In time order: those in `not_run`, then `date_to_run`, then
-/// `next`.
+/// The dates that the leader calculated when a timer fired. In time order: those in `newest_not_run_dates`, then
+/// `date_to_run`, then `next`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Advance {
+pub struct AdvanceSeries {
     /// The id of the timer.
     #[prost(string, tag = "1")]
     pub timer_id: String,
     /// The revision of the series that the dates were calculated from. It grows with every change that invalidates
     /// them.
     #[prost(uint64, tag = "2")]
-    pub revision: u64,
+    pub dates_revision: u64,
     /// The number of dates that do not run, by reason.
     #[prost(message, required, tag = "3")]
     pub not_run_counts: DateCountsByResult,
     /// The newest of those dates.
     #[prost(message, repeated, tag = "4")]
-    pub not_run: Vec<NotRunDate>,
+    pub newest_not_run_dates: Vec<NotRunDate>,
     /// The date to run, subject to the overlap policy, which decides what happens if the previous work has not ended.
     #[prost(message, optional, tag = "5")]
     pub date_to_run: Option<Date>,
@@ -100,7 +100,7 @@ pub struct Advance {
     pub is_catch_up: bool,
     /// The next date; absent if there is none within ten years.
     #[prost(message, optional, tag = "7")]
-    pub next: Option<Date>,
+    pub next_date: Option<Date>,
     /// As in [`PutSeries::calendar_change_count`].
     #[prost(uint64, tag = "8")]
     pub calendar_change_count: u64,
@@ -133,7 +133,7 @@ pub struct MoveNextDate {
     pub timer_id: String,
     /// The revision that was read.
     #[prost(uint64, tag = "2")]
-    pub revision: u64,
+    pub dates_revision: u64,
     /// The next date with its new timestamp.
     #[prost(message, required, tag = "3")]
     pub next: Date,

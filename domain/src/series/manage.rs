@@ -5,7 +5,7 @@
 
 use scheduler::domain::DomainError;
 
-use super::command::{Answer, Exclude, MoveNextDate, Put, Resume};
+use super::command::{Answer, Exclude, MoveNextDate, PutSeries, Resume};
 use super::record::{Date, NotRunReason, Rule, Series, State};
 use super::{consecutive_skips, get, have_calendars_changed, occurrence, save, timer};
 use crate::base::business::CommandOutcome;
@@ -23,8 +23,8 @@ pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
     if tag_id::is_valid(id) { Ok(()) } else { Err(Refusal::invalid(field, tag_id::EXPECTED_FORMAT)) }
 }
 
-pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> CommandResult {
-    if !cx.has_feature_level_3() && !tag_id::is_valid_at_every_level(id) {
+pub(super) fn put(cx: &mut Context, id: &str, put: PutSeries) -> CommandResult {
+    if !cx.has_feature_level_3() && !tag_id::is_valid_before_level_3(id) {
         return Err(Refusal::invalid("series.id", "1 to 64 characters of [A-Za-z0-9._-]").into());
     }
     check_id("series.id", id)?;
@@ -71,16 +71,16 @@ fn switch_to_new_rule(
     let now = cx.now().as_millis();
     if series.state() == State::Active && series.due_date_of_previous_rule.is_none() {
         // A date of the old rule that is already due is carried over, so that the change does not lose it.
-        series.due_date_of_previous_rule = series.next_date.take().filter(|date| date.at <= now);
+        series.due_date_of_previous_rule = series.next_date.take().filter(|date| date.due_ms <= now);
     }
     // The old rule may have advanced since the leader calculated the dates. What it has run must not run again.
     series.handled_until =
-        series.handled_until.max(since).max(series.due_date_of_previous_rule.as_ref().map_or(0, |date| date.at));
-    series.next_date = next.filter(|next| next.at > series.handled_until);
+        series.handled_until.max(since).max(series.due_date_of_previous_rule.as_ref().map_or(0, |date| date.due_ms));
+    series.next_date = next.filter(|next| next.due_ms > series.handled_until);
     if !keeps_dates {
         series.last_handled_date_name.clear();
     } else if let Some(carried) = &series.due_date_of_previous_rule {
-        series.last_handled_date_name.clone_from(&carried.name);
+        series.last_handled_date_name.clone_from(&carried.local_time);
     }
     series.catch_up_runs_in_a_row = 0;
     if series.state() == State::Paused {
@@ -92,7 +92,7 @@ fn switch_to_new_rule(
 }
 
 pub(super) fn pause(cx: &mut Context, id: &str) -> CommandResult {
-    let mut series = find_unless_ended(cx, id, "PAUSED")?;
+    let mut series = require_unended_series(cx, id, "PAUSED")?;
     if series.state() == State::Paused {
         return answer_unchanged(series);
     }
@@ -103,7 +103,7 @@ pub(super) fn pause(cx: &mut Context, id: &str) -> CommandResult {
 }
 
 pub(super) fn resume(cx: &mut Context, id: &str, resume: Resume) -> CommandResult {
-    let mut series = find_unless_ended(cx, id, "ACTIVE")?;
+    let mut series = require_unended_series(cx, id, "ACTIVE")?;
     if series.state() == State::Active {
         return answer_unchanged(series);
     }
@@ -128,20 +128,22 @@ pub(super) fn resume(cx: &mut Context, id: &str, resume: Resume) -> CommandResul
 }
 
 pub(super) fn exclude(cx: &mut Context, id: &str, Exclude { date, undo }: Exclude) -> CommandResult {
-    let mut series = find(cx, id)?;
+    let mut series = require_series(cx, id)?;
     let now = cx.now().as_millis();
-    match (series.excluded_dates.iter().position(|excluded| excluded.name == date.name), undo) {
+    match (series.excluded_dates.iter().position(|excluded| excluded.local_time == date.local_time), undo) {
         (Some(_), false) | (None, true) => return answer_unchanged(series),
         (Some(index), true) => drop(series.excluded_dates.remove(index)),
-        (None, false) if date.at <= now => {
-            return Err(Refusal::invalid("local_time", format!("a future occurrence, got {}", date.name)).into());
+        (None, false) if date.due_ms <= now => {
+            return Err(Refusal::invalid("local_time", format!("a future occurrence, got {}", date.local_time)).into());
         }
-        (None, false) if series.excluded_dates.iter().filter(|excluded| excluded.at > now).count() >= EXCLUDED_MAX => {
+        (None, false)
+            if series.excluded_dates.iter().filter(|excluded| excluded.due_ms > now).count() >= EXCLUDED_MAX =>
+        {
             let expected = format!("at most {EXCLUDED_MAX} excluded occurrences in a series");
             return Err(Refusal::invalid("local_time", expected).into());
         }
         (None, false) => {
-            let index = series.excluded_dates.partition_point(|excluded| excluded.at <= date.at);
+            let index = series.excluded_dates.partition_point(|excluded| excluded.due_ms <= date.due_ms);
             series.excluded_dates.insert(index, date);
             // Past exclusions are kept for a while, so limit their number too.
             if series.excluded_dates.len() > 2 * EXCLUDED_MAX {
@@ -164,7 +166,7 @@ pub(super) fn move_next_date(cx: &mut Context, id: &str, command: MoveNextDate) 
     let is_as_leader_read_it = |series: &Series| {
         series.state() == State::Active
             && series.timer_id == command.timer_id
-            && series.dates_revision == command.revision
+            && series.dates_revision == command.dates_revision
     };
     let Some(mut series) = get(cx, cx.namespace(), id)?.filter(is_as_leader_read_it) else {
         return Ok(CommandOutcome::replayed(Answer::default()));
@@ -177,12 +179,12 @@ pub(super) fn move_next_date(cx: &mut Context, id: &str, command: MoveNextDate) 
     save_and_answer(cx, series).map(|_| CommandOutcome::applied(Answer::default()))
 }
 
-pub(super) fn find(cx: &Context, id: &str) -> Result<Series, DomainError> {
+pub(super) fn require_series(cx: &Context, id: &str) -> Result<Series, DomainError> {
     get(cx, cx.namespace(), id)?.ok_or_else(|| Refusal::not_found("series").into())
 }
 
-fn find_unless_ended(cx: &Context, id: &str, target_state: &str) -> Result<Series, DomainError> {
-    let series = find(cx, id)?;
+fn require_unended_series(cx: &Context, id: &str, target_state: &str) -> Result<Series, DomainError> {
+    let series = require_series(cx, id)?;
     if series.state() == State::Ended {
         let details = [Detail::text("state", "ENDED"), Detail::text("wanted", target_state)];
         return Err(Refusal::from_public_reason(

@@ -31,15 +31,15 @@ mod timer;
 mod verify;
 mod work;
 
-pub use command::{Advance, Answer, Command, CommandKind, Exclude, MoveNextDate, Put, Resume, RunNow};
+pub use command::{AdvanceSeries, Answer, Command, CommandKind, Exclude, MoveNextDate, PutSeries, Resume, RunNow};
 pub use consecutive_skips::{SKIPS_BEFORE_WARNING, for_each_series_that_keeps_skipping};
 pub use manage::check_id;
 pub use read::{for_each, get, list, not_run_count};
 pub use record::{
-    Date, DateCountsByResult, DaysOff, ManualRun, MissedDatePolicy, NotRunDate, NotRunReason, OverlapPolicy, Rule,
-    RunResult, Series, Settings, State, WorkTemplate,
+    Date, DateCountsByResult, DaysOff, ManualRun, ManualRunResult, MissedDatePolicy, NotRunDate, NotRunReason,
+    OverlapPolicy, Rule, Series, Settings, State, WorkTemplate,
 };
-pub use scheduler::record::SERIES_TOPIC as TIMER_TOPIC;
+pub use scheduler::record::SERIES_TIMER_TOPIC as TIMER_TOPIC;
 pub(crate) use timer::replace_dead_lettered_timer;
 pub use timer::series_id_of_timer;
 pub use verify::verify;

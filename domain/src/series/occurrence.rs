@@ -6,7 +6,7 @@
 
 use scheduler::domain::DomainError;
 
-use super::command::Advance;
+use super::command::AdvanceSeries;
 use super::record::{Date, NotRunDate, NotRunReason, OverlapPolicy, Series, State};
 use super::{NOT_RUN_LIST_MAX, consecutive_skips, get, have_calendars_changed, save, timer, work_schedule_command};
 use crate::base::context::Context;
@@ -22,7 +22,7 @@ const DAY_CHARS: usize = 10;
 
 /// Applies the dates that the leader calculated. This is never rejected, because the series would be left without a
 /// timer.
-pub(super) fn apply_advance(cx: &mut Context, id: &str, advance: Advance) -> Result<(), DomainError> {
+pub(super) fn apply_advance(cx: &mut Context, id: &str, advance: AdvanceSeries) -> Result<(), DomainError> {
     let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer_id == advance.timer_id) else {
         return Ok(());
     };
@@ -36,7 +36,7 @@ pub(super) fn apply_advance(cx: &mut Context, id: &str, advance: Advance) -> Res
         }
         State::Ended => remove_at,
         // The dates were calculated from outdated data. A timer that is due at once makes the leader calculate again.
-        State::Active if series.dates_revision != advance.revision => now,
+        State::Active if series.dates_revision != advance.dates_revision => now,
         State::Active if have_calendars_changed(cx, &series.settings.rule, advance.calendar_change_count)? => now,
         State::Active => handle_dates(cx, &mut series, advance)?,
     };
@@ -45,7 +45,7 @@ pub(super) fn apply_advance(cx: &mut Context, id: &str, advance: Advance) -> Res
 }
 
 /// Handles the dates, and returns when the next timer is due.
-fn handle_dates(cx: &mut Context, series: &mut Series, mut dates: Advance) -> Result<u64, DomainError> {
+fn handle_dates(cx: &mut Context, series: &mut Series, mut dates: AdvanceSeries) -> Result<u64, DomainError> {
     let now = cx.now().as_millis();
     if series.date_awaiting_previous_work.is_some()
         && overlap_policy_allows_start(cx, series)?
@@ -56,7 +56,7 @@ fn handle_dates(cx: &mut Context, series: &mut Series, mut dates: Advance) -> Re
     for reason in NotRunReason::ALL {
         count_not_run(cx, series, reason, *dates.not_run_counts.counter_mut(reason))?;
     }
-    for not_run in dates.not_run {
+    for not_run in dates.newest_not_run_dates {
         mark_handled(series, &not_run.date);
         add_to_not_run_list(series, not_run);
     }
@@ -74,20 +74,22 @@ fn handle_dates(cx: &mut Context, series: &mut Series, mut dates: Advance) -> Re
             OverlapPolicy::Skip | OverlapPolicy::Allow => skip_overlapping_date(cx, series, date)?,
         }
     }
-    series.next_date = dates.next;
+    series.next_date = dates.next_date;
     Ok(clean_up_after_dates(series, now))
 }
 
 /// Cleans up after the dates are handled, and returns when the next timer is due.
 fn clean_up_after_dates(series: &mut Series, now: u64) -> u64 {
-    let next = series.next_date.as_ref().map(|next| next.at);
+    let next = series.next_date.as_ref().map(|next| next.due_ms);
     let done_until = series.handled_until;
     // Keep an exclusion until its date can no longer come. Days off, which exist from feature level 3 on, can postpone
     // a date far beyond its timestamp.
     let has_days_off = series.settings.rule.days_off.is_some();
     let last_day = series.last_handled_date_name.get(..DAY_CHARS);
-    let may_move = |date: &Date| has_days_off && date.name.get(..DAY_CHARS) >= last_day;
-    series.excluded_dates.retain(|date| date.at.saturating_add(EXCLUSION_RETENTION_MS) > done_until || may_move(date));
+    let may_move = |date: &Date| has_days_off && date.local_time.get(..DAY_CHARS) >= last_day;
+    series
+        .excluded_dates
+        .retain(|date| date.due_ms.saturating_add(EXCLUSION_RETENTION_MS) > done_until || may_move(date));
     if next.is_none_or(|next| next > now) {
         series.catch_up_runs_in_a_row = 0;
     }
@@ -121,10 +123,10 @@ fn next_overlap_check_at(series: &mut Series, now: u64) -> u64 {
 
 /// Records that a date is handled and must not be considered again.
 fn mark_handled(series: &mut Series, date: &Date) {
-    series.handled_until = series.handled_until.max(date.at);
+    series.handled_until = series.handled_until.max(date.due_ms);
     // A date that was carried over from the previous rule is no progress under the current one.
     if series.due_date_of_previous_rule.take().as_ref() != Some(date) {
-        series.last_handled_date_name.clone_from(&date.name);
+        series.last_handled_date_name.clone_from(&date.local_time);
     }
 }
 
@@ -167,7 +169,7 @@ pub(super) fn record_not_run(
 }
 
 fn add_to_not_run_list(series: &mut Series, not_run: NotRunDate) {
-    let index = series.recent_not_run_dates.partition_point(|listed| listed.date.at <= not_run.date.at);
+    let index = series.recent_not_run_dates.partition_point(|listed| listed.date.due_ms <= not_run.date.due_ms);
     series.recent_not_run_dates.insert(index, not_run);
     if series.recent_not_run_dates.len() > NOT_RUN_LIST_MAX {
         series.recent_not_run_dates.remove(0);

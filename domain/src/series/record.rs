@@ -80,17 +80,17 @@ pub struct Series {
 pub struct ManualRun {
     #[prost(bytes = "bytes", tag = "1")]
     pub request_id: Bytes,
-    #[prost(enumeration = "RunResult", tag = "2")]
+    #[prost(enumeration = "ManualRunResult", tag = "2")]
     pub result: i32,
     /// The id of the work that was started, or that prevented the run.
     #[prost(string, tag = "3")]
-    pub work_id: String,
+    pub started_or_blocking_work_id: String,
 }
 
 /// The result of a manual run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
-pub enum RunResult {
+pub enum ManualRunResult {
     /// The work is scheduled.
     Started = 0,
     /// The work starts when the previous work has ended.
@@ -151,7 +151,7 @@ pub struct Rule {
     /// What happens to a local time that daylight saving time skips or repeats: the number of the public
     /// `LocalTimePolicy`.
     #[prost(int32, tag = "6")]
-    pub clock_change: i32,
+    pub clock_change_policy: i32,
     /// The number of the public `CronDialect`; 0: the text decides. Since feature level 3.
     #[prost(int32, tag = "7")]
     pub dialect: i32,
@@ -240,10 +240,10 @@ pub struct WorkTemplate {
 pub struct Date {
     /// The date as it appears in the id of its work: `2027-02-14T00:00`.
     #[prost(string, tag = "1")]
-    pub name: String,
+    pub local_time: String,
     /// The timestamp.
     #[prost(uint64, tag = "2")]
-    pub at: u64,
+    pub due_ms: u64,
     /// True if a clock change skips or repeats its local time, and the rule rejects such dates.
     #[prost(bool, tag = "3")]
     pub is_rejected_for_clock_change: bool,

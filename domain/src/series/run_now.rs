@@ -7,7 +7,7 @@ use bytes::Bytes;
 use scheduler::domain::DomainError;
 
 use super::command::{Answer, RunNow};
-use super::record::{Date, ManualRun, OverlapPolicy, RunResult, Series, State};
+use super::record::{Date, ManualRun, ManualRunResult, OverlapPolicy, Series, State};
 use super::{consecutive_skips, manage, occurrence, save, timer, work_schedule_command};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
@@ -16,13 +16,17 @@ use crate::base::context::Context;
 const REQUEST_IDS_MAX: usize = 8;
 
 pub(super) fn run_now(cx: &mut Context, id: &str, command: RunNow) -> Result<CommandOutcome<Answer>, DomainError> {
-    let mut series = manage::find(cx, id)?;
+    let mut series = manage::require_series(cx, id)?;
     if let Some(original) = series.manual_runs.iter().find(|run| run.request_id == command.request_id) {
         return Ok(CommandOutcome::replayed(Answer { series: None, manual_run: Some(original.clone()) }));
     }
     let result = start_or_buffer(cx, &mut series)?;
-    let request = Bytes::copy_from_slice(&command.request_id);
-    let run = ManualRun { request_id: request, result: result.into(), work_id: series.latest_work_trigger_id.clone() };
+    let request_id = Bytes::copy_from_slice(&command.request_id);
+    let run = ManualRun {
+        request_id,
+        result: result.into(),
+        started_or_blocking_work_id: series.latest_work_trigger_id.clone(),
+    };
     if !run.request_id.is_empty() {
         if series.manual_runs.len() >= REQUEST_IDS_MAX {
             series.manual_runs.remove(0);
@@ -33,19 +37,19 @@ pub(super) fn run_now(cx: &mut Context, id: &str, command: RunNow) -> Result<Com
     Ok(CommandOutcome::applied(Answer { series: None, manual_run: Some(run) }))
 }
 
-fn start_or_buffer(cx: &mut Context, series: &mut Series) -> Result<RunResult, DomainError> {
+fn start_or_buffer(cx: &mut Context, series: &mut Series) -> Result<ManualRunResult, DomainError> {
     let name = format!("manual-{}", cx.generation().number());
-    let date = Date { name, at: cx.now().as_millis(), ..Date::default() };
+    let date = Date { local_time: name, due_ms: cx.now().as_millis(), ..Date::default() };
     if occurrence::overlap_policy_allows_start(cx, series)? {
         let work = work_schedule_command(cx.namespace(), series, &date);
         series.latest_work_trigger_id.clone_from(&work.id);
         cx.schedule_with_caller_limits(work)?;
         consecutive_skips::reset_count(cx, series)?;
-        return Ok(RunResult::Started);
+        return Ok(ManualRunResult::Started);
     }
     // Only the timer of an active series starts buffered work.
     if series.settings.overlap() != OverlapPolicy::BufferOne || series.state() != State::Active {
-        return Ok(RunResult::Skipped);
+        return Ok(ManualRunResult::Skipped);
     }
     // An occurrence that is buffered already serves this request too.
     if series.date_awaiting_previous_work.is_none() {
@@ -54,5 +58,5 @@ fn start_or_buffer(cx: &mut Context, series: &mut Series) -> Result<RunResult, D
         series.dates_revision += 1;
         timer::replace_for_next_date(cx, series)?;
     }
-    Ok(RunResult::Buffered)
+    Ok(ManualRunResult::Buffered)
 }

@@ -46,7 +46,7 @@ fn report_stray_timers(rows: &dyn Read, namespace: &str, report: &mut dyn FnMut(
                 report(problem(namespace, id, defect, "that timer fires and starts nothing"));
             }
         }
-        cursor = page.next;
+        cursor = page.next_cursor;
         if cursor.is_none() {
             return Ok(());
         }
@@ -54,5 +54,10 @@ fn report_stray_timers(rows: &dyn Read, namespace: &str, report: &mut dyn FnMut(
 }
 
 fn problem(namespace: &str, id: &str, defect: String, consequence: &'static str) -> Problem {
-    Problem { key: keys::series(namespace, id), row: format!("series {namespace}/{id}"), message: defect, consequence }
+    Problem {
+        key: keys::series(namespace, id),
+        row_description: format!("series {namespace}/{id}"),
+        message: defect,
+        consequence,
+    }
 }

@@ -19,9 +19,9 @@ pub fn work_schedule_command(namespace: &str, series: &Series, date: &Date) -> S
     Schedule {
         namespace: namespace.to_owned(),
         // The id ends with the local date and time, such as `2027-02-14T00:00`.
-        id: format!("{WORK_ID_PREFIX}{{{}}}.{}", series.id, date.name),
+        id: format!("{WORK_ID_PREFIX}{{{}}}.{}", series.id, date.local_time),
         topic: template.topic,
-        when: Some(When::At(date.at)),
+        when: Some(When::At(date.due_ms)),
         shard_key: template.shard_key,
         payload: template.payload,
         labels,

@@ -18,7 +18,7 @@ use crate::base::triggers;
 use crate::notification::{Channel, Notice, NotificationKind};
 
 use super::record::{AttemptDecision, AttemptDecisionKind, CountedAttempt, Terminal};
-use super::terminal::{find, save};
+use super::terminal::{get_or_reject, save};
 
 /// The delay of the alert about a lock. A code that is still being looked up may turn out to be valid, which lifts the
 /// lock and cancels the alert.
@@ -74,7 +74,7 @@ pub(crate) fn count_attempt(
     if !matches!(command.request_id.len(), 0 | 16) {
         return Err(Refusal::invalid("request_id", "16 bytes").into());
     }
-    let mut terminal = match find(cx, &command.shop, &command.terminal) {
+    let mut terminal = match get_or_reject(cx, &command.shop, &command.terminal) {
         Ok(terminal) if terminal.revoked_at == 0 => terminal,
         // Do not reveal whether the shop or the terminal is unknown.
         Ok(_) | Err(DomainError::Refused(_)) => return Err(Refusal::terminal_not_authenticated().into()),
@@ -123,7 +123,7 @@ pub(crate) fn forget_attempt(
     cx: &mut Context,
     command: ForgetAttempt,
 ) -> Result<CommandOutcome<Terminal>, DomainError> {
-    let mut terminal = find(cx, &command.shop, &command.terminal)?;
+    let mut terminal = get_or_reject(cx, &command.shop, &command.terminal)?;
     let count_before = terminal.counted_attempts.len();
     terminal.counted_attempts.retain(|attempt| attempt.number != command.attempt_number);
     let replayed = terminal.counted_attempts.len() == count_before;
@@ -135,7 +135,7 @@ pub(crate) fn forget_attempt(
 }
 
 pub(crate) fn unlock(cx: &mut Context, command: UnlockTerminal) -> Result<CommandOutcome<Terminal>, DomainError> {
-    let mut terminal = find(cx, &command.shop, &command.terminal)?;
+    let mut terminal = get_or_reject(cx, &command.shop, &command.terminal)?;
     let replayed = terminal.counted_attempts.is_empty();
     if !replayed {
         terminal.counted_attempts.clear();

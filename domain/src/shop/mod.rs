@@ -1,7 +1,7 @@
 //! Shops, and their terminals: the devices at which they redeem codes.
 //!
 //! Numeric codes are short enough to be guessed with many attempts. So only authenticated terminals can redeem them,
-//! and a terminal is locked after [`FAILURES_MAX`] failures within [`LOCKOUT_WINDOW`].
+//! and a terminal is locked after [`LOCKOUT_FAILURE_COUNT`] failures within [`LOCKOUT_WINDOW`].
 //!
 //! A terminal's failures are stored in its shop's partition, but a code is stored in its gift's partition, so one
 //! command cannot update both. An attempt is therefore counted as a failure before the code is looked up
@@ -19,7 +19,9 @@ mod terminal;
 
 pub use lockout::{CountAttempt, ForgetAttempt, UnlockTerminal};
 pub(crate) use lockout::{count_attempt, forget_attempt, unlock};
-pub use record::{AttemptDecision, AttemptDecisionKind, CountedAttempt, FAILURES_MAX, LOCKOUT_WINDOW, Terminal};
+pub use record::{
+    AttemptDecision, AttemptDecisionKind, CountedAttempt, LOCKOUT_FAILURE_COUNT, LOCKOUT_WINDOW, Terminal,
+};
 pub use terminal::{AddTerminal, RevokeTerminal, TERMINALS_MAX, get_terminal, list_terminals};
 pub(crate) use terminal::{add_terminal, revoke_terminal};
 

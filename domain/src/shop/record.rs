@@ -5,7 +5,7 @@ use bytes::Bytes;
 use scheduler::time::{Delay, Timestamp};
 
 /// The number of counted attempts within [`LOCKOUT_WINDOW`] that locks a terminal.
-pub const FAILURES_MAX: usize = 10;
+pub const LOCKOUT_FAILURE_COUNT: usize = 10;
 /// How long an attempt counts, and how long a lock lasts after the attempt that caused it.
 pub const LOCKOUT_WINDOW: Delay = Delay::from_secs(3_600);
 /// A terminal of a shop.
@@ -67,7 +67,7 @@ impl Terminal {
         match self.locked_until(now) {
             Some(_) => self.counted_attempts.len(),
             // When a lock ends, all attempts that caused it are forgotten.
-            None if self.counted_attempts.len() >= FAILURES_MAX => 0,
+            None if self.counted_attempts.len() >= LOCKOUT_FAILURE_COUNT => 0,
             None => self
                 .counted_attempts
                 .iter()
@@ -80,7 +80,7 @@ impl Terminal {
     pub fn locked_until(&self, now: Timestamp) -> Option<Timestamp> {
         let newest = self.counted_attempts.iter().map(|attempt| attempt.at).max()?;
         let until = Timestamp::from_millis(newest).after(LOCKOUT_WINDOW);
-        (self.counted_attempts.len() >= FAILURES_MAX && until > now).then_some(until)
+        (self.counted_attempts.len() >= LOCKOUT_FAILURE_COUNT && until > now).then_some(until)
     }
 
     /// Drops the attempts that no longer count.
@@ -88,7 +88,7 @@ impl Terminal {
         if self.locked_until(now).is_some() {
             return;
         }
-        if self.counted_attempts.len() >= FAILURES_MAX {
+        if self.counted_attempts.len() >= LOCKOUT_FAILURE_COUNT {
             self.counted_attempts.clear();
             // The alert has been sent by now, or is about to be.
             self.alert_trigger_id.clear();

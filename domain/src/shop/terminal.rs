@@ -86,7 +86,7 @@ pub(crate) fn revoke_terminal(
     cx: &mut Context,
     command: RevokeTerminal,
 ) -> Result<CommandOutcome<Terminal>, DomainError> {
-    let mut terminal = find(cx, &command.shop, &command.terminal)?;
+    let mut terminal = get_or_reject(cx, &command.shop, &command.terminal)?;
     let replayed = terminal.revoked_at != 0;
     if !replayed {
         terminal.revoked_at = cx.now().as_millis();
@@ -97,7 +97,7 @@ pub(crate) fn revoke_terminal(
 }
 
 /// Returns the terminal, or rejects with NOT_FOUND.
-pub(super) fn find(cx: &Context, shop: &str, id: &str) -> Result<Terminal, DomainError> {
+pub(super) fn get_or_reject(cx: &Context, shop: &str, id: &str) -> Result<Terminal, DomainError> {
     let stored = cx.get("terminal", &keys::terminal(cx.namespace(), shop, id))?;
     Ok(stored.ok_or_else(|| Refusal::not_found("terminal"))?)
 }

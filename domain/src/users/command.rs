@@ -65,7 +65,7 @@ pub struct LogIn {
     pub session: Session,
     /// The stored hash that the password was compared with. Absent if a service opens the session without a password.
     #[prost(message, optional, tag = "2")]
-    pub verified_password: Option<PasswordHash>,
+    pub verified_password_hash: Option<PasswordHash>,
 }
 
 /// Blocks or unblocks a user.

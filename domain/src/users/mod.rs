@@ -16,7 +16,7 @@ use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_2;
 
 pub use command::{Answer, Block, Command, CommandKind, LogIn, SignUp};
-pub use record::{Erasure, PasswordHash, Session, User};
+pub use record::{PasswordHash, PendingErasure, Session, User};
 
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
@@ -77,12 +77,12 @@ pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<User>, S
 
 /// Returns the user whose login has this keyed hash.
 pub fn get_by_login_hash(rows: &dyn Read, namespace: &str, login_hash: &[u8]) -> Result<Option<User>, StoreError> {
-    let id: Option<String> = stored::read(rows, "login", &keys::login(namespace, login_hash))?;
+    let id: Option<String> = stored::read(rows, "login", &keys::user_of_login(namespace, login_hash))?;
     id.map_or(Ok(None), |id| get(rows, namespace, &id))
 }
 
 /// Returns the erasure that has been due for the longest time.
-pub fn oldest_due_erasure(rows: &dyn Read, now: Timestamp) -> Result<Option<Erasure>, StoreError> {
+pub fn oldest_due_erasure(rows: &dyn Read, now: Timestamp) -> Result<Option<PendingErasure>, StoreError> {
     Ok(stored::scan(rows, "erasure", &[keys::PENDING_ERASURE], &keys::pending_erasure(now.as_millis() + 1, ""), 1)?
         .pop())
 }
@@ -97,7 +97,7 @@ fn sign_up(
     id: String,
     SignUp { login_hash: login, password, session }: SignUp,
 ) -> Result<User, DomainError> {
-    let key = keys::login(cx.namespace(), &login);
+    let key = keys::user_of_login(cx.namespace(), &login);
     if cx.get_raw(&key)?.is_some() {
         return Err(login_taken_refusal().into());
     }
@@ -114,9 +114,9 @@ pub fn login_taken_refusal() -> Refusal {
 fn log_in(
     cx: &mut Context,
     id: &str,
-    LogIn { session, verified_password: verified }: LogIn,
+    LogIn { session, verified_password_hash: verified }: LogIn,
 ) -> Result<User, DomainError> {
-    let user = find(cx, id)?;
+    let user = get_or_reject(cx, id)?;
     // The password was verified before the command was proposed, so the stored one must still be the same.
     if verified.is_some() && verified != user.password {
         return Err(Refusal::from_public_reason("UNAUTHENTICATED", "the password was changed a moment ago", []).into());
@@ -151,34 +151,34 @@ fn set_blocked(user: &mut User, Block { blocked, reason }: Block) {
 }
 
 fn erase(cx: &mut Context, id: String) -> Result<(), DomainError> {
-    let user = find(cx, &id)?;
+    let user = get_or_reject(cx, &id)?;
     let namespace = cx.namespace();
     let due = cx.now().as_millis();
-    cx.delete(&keys::login(namespace, &user.login_hash))?;
+    cx.delete(&keys::user_of_login(namespace, &user.login_hash))?;
     cx.delete(&keys::user(namespace, &id))?;
     cx.notify_watchers(&watch_id(&id));
     cx.request_scrub()?;
     cx.put(
         &keys::pending_erasure(due, &id),
-        &Erasure { namespace: namespace.to_owned(), user: id, due, is_last_pass: false },
+        &PendingErasure { namespace: namespace.to_owned(), user: id, due, is_last_pass: false },
     )
 }
 
 fn end_erasure_pass(cx: &mut Context, id: &str, due: u64) -> Result<(), DomainError> {
     let key = keys::pending_erasure(due, id);
-    let stored_erasure: Option<Erasure> = cx.get("erasure", &key)?;
+    let stored_erasure: Option<PendingErasure> = cx.get("erasure", &key)?;
     cx.delete(&key)?;
     let Some(first_pass) = stored_erasure.filter(|erasure| !erasure.is_last_pass) else { return Ok(()) };
     let due = due + SECOND_PASS_DELAY_MS;
-    cx.put(&keys::pending_erasure(due, id), &Erasure { due, is_last_pass: true, ..first_pass })
+    cx.put(&keys::pending_erasure(due, id), &PendingErasure { due, is_last_pass: true, ..first_pass })
 }
 
-fn find(cx: &Context, id: &str) -> Result<User, DomainError> {
+fn get_or_reject(cx: &Context, id: &str) -> Result<User, DomainError> {
     Ok(get(cx, cx.namespace(), id)?.ok_or_else(|| Refusal::not_found("user"))?)
 }
 
 fn update(cx: &mut Context, id: &str, edit: impl FnOnce(&mut User)) -> Result<User, DomainError> {
-    let mut user = find(cx, id)?;
+    let mut user = get_or_reject(cx, id)?;
     edit(&mut user);
     save(cx, user)
 }

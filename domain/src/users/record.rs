@@ -70,7 +70,7 @@ pub struct Session {
 
 /// An erased user whose personal data in gifts is still to be overwritten.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Erasure {
+pub struct PendingErasure {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, tag = "2")]

@@ -83,7 +83,7 @@ fn unindexed_movements(rows: &dyn Read, namespace: &str, user: &str) -> Result<V
         ControlFlow::Continue(())
     })?;
     let mut movements = Vec::new();
-    scan(rows, keys::wallet_range(keys::WALLET_MOVEMENT, namespace, user), |_, movement| {
+    scan(rows, keys::wallet_range(keys::WALLET_IDEMPOTENCY_RECORD, namespace, user), |_, movement| {
         if !movement.is_rejected_for_low_balance && movement.log_index < oldest_history_log_index {
             movements.push(movement);
         }

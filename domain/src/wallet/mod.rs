@@ -48,7 +48,7 @@ impl Business for WalletBusiness {
         let namespace = cx.namespace();
         let mut wallet = get(cx, namespace, &command.user)?;
         // The same API call makes corrections and payouts, so a request id must have the same key for both kinds.
-        let key = movement_key(
+        let key = idempotency_record_key(
             namespace,
             &command,
             if is_operator_debit { MovementKind::Correction } else { command.kind() },
@@ -111,8 +111,8 @@ pub fn check_command(command: &Command) -> Result<(), Refusal> {
 
 /// Returns the key under which a command's movement is stored, and its duplicates are found. `refund_number` numbers
 /// the partial refunds of a debit, and is 0 for the debit itself.
-fn movement_key(namespace: &str, command: &Command, kind: MovementKind, refund_number: u32) -> Vec<u8> {
-    keys::wallet_movement(
+fn idempotency_record_key(namespace: &str, command: &Command, kind: MovementKind, refund_number: u32) -> Vec<u8> {
+    keys::wallet_idempotency_record(
         namespace,
         &command.user,
         &format!("{} {refund_number} {}", kind as i32, command.deduplication_id),
@@ -150,7 +150,7 @@ fn post_operator_debit(cx: &mut Context, wallet: &Wallet, command: &Command, to:
 /// Records a refund on its debit and returns the new balance. That may exceed the limit of a wallet, because the money
 /// is owed.
 fn record_refund(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u64, DomainError> {
-    let key = movement_key(cx.namespace(), command, MovementKind::Debit, 0);
+    let key = idempotency_record_key(cx.namespace(), command, MovementKind::Debit, 0);
     let debit = cx.get::<Movement>("movement", &key)?;
     let debit =
         debit.filter(|debit| !debit.is_rejected_for_low_balance && debit.refunded_won + command.won <= debit.won);
@@ -192,7 +192,7 @@ pub fn get_accepted_debit(
 ) -> Result<Option<Movement>, StoreError> {
     let command = Command { user: user.to_owned(), deduplication_id: id.to_owned(), ..Command::default() };
     let movement: Option<Movement> =
-        stored::read(rows, "movement", &movement_key(namespace, &command, MovementKind::Debit, 0))?;
+        stored::read(rows, "movement", &idempotency_record_key(namespace, &command, MovementKind::Debit, 0))?;
     Ok(movement.filter(|debit| !debit.is_rejected_for_low_balance))
 }
 
@@ -202,7 +202,7 @@ pub fn for_each_debit_and_refund(
     mut visit: impl FnMut(String, String, String, Movement),
 ) -> Result<(), StoreError> {
     let mut result = Ok(());
-    rows.scan(&[keys::WALLET_MOVEMENT], &[keys::WALLET_MOVEMENT + 1], &mut |key, value| {
+    rows.scan(&[keys::WALLET_IDEMPOTENCY_RECORD], &[keys::WALLET_IDEMPOTENCY_RECORD + 1], &mut |key, value| {
         result = stored::decode("movement", value).map(|movement: Movement| {
             if matches!(movement.kind(), MovementKind::Debit | MovementKind::Refund) {
                 let (user, name) = keys::two_texts_after_namespace(key);

@@ -31,7 +31,7 @@ impl Work {
             namespace: SHOP.into(),
             id: self.id.clone(),
             generation: self.generation,
-            token: Some(FencingToken { epoch: 1, term: 1, counter: self.generation + u64::from(self.attempt) }),
+            fencing_token: Some(FencingToken { epoch: 1, term: 1, counter: self.generation + u64::from(self.attempt) }),
             attempt: self.attempt,
             executor: "e-1".into(),
         })

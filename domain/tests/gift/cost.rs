@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use domain::gift::{Party, Reserve};
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
-use domain::{CommandKind, Domains, keys};
+use domain::{AllBusinesses, CommandKind, keys};
 use scheduler::keys::{FIRE_RECORD, INDIVIDUALLY_ENDED_INDEX, META};
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
@@ -37,7 +37,7 @@ fn live(world: &mut World, id: &str) {
 /// Returns the rows and bytes by table that the entries from `first` on write. Leaves out counters, and what every
 /// entry writes regardless of its commands.
 fn written(world: &World, first: u64) -> BTreeMap<u8, (usize, usize)> {
-    let (mut machine, mut store, mut tables) = (Machine::new(Domains), MemoryStore::default(), BTreeMap::new());
+    let (mut machine, mut store, mut tables) = (Machine::new(AllBusinesses), MemoryStore::default(), BTreeMap::new());
     for (index, entry) in (1..).zip(&world.log) {
         let mut overlay = Overlay::new(&store);
         let applied = machine.apply(index, entry.clone(), &mut overlay).expect("applied before");

@@ -341,7 +341,7 @@ fn an_accepted_gift_that_an_earlier_release_marked_is_not_redirected() {
     world.level = FEATURE_LEVEL;
     assert_eq!(redirect(&mut world).expect_err("accepted").reason(), Reason::TooLate);
     world
-        .ask(CommandKind::Business(domain::BusinessCommand::wrap::<domain::gift::Level4CleanupBusiness>(&())))
+        .ask(CommandKind::Business(domain::BusinessCommand::wrap::<domain::gift::FeatureLevel4MigrationBusiness>(&())))
         .expect("applied");
     assert!(!world.gift("g1").needs_review);
 }

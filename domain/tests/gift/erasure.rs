@@ -1,8 +1,8 @@
 //! An erased person is in no row, the scheduler's included. These tests search the raw bytes.
 
 use domain::gift::{
-    self, Accept, BeginSend, Cancel, Edit, GiftPrivacyBusiness, GiftSupportBusiness, Level4CleanupBusiness, Party,
-    PersonIdentifier, PrivacyAction, PrivacyCommand, Redeem, Reserve, SendAttempt, State, SupportAction,
+    self, Accept, BeginSend, Cancel, Edit, FeatureLevel4MigrationBusiness, GiftPrivacyBusiness, GiftSupportBusiness,
+    Party, PersonIdentifier, PrivacyAction, PrivacyCommand, Redeem, Reserve, SendAttempt, State, SupportAction,
     SupportCommand, Transfer,
 };
 use domain::notification::{Channel, NOTIFICATIONS_PER_GIFT_MAX, NotificationKind, NotificationStatus};
@@ -248,7 +248,9 @@ fn a_number_is_found_in_a_kakao_address_and_an_id_in_a_recipient() {
                 .expect("indexed");
             world.level = FEATURE_LEVEL;
             if level == LEVEL_0_3 {
-                world.ask(CommandKind::Business(BusinessCommand::wrap::<Level4CleanupBusiness>(&()))).expect("applied");
+                world
+                    .ask(CommandKind::Business(BusinessCommand::wrap::<FeatureLevel4MigrationBusiness>(&())))
+                    .expect("applied");
             }
             assert_eq!(erase(&mut world, &person), ["g1"]);
             world.ask(CommandKind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
@@ -318,7 +320,7 @@ fn the_error_and_the_note_of_a_manual_refund_go_with_the_sender() {
     let note = format!("paid to the account of {}", ann().name);
     world.ask(CommandKind::ResolveRefund(ResolveRefund { note, ..resolve_refund("g1") })).expect("resolved");
     assert_gone(&world, &ann());
-    assert!(world.gift("g1").events.iter().any(|event| event.what == "lee gave the money back"));
+    assert!(world.gift("g1").events.iter().any(|event| event.description == "lee gave the money back"));
 }
 
 #[test]
@@ -383,7 +385,9 @@ fn the_cleanup_completes_the_erasures_of_level_3() {
         assert!(traces(&world, &person).contains(&person.phone), "level 3 keeps its rules");
         world.level = FEATURE_LEVEL;
         assert_eq!(gift::is_level_4_cleanup_complete(&world.store), Ok(false));
-        world.ask(CommandKind::Business(BusinessCommand::wrap::<Level4CleanupBusiness>(&()))).expect("applied");
+        world
+            .ask(CommandKind::Business(BusinessCommand::wrap::<FeatureLevel4MigrationBusiness>(&())))
+            .expect("applied");
         assert_gone(&world, &person);
         assert_eq!(gift::is_level_4_cleanup_complete(&world.store), Ok(true));
     }

@@ -57,7 +57,7 @@ fn gift() -> Gift {
             retry_round: 2,
             attempt_in_flight: Some(attempt(1)),
             rejected_attempts: vec![attempt(2)],
-            accepted_attempt: Some(attempt(3)),
+            attempt_accepted_by_provider: Some(attempt(3)),
             failed_rounds: 1,
             outage_since: 12,
             // The other fields are newer than the golden file.
@@ -66,7 +66,7 @@ fn gift() -> Gift {
         expires_at: 2,
         remind_at: vec![3, 4],
         transferred: true,
-        events: vec![Event { at: 5, state: 1, what: "reserved".into(), log_index: 6 }],
+        events: vec![Event { at: 5, state: 1, description: "reserved".into(), log_index: 6 }],
         recent_requests: vec![Bytes::from(vec![5; 17])],
         version: 7,
         created_generation: 8,
@@ -127,7 +127,7 @@ fn keys_of_every_table(golden: &mut Golden) {
         ("code", keys::gift_code_index("shop", &[8; 32])),
         ("payment", keys::payment("shop", "g-1")),
         ("journal", keys::ledger_journal("shop", time, made, 2)),
-        ("day", keys::ledger_day("shop", 20_863, Account::Held as u8)),
+        ("day", keys::ledger_day_total("shop", 20_863, Account::Held as u8)),
         ("attention", keys::gift_needing_review("shop", "g-1")),
         ("notifications", keys::notifications("shop", "g-1")),
         ("shop", keys::shop("shop", "jongno")),
@@ -400,13 +400,13 @@ fn golden_bytes_survive_a_round_trip() {
         provider_id: "m-1".into(),
         // These fields are newer than the golden file.
         holder_number: 0,
-        undelivered: false,
+        is_reported_undelivered: false,
     };
     record(&mut golden, "notification", notification.clone());
     record(
         &mut golden,
         "notification-undelivered",
-        Notification { holder_number: 2, undelivered: true, ..notification },
+        Notification { holder_number: 2, is_reported_undelivered: true, ..notification },
     );
     record(&mut golden, "gift-untold", Gift { is_link_undelivered: true, ..gift() });
     let (field, expected) = ("f".to_owned(), "x".to_owned());
@@ -434,7 +434,7 @@ fn golden_bytes_survive_a_round_trip() {
     message(
         &mut golden,
         "sending-with-nonce",
-        SendProgress { newest_turn_nonce: nonce, was_resumed: true, ..SendProgress::default() },
+        SendProgress { newest_turn_nonce: nonce, was_newest_turn_resumed: true, ..SendProgress::default() },
     );
     message(
         &mut golden,
@@ -453,12 +453,20 @@ fn golden_bytes_survive_a_round_trip() {
     message(
         &mut golden,
         "prepared-with-nonce",
-        PreparedGift { skipped_channels: channels, nonce, ..PreparedGift::default() },
+        PreparedGift { skipped_channels: channels, first_turn_nonce: nonce, ..PreparedGift::default() },
     );
     let turn = Some(turn);
     let (gift, payment) = (Some(gift()), Some(payment()));
-    let reply =
-        Reply { product: product(), gift, payment, replayed: true, turn, log_index: 8, time: 9, ..Reply::default() };
+    let reply = Reply {
+        product: product(),
+        gift,
+        payment,
+        replayed: true,
+        turn,
+        log_index: 8,
+        decided_at_ms: 9,
+        ..Reply::default()
+    };
     message(&mut golden, "reply", reply);
     golden.assert_all_files_used();
 }

@@ -8,7 +8,7 @@ use domain::gift::{Gift, State};
 use domain::ledger::{KoreanDay, report};
 use domain::notification::{self, NotificationStatus};
 use domain::payment::{Payment, PaymentState, RefundState};
-use domain::shop::{FAILURES_MAX, Shop, Terminal};
+use domain::shop::{LOCKOUT_FAILURE_COUNT, Shop, Terminal};
 use domain::triggers::{self, Purpose};
 use domain::{keys, stored};
 use prost::Message;
@@ -79,14 +79,16 @@ fn transitions(before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>, 
         let from = before.get(id).map_or(State::Unspecified, Gift::state);
         // These two catch up on the transitions that they prove, each with its event.
         let proves_sending = from == State::SendUnknown && gift.state() == State::Accepted;
-        let last =
-            gift.events.last().filter(|event| proves_sending || event.what.ends_with("was used before the restore"));
+        let last = gift
+            .events
+            .last()
+            .filter(|event| proves_sending || event.description.ends_with("was used before the restore"));
         let caught_up = last.filter(|_| from != gift.state()).into_iter().flat_map(|last| {
             gift.events.iter().filter(move |event| event.log_index == last.log_index).map(|event| event.state())
         });
         let path: Vec<State> = [from].into_iter().chain(caught_up).chain([gift.state()]).collect();
         let is_returned = path == [State::Used, State::Accepted]
-            && gift.events.last().is_some_and(|event| event.what == "its use was returned");
+            && gift.events.last().is_some_and(|event| event.description == "its use was returned");
         assert!(
             is_returned || path.windows(2).all(|step| step[0] == step[1] || step[0].can_transition_to(step[1])),
             "{id}: {path:?}"
@@ -240,7 +242,9 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, prepared: &BTree
         assert_eq!(links.get(id).copied().unwrap_or(0), expected, "{id}: links");
         let drawn = match gift.state() {
             State::PendingPayment | State::Reserved => false,
-            State::Cancelled => gift.send_progress.as_ref().is_some_and(|sending| sending.accepted_attempt.is_some()),
+            State::Cancelled => {
+                gift.send_progress.as_ref().is_some_and(|sending| sending.attempt_accepted_by_provider.is_some())
+            }
             _ => true,
         };
         assert!(gift.secrets.is_none() || drawn || prepared.contains_key(id), "{id} has a code in {:?}", gift.state());
@@ -411,16 +415,16 @@ fn shops(store: &MemoryStore, now: u64) {
         let terminal: Terminal = stored::decode("terminal", &value).expect("a record");
         *of.entry(terminal.shop.clone()).or_default() += 1;
         assert_eq!(terminal.revoked_at == 0, !terminal.secret_hash.is_empty(), "{terminal:?}");
-        assert!(terminal.counted_attempts.len() <= FAILURES_MAX, "{terminal:?}");
+        assert!(terminal.counted_attempts.len() <= LOCKOUT_FAILURE_COUNT, "{terminal:?}");
         assert!(terminal.counted_attempts.is_sorted_by(|a, b| a.number < b.number && a.at <= b.at), "{terminal:?}");
         assert_eq!(
             terminal.alert_trigger_id.is_empty(),
-            terminal.counted_attempts.len() < FAILURES_MAX,
+            terminal.counted_attempts.len() < LOCKOUT_FAILURE_COUNT,
             "{terminal:?}"
         );
         let now = Timestamp::from_millis(now);
         let locked = terminal.locked_until(now).is_some();
-        assert_eq!(locked, terminal.recent_failed_attempts(now) == FAILURES_MAX, "{terminal:?}");
+        assert_eq!(locked, terminal.recent_failed_attempts(now) == LOCKOUT_FAILURE_COUNT, "{terminal:?}");
     }
     let said: BTreeMap<String, u32> =
         shops.iter().map(|(id, shop)| (id.clone(), shop.terminal_count)).filter(|(_, count)| *count > 0).collect();

@@ -61,7 +61,7 @@ fn an_unreachable_recipient_is_not_reminded_and_the_gift_records_it() {
         let work = world.wait_for(Purpose::Remind);
         world.run_internal(&work);
         let last = world.gift("g1").events.pop().expect("it was time for a reminder");
-        assert_eq!((last.what.as_str(), world.told()), (expected, news));
+        assert_eq!((last.description.as_str(), world.told()), (expected, news));
     }
 }
 

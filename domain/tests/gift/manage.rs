@@ -35,7 +35,7 @@ fn taken_back_in_time() {
     assert_eq!(world.money(), [0, 0, 0, PRICE as i64]);
     // A duplicate gets the first receipt, whatever has happened since.
     let again = world.ask(cancel(1)).expect("the same");
-    assert_eq!((again.replayed, again.log_index, again.time), (true, first.log_index, first.time));
+    assert_eq!((again.replayed, again.log_index, again.decided_at_ms), (true, first.log_index, first.decided_at_ms));
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn the_history_names_the_seller_if_its_staff_cancels() {
         world.ask(cancel("g2")).expect("cancelled during the payment");
         world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
         for (events, count) in [("g1", 1), ("g2", 2)].map(|(id, count)| (world.gift(id).events, count)) {
-            assert_eq!(events.iter().filter(|event| event.what.contains(actor)).count(), count, "{events:?}");
+            assert_eq!(events.iter().filter(|event| event.description.contains(actor)).count(), count, "{events:?}");
         }
     }
 }
@@ -221,7 +221,7 @@ fn versions_and_duplicate_requests() {
     world.pass(MINUTE);
     world.ask(edit(3, 0, "three")).expect("changed");
     let again = world.ask(edit(1, version, "one")).expect("the same again");
-    assert_eq!((again.replayed, again.log_index, again.time), (true, first.log_index, first.time));
+    assert_eq!((again.replayed, again.log_index, again.decided_at_ms), (true, first.log_index, first.decided_at_ms));
     assert_eq!(world.gift("g1").message, "three");
     // A cancellation must not get the answer to an edit.
     let refusal = world.ask(cancel(1)).expect_err("an id that was used");

@@ -52,7 +52,7 @@ fn a_provider_that_was_not_reached_leaves_nothing_and_the_id_is_free_at_once() {
             namespace: SHOP.into(),
             id: work.id.clone(),
             generation: work.generation,
-            token: None,
+            fencing_token: None,
             attempt: 1,
             executor: "e".into(),
         }),

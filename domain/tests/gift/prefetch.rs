@@ -8,7 +8,7 @@ use domain::gift::State;
 use domain::gift::prepared::{self, Prepare};
 use domain::notification::Channel;
 use domain::triggers;
-use domain::{CommandKind, Domains, keys};
+use domain::{AllBusinesses, CommandKind, keys};
 use scheduler::command::Complete;
 use scheduler::command::{Command, CommandKind as Asked, Entry};
 use scheduler::machine::{ApplyOutput, FEATURE_LEVEL, Machine};
@@ -39,7 +39,7 @@ impl Read for Many<'_> {
         self.rows.get(key)
     }
 
-    fn get_many(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, StoreError> {
+    fn get_batch_if_cheaper(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, StoreError> {
         keys.iter().map(|key| self.rows.get(key)).collect::<Result<_, _>>().map(Some)
     }
 
@@ -56,7 +56,7 @@ impl Read for Many<'_> {
 /// Applies an entry of any test again over such a store, and returns how many rows were read one by one.
 pub fn check(rows: &MemoryStore, index: u64, entry: &Bytes, applied: &ApplyOutput, writes: &[Write]) -> usize {
     let many = Many { rows, single: Cell::new(0) };
-    let mut machine = Machine::open(Domains, rows).expect("readable");
+    let mut machine = Machine::open(AllBusinesses, rows).expect("readable");
     let mut overlay = Overlay::new(&many);
     assert_eq!(machine.apply(index, entry.clone(), &mut overlay).as_ref(), Ok(applied));
     assert_eq!(overlay.into_writes(), writes);
@@ -79,7 +79,7 @@ fn sending_reads_no_row_alone() {
             commands: all,
             feature_level: FEATURE_LEVEL,
         }));
-        let mut machine = Machine::open(Domains, &world.store).expect("readable");
+        let mut machine = Machine::open(AllBusinesses, &world.store).expect("readable");
         let mut overlay = Overlay::new(&world.store);
         let applied = machine.apply(index, entry.clone(), &mut overlay).expect("applied");
         let count = check(&world.store, index, &entry, &applied, &overlay.into_writes());

@@ -50,7 +50,7 @@ pub fn begin_command(world: &World, id: &str, version: u64) -> BeginFirstTurn {
 pub fn begin(world: &mut World, id: &str) -> Option<SendTurn> {
     let begin = vec![begin_command(world, id, world.gift(id).version)];
     ask(world, Command { turns_to_begin: begin, ..Command::default() })
-        .granted
+        .granted_turns
         .first()
         .map(prepared::GrantedTurn::to_send_turn)
 }
@@ -147,7 +147,7 @@ fn the_first_turn_is_granted_once_when_due_and_for_the_version_that_was_read() {
         Command { turns_to_begin: vec![stale, expired, unknown, good.clone(), good], ..Command::default() },
     );
     assert_eq!(
-        answer.granted.iter().map(|one| (one.request_index, one.link.clone())).collect::<Vec<_>>(),
+        answer.granted_turns.iter().map(|one| (one.request_index, one.link.clone())).collect::<Vec<_>>(),
         [(3, draw(1).link)]
     );
     assert_eq!(begin(&mut world, "g1"), None);
@@ -288,7 +288,7 @@ fn the_leader_finds_the_unprepared_gifts_of_busy_minutes_in_the_last_hour() {
     world.paid("g3");
     let lane = world.machine.topics().iter().find(|topic| topic.name == "gift.send").unwrap().lane(Class::High);
     let at = Timestamp::from_millis;
-    let busy = |now, least| prepared::busy_minutes(&world.store, lane, at(now), least).expect("read");
+    let busy = |now, least| prepared::upcoming_burst_minutes(&world.store, lane, at(now), least).expect("read");
     assert_eq!([busy(send_at - 59 * MINUTE, 3), busy(send_at - 1, 3)], [[at(send_at)]; 2]);
     assert_eq!([busy(send_at - HOUR, 3), busy(send_at, 3), busy(send_at - 1, 4)], [[]; 3]);
     let (mut from, mut pages) = (Position { due: at(send_at), ..Position::MIN }, Vec::new());
@@ -296,7 +296,7 @@ fn the_leader_finds_the_unprepared_gifts_of_busy_minutes_in_the_last_hour() {
         prepared::gifts_to_prepare(&world.store, SHOP, (lane, from), at(world.now), 2).unwrap()
     {
         pages.push(gifts.into_iter().map(|gift| gift.id).collect::<Vec<_>>());
-        from = last.next();
+        from = last.next_possible();
     }
     assert_eq!(pages, [["g2"], ["g3"]]);
 }
@@ -315,7 +315,7 @@ fn a_first_turn_passes_over_channels_without_a_provider_from_level_4_on() {
             channel: Channel::Sms.into(),
             ..begin_command(&world, "g1", version)
         }];
-        let granted = ask(&mut world, Command { turns_to_begin: begin, ..Command::default() }).granted;
+        let granted = ask(&mut world, Command { turns_to_begin: begin, ..Command::default() }).granted_turns;
         assert_eq!(granted[0].to_send_turn().channel(), channel);
         let next = world.begin("g1", 1);
         assert_eq!((next.channel(), next.resumed), (channel, true));

@@ -101,7 +101,7 @@ fn a_deleted_gift_leaves_only_its_amounts() {
 
     assert_eq!(
         tables(&world),
-        [keys::LEDGER_JOURNAL, keys::LEDGER_DAY, keys::SEND_OUTCOME_COUNTER, keys::ARCHIVED_PAYMENT].into()
+        [keys::LEDGER_JOURNAL, keys::LEDGER_DAY_TOTAL, keys::SEND_OUTCOME_COUNTER, keys::ARCHIVED_PAYMENT].into()
     );
     assert_eq!((world.report(), world.live_ids()), (report, Vec::new()));
     assert_eq!(dead_letters(&world), 0);
@@ -284,7 +284,7 @@ fn stored_bytes_are_unchanged() {
     for (name, bytes) in [
         ("commands", commands.map(|kind| own(kind).encode_length_delimited_to_vec()).concat()),
         ("keys", [keys::gift_retention("shop"), keys::archived_payment("shop", "g1")].concat()),
-        ("cleanup", BusinessCommand::wrap::<gift::Level4CleanupBusiness>(&()).encode_to_vec()),
+        ("cleanup", BusinessCommand::wrap::<gift::FeatureLevel4MigrationBusiness>(&()).encode_to_vec()),
         ("retention", stored::encode(&30_u32)),
         ("recipient-erased", stored::encode(&Gift { recipient_erased: true, ..Gift::default() })),
     ] {

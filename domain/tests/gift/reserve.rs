@@ -38,7 +38,7 @@ fn reserved_paid_sent_accepted_used() {
     world.pass(DAY);
     let redeem = Redeem { code_hash: code, request_id: request(2), shop: "gangnam-1".into(), ..Redeem::default() };
     let used = world.ask(CommandKind::Redeem(redeem.clone())).expect("used");
-    let (log_index, time) = (used.log_index, used.time);
+    let (log_index, time) = (used.log_index, used.decided_at_ms);
     assert!(
         used.gift.is_some_and(|gift| gift.secrets.is_none() && gift.recent_requests.is_empty()),
         "a shop is shown no link"
@@ -48,7 +48,7 @@ fn reserved_paid_sent_accepted_used() {
     assert_eq!(world.live_ids(), [], "nothing is left to be done");
     world.pass(DAY);
     let again = world.ask(CommandKind::Redeem(redeem)).expect("the same again");
-    assert_eq!((again.replayed, again.log_index, again.time), (true, log_index, time));
+    assert_eq!((again.replayed, again.log_index, again.decided_at_ms), (true, log_index, time));
 
     let passed: Vec<State> = world.gift("g1").events.iter().map(|event| event.state()).collect();
     use State::{Accepted, PendingPayment, Reserved, Sending, Sent, Used};
@@ -64,7 +64,11 @@ fn a_duplicate_request_gets_the_first_reply_and_a_different_one_is_rejected() {
     world.pass(HOUR);
     let again = world.ask(CommandKind::Reserve(command.clone())).expect("the same");
     assert!(again.replayed && !first.replayed);
-    assert_eq!((again.log_index, again.time), (first.log_index, first.time), "the receipt of the first time");
+    assert_eq!(
+        (again.log_index, again.decided_at_ms),
+        (first.log_index, first.decided_at_ms),
+        "the receipt of the first time"
+    );
     assert_eq!(again.gift, first.gift);
     let other = gift::Reserve { reservation_fingerprint: 8, ..command };
     let refusal = world.ask(CommandKind::Reserve(other)).expect_err("another content");

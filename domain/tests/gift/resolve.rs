@@ -39,7 +39,7 @@ fn refused() -> World {
 }
 
 fn event_texts(world: &World) -> Vec<String> {
-    world.gift("g1").events.into_iter().map(|event| event.what).collect()
+    world.gift("g1").events.into_iter().map(|event| event.description).collect()
 }
 
 fn states(refusal: &Refusal) -> (Reason, &str, &str, &str) {
@@ -159,7 +159,10 @@ fn a_duplicate_request_gets_the_first_reply() {
     let (gift, payment, money) = (world.gift("g1"), world.payment("g1"), world.money());
     for (command, reply) in [(captured, first), (retry, second), (back, third)] {
         let again = world.ask(command).expect("repeated");
-        assert_eq!((again.replayed, again.log_index, again.time), (true, reply.log_index, reply.time));
+        assert_eq!(
+            (again.replayed, again.log_index, again.decided_at_ms),
+            (true, reply.log_index, reply.decided_at_ms)
+        );
         assert_eq!(again.payment.as_ref(), Some(&payment));
     }
     assert_eq!((world.gift("g1"), world.payment("g1"), world.money()), (gift, payment, money));

@@ -62,7 +62,7 @@ fn is_listed(world: &World) -> bool {
 }
 
 fn resend(world: &mut World, number: u8) {
-    let command = gift::SupportCommand { secrets: Some(world.draw()), ..support::resend(number) };
+    let command = gift::SupportCommand { replacement_secrets: Some(world.draw()), ..support::resend(number) };
     world.ask(support::kind(&command)).expect("resent");
 }
 

@@ -14,7 +14,7 @@ use crate::support;
 use crate::world::*;
 
 fn key(id: &str, shop: &str) -> Option<ShopApiKey> {
-    Some(ShopApiKey { id: id.into(), shop: shop.into() })
+    Some(ShopApiKey { id: id.into(), bound_shop: shop.into() })
 }
 
 fn till() -> Option<ShopApiKey> {

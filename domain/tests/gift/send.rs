@@ -69,7 +69,7 @@ fn channels_are_tried_in_order_until_one_takes_it() {
     world.done(&work, Some(sent("g1", 1, Channel::Email.into())));
     let sending = world.gift("g1").send_progress.expect("sent");
     assert_eq!(
-        (sending.rejected_attempts.len(), sending.accepted_attempt.expect("sent").channel()),
+        (sending.rejected_attempts.len(), sending.attempt_accepted_by_provider.expect("sent").channel()),
         (2, Channel::Email)
     );
     assert_eq!((world.state("g1"), world.told()), (State::Sent, vec![NotificationKind::Sent]));
@@ -209,8 +209,8 @@ fn whom_no_channel_reaches_the_sender_passes_the_link_on() {
 #[test]
 fn a_friend_abroad_gets_a_text_message() {
     let abroad = Party { phone: "+12125550100".into(), ..Party::default() };
-    assert_eq!(abroad.gift_channels(), [Channel::Sms]);
-    assert_eq!(friend().gift_channels(), [Channel::Kakao, Channel::Sms, Channel::Email]);
+    assert_eq!(abroad.gift_delivery_channels(), [Channel::Sms]);
+    assert_eq!(friend().gift_delivery_channels(), [Channel::Kakao, Channel::Sms, Channel::Email]);
 }
 
 /// Fails if the pauses do not grow, there is a fourth retry, or the sender is not notified.
@@ -292,7 +292,10 @@ fn a_crash_between_turn_and_report_issues_no_second_code() {
     assert!(world.begin("g1", 1).over);
     assert!(world.ask(sent("g1", 1, Channel::Sms.into())).expect("a repetition").replayed);
     assert!(world.ask(later(1, false, 0)).expect("a repetition").replayed);
-    assert_eq!(world.gift("g1").send_progress.expect("sent").accepted_attempt.expect("sent").channel(), Channel::Kakao);
+    assert_eq!(
+        world.gift("g1").send_progress.expect("sent").attempt_accepted_by_provider.expect("sent").channel(),
+        Channel::Kakao
+    );
 }
 
 #[test]

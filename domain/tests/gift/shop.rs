@@ -4,8 +4,8 @@ use bytes::Bytes;
 use domain::gift::{Accept, Redeem, State};
 use domain::product::{CodeForm, Product};
 use domain::shop::{
-    self, AddTerminal, AttemptDecisionKind, CountAttempt, FAILURES_MAX, ForgetAttempt, PutShop, RevokeTerminal,
-    Terminal, UnlockTerminal,
+    self, AddTerminal, AttemptDecisionKind, CountAttempt, ForgetAttempt, LOCKOUT_FAILURE_COUNT, PutShop,
+    RevokeTerminal, Terminal, UnlockTerminal,
 };
 use domain::{CommandKind, Reason, Refusal, Reply};
 use proptest::prelude::*;
@@ -150,7 +150,7 @@ fn terminals_are_registered_once_and_revoked() {
 #[test]
 fn ten_within_an_hour_lock_a_terminal_for_an_hour() {
     let mut world = open();
-    for code in 0..FAILURES_MAX as u32 {
+    for code in 0..LOCKOUT_FAILURE_COUNT as u32 {
         assert!(!world.is_locked());
         world.attempt(code).expect("admitted");
         world.now += MINUTE;
@@ -229,7 +229,7 @@ fn a_duplicate_request_is_counted_once() {
 #[test]
 fn wrong_secrets_are_counted_too() {
     let mut world = open();
-    for _ in 0..FAILURES_MAX {
+    for _ in 0..LOCKOUT_FAILURE_COUNT {
         let verdict = world.ask(count(WRONG, 1, Bytes::new())).expect("counted").terminal_decision.expect("a verdict");
         assert_eq!(verdict.kind(), AttemptDecisionKind::WrongSecret);
     }
@@ -253,7 +253,7 @@ fn wrong_secrets_are_counted_too() {
 #[test]
 fn operators_are_alerted_to_a_lockout() {
     let mut world = open();
-    for code in 0..FAILURES_MAX as u32 {
+    for code in 0..LOCKOUT_FAILURE_COUNT as u32 {
         world.attempt(code).expect("admitted");
     }
     assert!(world.alerts().is_empty(), "the last may be right");
@@ -275,7 +275,7 @@ fn operators_are_alerted_to_a_lockout() {
 fn an_operator_lets_it_try_again() {
     let mut world = open();
     assert!(world.ask(unlock()).expect("nothing to do").replayed);
-    for code in 0..FAILURES_MAX as u32 {
+    for code in 0..LOCKOUT_FAILURE_COUNT as u32 {
         world.attempt(code).expect("admitted");
     }
     assert!(!world.ask(unlock()).expect("unlocked").replayed);
@@ -289,7 +289,7 @@ fn an_operator_lets_it_try_again() {
 #[test]
 fn registering_again_does_not_unlock_a_terminal() {
     let mut world = open();
-    for code in 0..FAILURES_MAX as u32 {
+    for code in 0..LOCKOUT_FAILURE_COUNT as u32 {
         world.attempt(code).expect("admitted");
     }
     world.ask(revoke()).expect("revoked");
@@ -397,8 +397,8 @@ proptest! {
                 }
             }
             let times: Vec<u64> = wrong.values().copied().collect();
-            for window in times.windows(FAILURES_MAX + 1) {
-                prop_assert!(window[FAILURES_MAX] - window[0] >= HOUR, "{:?}", times);
+            for window in times.windows(LOCKOUT_FAILURE_COUNT + 1) {
+                prop_assert!(window[LOCKOUT_FAILURE_COUNT] - window[0] >= HOUR, "{:?}", times);
             }
         }
     }

@@ -24,7 +24,13 @@ pub fn kind(command: &SupportCommand) -> CommandKind {
 
 pub fn resend(number: u8) -> SupportCommand {
     let kind = Some(SupportAction::Resend(()));
-    SupportCommand { gift_id: "g1".into(), request_id: request(number), expected_version: 0, kind, secrets: None }
+    SupportCommand {
+        gift_id: "g1".into(),
+        request_id: request(number),
+        expected_version: 0,
+        kind,
+        replacement_secrets: None,
+    }
 }
 
 pub fn refund(number: u8) -> SupportCommand {

@@ -100,7 +100,7 @@ fn stored_bytes_are_unchanged() {
     let mut progress = Vec::new();
     for _ in 0..2 {
         backfill(&mut world);
-        progress.extend(world.store.get(&[keys::GIFT_BACKFILL_PROGRESS]).expect("read").expect("a row"));
+        progress.extend(world.store.get(&[keys::GIFT_INDEXING_AND_ERASURE_CURSORS]).expect("read").expect("a row"));
     }
     let key = keys::gift_day_index(SHOP, 20_835, "g000");
     assert_eq!(stored::read(&world.store, "gift index", &key), Ok(Some(MIDNIGHT)));

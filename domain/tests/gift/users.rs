@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use domain::gift::{Gift, Redeem};
 use domain::users::{
-    self, Answer, Block, Command, CommandKind, Erasure, LogIn, PasswordHash, Session, SignUp, User, UserBusiness,
+    self, Answer, Block, Command, CommandKind, LogIn, PasswordHash, PendingErasure, Session, SignUp, User, UserBusiness,
 };
 use domain::{BusinessCommand, Refusal, audit, keys, stored};
 use golden::Golden;
@@ -34,7 +34,7 @@ fn sign_up() -> CommandKind {
 }
 
 fn log_in(number: u8) -> CommandKind {
-    CommandKind::LogIn(LogIn { session: session(number), verified_password: Some(password("old")) })
+    CommandKind::LogIn(LogIn { session: session(number), verified_password_hash: Some(password("old")) })
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn stored_bytes_are_unchanged() {
             "keys",
             [
                 keys::user("shop", "u_1"),
-                keys::login("shop", b"login"),
+                keys::user_of_login("shop", b"login"),
                 keys::pending_erasure(1, "u_1"),
                 keys::audit(1, 2),
             ]
@@ -156,7 +156,12 @@ fn stored_bytes_are_unchanged() {
         ("answer", Answer { user, erase_gifts_cursor: 8 }.encode_to_vec()),
         (
             "erasure",
-            stored::encode(&Erasure { namespace: "shop".into(), user: "u_1".into(), due: 9, is_last_pass: true }),
+            stored::encode(&PendingErasure {
+                namespace: "shop".into(),
+                user: "u_1".into(),
+                due: 9,
+                is_last_pass: true,
+            }),
         ),
         ("gift-erased", stored::encode(&Gift { sender_erased: true, ..Gift::default() })),
         ("audit-entry", stored::encode(&entry)),

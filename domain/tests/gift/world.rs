@@ -12,7 +12,7 @@ use domain::payment::{
 };
 use domain::product::Product;
 use domain::triggers::{self, Purpose};
-use domain::{Command, CommandKind, Domains, Refusal, Reply};
+use domain::{AllBusinesses, Command, CommandKind, Refusal, Reply};
 use prost::Message;
 use scheduler::command::{Command as Stored, CommandKind as Asked};
 use scheduler::command::{Complete, Entry, Fail, Retry};
@@ -52,7 +52,7 @@ impl Work {
 
 /// A partition.
 pub struct World {
-    pub machine: Machine<Domains>,
+    pub machine: Machine<AllBusinesses>,
     pub store: MemoryStore,
     pub now: u64,
     pub log: Vec<Bytes>,
@@ -77,7 +77,7 @@ pub fn request(number: u8) -> Bytes {
 impl World {
     /// Returns a partition in which this level is in force.
     pub fn at_level(level: u32) -> World {
-        let (machine, store) = (Machine::new(Domains), MemoryStore::default());
+        let (machine, store) = (Machine::new(AllBusinesses), MemoryStore::default());
         World { machine, store, now: START, log: Vec::new(), level, topic: "", drawn: 0 }
     }
 
@@ -90,7 +90,7 @@ impl World {
 
     /// Returns a copy of the partition.
     pub fn fork(&self) -> World {
-        let machine = Machine::open(Domains, &self.store).expect("readable");
+        let machine = Machine::open(AllBusinesses, &self.store).expect("readable");
         World { machine, store: self.store.clone(), log: self.log.clone(), ..*self }
     }
 
@@ -524,7 +524,7 @@ pub fn list_all(store: &MemoryStore) -> Vec<TriggerView> {
     loop {
         let page = read::list(store, &query, after).expect("read");
         found.extend(page.items);
-        after = page.next;
+        after = page.next_cursor;
         if after.is_none() {
             return found;
         }

@@ -55,7 +55,7 @@ fn a_rejection_returns_the_stock() {
     let mut world = pending(checked());
     report(&mut world, WorkResult::Fail { error: "not a member".into() });
     let rejected = world.order("order-1");
-    assert_eq!((rejected.state(), rejected.rejection.as_str()), (OrderState::Failed, "not a member"));
+    assert_eq!((rejected.state(), rejected.rejection_reason.as_str()), (OrderState::Failed, "not a member"));
     assert_eq!((world.counts().rejected, rejected.vouchers.len()), (1, 0));
     world.place(order("order-2", "kim")).expect("the unit is free, and so is the user's limit");
 }

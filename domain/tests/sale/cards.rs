@@ -52,15 +52,18 @@ fn old_uses_stay_known_and_listed() {
     world.ask(CommandKind::ReturnVoucher(by_number)).expect("returned");
     let expected: Vec<_> = (1..=100).rev().map(|number| (number, number.into(), matches!(number, 2 | 69))).collect();
     assert_eq!([history(&world, 0, 60), history(&world, 41, 60)].concat(), expected);
-    assert_eq!((world.counts().used, world.counts().spent_won), (1, 5_050 - 2 - 69));
+    assert_eq!((world.counts().used_vouchers, world.counts().spent_won), (1, 5_050 - 2 - 69));
 
     pass(&mut world, CLOSES + 2_000 * DAY);
-    assert_eq!([keys::ORDER, keys::VOUCHER_USE, keys::VOUCHER_REQUEST].map(|table| rows(&world, table)), [0; 3]);
+    assert_eq!(
+        [keys::ORDER, keys::ARCHIVED_VOUCHER_USE, keys::VOUCHER_USE_REQUEST_ID].map(|table| rows(&world, table)),
+        [0; 3]
+    );
 }
 
 #[test]
 fn a_shop_key_returns_only_the_uses_of_its_key_or_shop() {
-    let key = |id: &str, shop: &str| Some(ShopApiKey { id: id.into(), shop: shop.into() });
+    let key = |id: &str, shop: &str| Some(ShopApiKey { id: id.into(), bound_shop: shop.into() });
     for (used_by, returned_by, may) in [
         ("a", key("a", ""), true),
         ("a", key("b", ""), false),
@@ -70,7 +73,7 @@ fn a_shop_key_returns_only_the_uses_of_its_key_or_shop() {
         ("", key("b", ""), true),
     ] {
         let mut world = card(50_000, 90);
-        let used = UseVoucher { key_id: used_by.into(), ..use_of(&world, 1) };
+        let used = UseVoucher { api_key_id: used_by.into(), ..use_of(&world, 1) };
         world.ask(CommandKind::UseVoucher(used.clone())).expect("used");
         let repeat = world.ask(CommandKind::UseVoucher(UseVoucher { shop_key: returned_by.clone(), ..used.clone() }));
         assert_eq!(repeat.is_ok(), may, "another shop's request id is not a repeat");
@@ -144,7 +147,7 @@ fn uses_from_before_level_three_are_counted_once_they_change() {
     world
         .ask(CommandKind::ReturnVoucher(ReturnVoucher { code_hash: used.code_hash, ..ReturnVoucher::default() }))
         .expect("returned");
-    assert_eq!(world.counts().used, 0);
+    assert_eq!(world.counts().used_vouchers, 0);
     world.ask(using(&world.order("order-1"), 2)).expect("used");
-    assert_eq!(world.counts().used, 1);
+    assert_eq!(world.counts().used_vouchers, 1);
 }

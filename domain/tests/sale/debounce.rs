@@ -7,7 +7,7 @@ use domain::debounce::{
 use domain::{BusinessCommand, CommandOutcome, keys, stored, triggers};
 use golden::Golden;
 use prost::Message;
-use scheduler::command::{Cancel, CommandKind as Proposed, DeliveryRef, Fail, Pause, Schedule, SetNamespace};
+use scheduler::command::{Cancel, CommandKind as Proposed, DeliveryRef, Fail, PauseDetails, Schedule, SetNamespace};
 use scheduler::read;
 use scheduler::record::StoredReceipt;
 use scheduler::reply::TriggerStatus;
@@ -60,10 +60,10 @@ fn has_row(world: &World) -> bool {
 fn it_fires_when_calls_stop_with_the_newest_payload() {
     let mut world = World::default();
     let rounds = [(0, "a"), (5_000, "b"), (12_000, "c")].map(|(at, payload)| call(&mut world, at, payload));
-    assert_eq!((rounds[2].number, rounds[2].calls), (rounds[0].number, 3));
+    assert_eq!((rounds[2].number, rounds[2].call_count), (rounds[0].number, 3));
     assert!(run(&mut world, 21_999).is_empty());
     // A call in the millisecond in which the trigger fires is too late for that round, but is not lost.
-    assert_eq!(call(&mut world, 22_000, "d").calls, 1);
+    assert_eq!(call(&mut world, 22_000, "d").call_count, 1);
     assert_eq!(run(&mut world, 22_000), ["c"]);
     assert_eq!(run_all(&mut world, 32_000), ["d"]);
 }
@@ -106,7 +106,7 @@ fn a_newer_round_drops_the_dead_letter_of_an_older_one() {
     let mut world = World::default();
     let first = call(&mut world, 0, "old");
     world.now = OPENS + 10_000;
-    let (id, generation) = (debounce::trigger_id("doc-42", first.number), first.receipt.generation);
+    let (id, generation) = (debounce::trigger_id("doc-42", first.number), first.trigger_receipt.generation);
     let report = Some(DeliveryRef { namespace: SHOP.into(), id, generation, attempt: 1, ..DeliveryRef::default() });
     world.apply(vec![Proposed::Fail(Fail { delivery: report, error: "no".into() })]).expect("applied");
     let dead = |world: &World| {
@@ -125,7 +125,7 @@ fn a_round_after_a_cancelled_one_waits_for_the_round_that_still_runs() {
     let id = debounce::trigger_id("doc-42", call(&mut world, 11_000, "cancelled").number);
     world.apply(vec![Proposed::Cancel(Cancel { namespace: SHOP.into(), id, ..Cancel::default() })]).expect("applied");
     let third = call(&mut world, 12_000, "new");
-    assert_eq!((third.calls, third.awaited_round), (1, first.number));
+    assert_eq!((third.call_count, third.awaited_round), (1, first.number));
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn calls_that_never_stop_fire_at_max_wait() {
     assert_eq!(run(&mut world, 60_000), ["11"]);
     let next = call(&mut world, 60_001, "next");
     assert_ne!(next.number, rounds[11].number);
-    assert_eq!((next.calls, next.deadline), (1, OPENS + 120_001));
+    assert_eq!((next.call_count, next.deadline), (1, OPENS + 120_001));
     // The first round's timer keeps the row for the second round, and removes it later.
     assert_eq!(run(&mut world, 120_000), ["next"]);
     assert!(has_row(&world));
@@ -164,10 +164,10 @@ fn a_round_ends_when_it_is_cancelled_and_at_max_wait_in_a_pause() {
     let id = debounce::trigger_id("doc-42", call(&mut world, 0, "a").number);
     let cancel = Cancel { namespace: SHOP.into(), id, ..Cancel::default() };
     let pause =
-        SetNamespace { namespace: SHOP.into(), version: 1, pause: Some(Pause::default()), ..Default::default() };
+        SetNamespace { namespace: SHOP.into(), version: 1, pause: Some(PauseDetails::default()), ..Default::default() };
     world.apply(vec![Proposed::Cancel(cancel), Proposed::SetNamespace(pause)]).expect("applied");
     let rounds = [1_000, 30_000, 61_000].map(|at| call(&mut world, at, "b"));
-    assert_eq!(rounds.each_ref().map(|round| round.calls), [1, 2, 1]);
+    assert_eq!(rounds.each_ref().map(|round| round.call_count), [1, 2, 1]);
     let held = read::get_trigger(&world.store, SHOP, &debounce::trigger_id("doc-42", rounds[0].number)).expect("read");
     assert_eq!(held.map(|view| (view.state, view.due.as_millis())), Some((TriggerStatus::Scheduled, OPENS + 40_000)));
 }
@@ -186,8 +186,8 @@ fn stored_bytes_are_unchanged() {
     let round = Round {
         number: 1,
         deadline: 2,
-        calls: 3,
-        receipt: StoredReceipt { due_ms: 4, ..Default::default() },
+        call_count: 3,
+        trigger_receipt: StoredReceipt { due_ms: 4, ..Default::default() },
         ..Round::default()
     };
     let parked = Round { awaited_round: 6, due_when_unparked: 7, ..round.clone() };

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use domain::sale::{CommandKind, LeaverBitmap, LineAction, LineCounters, LineSettings, MoveInLine, PlaceState, Queue};
+use domain::sale::{
+    ChangePlaceInLine, CommandKind, LeaverBitmap, LineAction, LineCounters, LineSettings, PlaceState, Queue,
+};
 use domain::{keys, stored};
 use proptest::prelude::*;
 use scheduler::overlay::Overlay;
@@ -27,7 +29,7 @@ fn deserted(count: u64) -> World {
     set(&mut world, Some(terms(1)));
     let mut overlay = Overlay::new(&world.store);
     let line = LineCounters {
-        normal: Queue { last_number: count, leavers_to_skip: count, ..Queue::default() },
+        normal_queue: Queue { last_number: count, leavers_to_skip: count, ..Queue::default() },
         ..LineCounters::default()
     };
     overlay.put(&keys::line_counters(SHOP, "spring"), stored::encode(&line));
@@ -88,7 +90,9 @@ fn a_user_who_was_passed_or_had_a_turn_joins_at_the_end() {
 #[test]
 fn a_number_is_valid_only_in_its_own_queue() {
     let mut world = opened(1, 3, 1);
-    world.ask(CommandKind::MoveInLine(MoveInLine { priority: true, ..command(LineAction::Join, 4) })).expect("joined");
+    world
+        .ask(CommandKind::ChangePlaceInLine(ChangePlaceInLine { priority: true, ..command(LineAction::Join, 4) }))
+        .expect("joined");
     rejoin(&mut world, 4);
     let joined = line_status(&world, 4).place.expect("a place");
     assert_eq!((joined.priority, place(&world, 4).1), (false, 3));
@@ -110,7 +114,10 @@ fn one_command_skips_a_limited_number_of_users_and_the_next_step_continues() {
     let mut world = deserted(65 * BLOCK);
     all(&mut world, LineAction::Join, [1]);
     world.until(0);
-    assert_eq!((line(&world).normal.last_offered_or_skipped, line(&world).open_offer_count()), (64 * BLOCK - 1, 0));
+    assert_eq!(
+        (line(&world).normal_queue.last_offered_or_skipped, line(&world).open_offer_count()),
+        (64 * BLOCK - 1, 0)
+    );
     world.until(20);
     assert_eq!((place(&world, 1).1, line(&world).open_offer_count(), rows(&world, keys::LINE_LEAVERS)), (0, 1, 0));
 }
@@ -121,7 +128,7 @@ fn the_numbers_are_deleted_with_the_places() {
     all(&mut world, LineAction::Join, [1]);
     world.now = CLOSES + DAY;
     (0..5).for_each(|_| world.run_internal());
-    assert_eq!((line(&world).normal.leavers_to_skip, rows(&world, keys::LINE_LEAVERS)), (0, 0));
+    assert_eq!((line(&world).normal_queue.leavers_to_skip, rows(&world, keys::LINE_LEAVERS)), (0, 0));
 }
 
 #[test]
@@ -160,7 +167,7 @@ proptest! {
     #[test]
     fn counters_agree_with_places(steps in prop::collection::vec((0_u8..10, 0_u32..8, any::<bool>()), 1..150)) {
         let mut world = deserted(BLOCK - 5);
-        set(&mut world, Some(LineSettings { active_for: 30_000, ..terms(2) }));
+        set(&mut world, Some(LineSettings { active_for_ms: 30_000, ..terms(2) }));
         all(&mut world, LineAction::Join, 0..8);
         let mut seen = BTreeMap::new();
         for (choice, user, priority) in steps {
@@ -174,12 +181,12 @@ proptest! {
                     continue;
                 }
             };
-            let _ = world.ask(CommandKind::MoveInLine(MoveInLine { priority: priority && choice == 0, ..command(what, user) }));
+            let _ = world.ask(CommandKind::ChangePlaceInLine(ChangePlaceInLine { priority: priority && choice == 0, ..command(what, user) }));
             let line = line(&world);
             let places: Vec<_> = (0..8).filter_map(|user| line_status(&world, user).place).collect();
             let (mut waiting, mut offers) = (0, 0);
             for place in places.iter().filter(|place| place.state() == PlaceState::Waiting) {
-                let queue = if place.priority { &line.priority } else { &line.normal };
+                let queue = if place.priority { &line.priority_queue } else { &line.normal_queue };
                 let position = line.position(place);
                 waiting += u64::from(position > 0);
                 offers += u64::from(position == 0 && place.number > queue.expired_up_to);
@@ -187,8 +194,8 @@ proptest! {
                 prop_assert!(before.is_none_or(|owner| owner == place.user), "a number has one user");
             }
             prop_assert_eq!((line.waiting_count(), line.open_offer_count()), (waiting, offers));
-            prop_assert!(line.active + offers <= 2);
-            prop_assert!(world.now < OPENS || waiting == 0 || line.active + offers == 2, "no room is left unused");
+            prop_assert!(line.active_count + offers <= 2);
+            prop_assert!(world.now < OPENS || waiting == 0 || line.active_count + offers == 2, "no room is left unused");
         }
     }
 }

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use domain::payment::PaymentAuthorization;
 use domain::sale::{
     Answer, CancelOrder, CloseSale, Command, CommandKind, Event, ExpireOrder, Item, ItemCounts, ItemWithCounts,
-    OpenSale, Order, PayOrder, PlaceOrder, PutSale, RejectionCount, ReturnVoucher, Sale, SaleBusiness, Tally,
-    TallyOfItem, UseVoucher, Voucher, VoucherUse,
+    OpenSale, Order, PayOrder, PlaceOrder, PutSale, RejectionCount, ReturnVoucher, Sale, SaleBusiness, TallyOfItem,
+    UnloggedOrderTally, UseVoucher, Voucher, VoucherUse,
 };
 use domain::secret::HashedAndEncryptedSecret;
 use domain::{BusinessCommand, CommandKind as Asked, Detail, Refusal, Reply, keys};
@@ -86,7 +86,7 @@ fn order() -> Order {
         vouchers: vec![Voucher {
             code: Some(secret()),
             expires_at: 5,
-            uses: vec![used],
+            newest_uses: vec![used],
             revoked_at: 0,
             ..Default::default()
         }],
@@ -105,8 +105,8 @@ fn golden_bytes_survive_a_round_trip() {
         ("counts", keys::item_counts("shop", "spring", "coupon")),
         ("order", keys::order("shop", "spring", "order-1")),
         ("buyer", keys::buyer_units("shop", "spring", "coupon", "kim")),
-        ("order-of-user", keys::order_of_user("shop", "kim", Generation::new(0x0a_bcde, 0x123))),
-        ("voucher", keys::voucher("shop", &[7; 16])),
+        ("order-of-user", keys::user_order_index("shop", "kim", Generation::new(0x0a_bcde, 0x123))),
+        ("voucher", keys::voucher_of_code("shop", &[7; 16])),
         ("unpaid", keys::unpaid_order("shop", "spring", "coupon", Timestamp::from_millis(0x0102_0304), "order-1")),
         ("order-attention", keys::order_needing_review("shop", "spring", "order-1")),
     ] {
@@ -121,7 +121,7 @@ fn golden_bytes_survive_a_round_trip() {
     record(
         &mut golden,
         "counts-with-price",
-        ItemCounts { held_units: 5, pending: 6, failed: 7, cancelled: 8, ..counts() },
+        ItemCounts { held_units: 5, pending_orders: 6, failed_orders: 7, cancelled_orders: 8, ..counts() },
     );
     let event = Event { at: 12, state: 2, what: "placed, to be paid".into(), log_index: 3 };
     let paid = Order {
@@ -129,7 +129,7 @@ fn golden_bytes_survive_a_round_trip() {
         vouchers: vec![Voucher { revoked_at: 11, ..order().vouchers.remove(0) }],
         price_won: 4_500,
         expires_at: 12,
-        paying_since: 13,
+        payment_started_at: 13,
         version: 14,
         events: vec![event],
         attention: true,
@@ -187,7 +187,13 @@ fn golden_bytes_survive_a_round_trip() {
         ("end-order", CommandKind::ExpireOrder(ExpireOrder { sale: spring.clone(), order: "order-1".into() })),
         (
             "tally",
-            CommandKind::Tally(Tally { sale: spring, term: 5, number: 6, items: vec![tally], ..Default::default() }),
+            CommandKind::UnloggedOrderTally(UnloggedOrderTally {
+                sale: spring,
+                term: 5,
+                number: 6,
+                items: vec![tally],
+                ..Default::default()
+            }),
         ),
         (
             "use-voucher",
@@ -234,8 +240,8 @@ fn golden_bytes_survive_a_round_trip() {
 
 fn tickets(golden: &mut Golden) {
     use domain::sale::{
-        ExpireOffers, GiftCardTerms, Housekeeping, LineCounters, LineSettings, MoveInLine, Place, Queue, RefundStep,
-        RefundTerms, Seat, SeatBlock,
+        ChangePlaceInLine, ExpireOffers, GiftCardTerms, Housekeeping, LineCounters, LineSettings, Place, Queue,
+        RefundStep, RefundTerms, Seat, SeatBlock,
     };
     golden.assert_matches_and_read("key-seat", &keys::seat("shop", "spring", "show", "A-1-2"));
     golden.assert_matches_and_read("key-line", &keys::line_counters("shop", "spring"));
@@ -244,7 +250,7 @@ fn tickets(golden: &mut Golden) {
         opens_at: 1,
         opens_at_local: local(),
         active_max: 2,
-        active_for: 3,
+        active_for_ms: 3,
         waiting_max: 4,
         ..Default::default()
     });
@@ -269,7 +275,7 @@ fn tickets(golden: &mut Golden) {
     let vouchers = vec![Voucher {
         value_won: 1,
         spent_won: 2,
-        uses: vec![VoucherUse { amount_won: 3, ..VoucherUse::default() }],
+        newest_uses: vec![VoucherUse { amount_won: 3, ..VoucherUse::default() }],
         ..Voucher::default()
     }];
     let seats = || vec!["A-1-2".to_owned()];
@@ -289,9 +295,9 @@ fn tickets(golden: &mut Golden) {
         leavers_to_skip: 0,
     };
     let line = LineCounters {
-        priority: queue(1),
-        normal: queue(2),
-        active: 3,
+        priority_queue: queue(1),
+        normal_queue: queue(2),
+        active_count: 3,
         entered_total: 4,
         offer_expiry_at: 5,
         last_end_minute: 6,
@@ -321,7 +327,7 @@ fn tickets(golden: &mut Golden) {
     for (name, kind) in [
         (
             "move",
-            CommandKind::MoveInLine(MoveInLine {
+            CommandKind::ChangePlaceInLine(ChangePlaceInLine {
                 sale: "s".into(),
                 user: "kim".into(),
                 action: 2,
@@ -356,7 +362,7 @@ fn money(golden: &mut Golden) {
     golden.assert_matches_and_read("key-order-unknown", &keys::order_with_unknown_payment("shop", "spring", "order-1"));
     golden.assert_matches_and_read("key-payment-outcomes", &keys::payment_outcome_counter("shop", "toss", "captured"));
     golden.assert_matches_and_read("key-wallet", &keys::wallet("shop", "kim"));
-    golden.assert_matches_and_read("key-wallet-movement", &keys::wallet_movement("shop", "kim", "1 0 a"));
+    golden.assert_matches_and_read("key-wallet-movement", &keys::wallet_idempotency_record("shop", "kim", "1 0 a"));
     golden.assert_matches_and_read("key-wallet-total", &keys::wallet_total("shop"));
     record(golden, "counts-with-payments", ItemCounts { paying: 1, declined: 2, ..counts() });
     record(
@@ -408,9 +414,11 @@ fn money(golden: &mut Golden) {
 fn shows_and_history(golden: &mut Golden) {
     use domain::sale::{CancelTerms, DecideOrder, ExtendVoucher, RefundOrder, RefundTerms, Seat, ShopApiKey};
     golden.assert_matches_and_read("key-request", &keys::idempotency_record("shop", "spring=order-1", &[7; 16]));
-    golden.assert_matches_and_read("key-voucher-use", &keys::voucher_use("shop", "spring=order-1", 1, 2));
-    golden
-        .assert_matches_and_read("key-voucher-request", &keys::voucher_request("shop", "spring=order-1", 1, &[7; 16]));
+    golden.assert_matches_and_read("key-voucher-use", &keys::archived_voucher_use("shop", "spring=order-1", 1, 2));
+    golden.assert_matches_and_read(
+        "key-voucher-request",
+        &keys::voucher_use_request_id("shop", "spring=order-1", 1, &[7; 16]),
+    );
     record(golden, "sale-with-title", Sale { title: "t".into(), ..sale() });
     let cancel = Some(CancelTerms { free_days: Some(0), fee_won: 1, not_cancellable: true });
     let (show, providers, approval_topic) = ("s".to_owned(), vec!["wallet".into()], "a".into());
@@ -436,13 +444,17 @@ fn shows_and_history(golden: &mut Golden) {
     record(golden, "item-with-former-dates", Item { former_dates: vec![former], ..Item::default() });
     let mistake = domain::sale::FormerDates { replaced_at: 1, last_order_before_mistake: 2, ..Default::default() };
     message(golden, "former-dates-of-mistake", mistake);
-    message(golden, "tally-of-sold-out-sale", Tally { closed_as_sold_out: 1, ..Tally::default() });
+    message(
+        golden,
+        "tally-of-sold-out-sale",
+        UnloggedOrderTally { closed_as_sold_out: 1, ..UnloggedOrderTally::default() },
+    );
     message(golden, "terms-with-latest-start", RefundTerms { latest_show_start: 1, ..RefundTerms::default() });
-    record(golden, "counts-with-uses", ItemCounts { rejected: 1, used: 2, spent_won: 3, ..counts() });
+    record(golden, "counts-with-uses", ItemCounts { rejected: 1, used_vouchers: 2, spent_won: 3, ..counts() });
     record(golden, "seat-of-show", Seat { item: "i".into(), ..Seat::default() });
     let uses = vec![VoucherUse { key_id: "k".into(), ..VoucherUse::default() }];
     let vouchers = vec![Voucher {
-        uses,
+        newest_uses: uses,
         refunded_won: 1,
         archived_use_count: 2,
         expiry_set_by_operator: 3,
@@ -454,7 +466,7 @@ fn shows_and_history(golden: &mut Golden) {
     let of_show = Order {
         show,
         awaits_approval: true,
-        rejection,
+        rejection_reason: rejection,
         approval_trigger_id: approval_trigger,
         refund_terms: terms,
         vouchers,
@@ -463,7 +475,7 @@ fn shows_and_history(golden: &mut Golden) {
     record(golden, "order-of-show", of_show);
     let items = vec![ItemWithCounts { taken_by_other_price_classes: 1, ..ItemWithCounts::default() }];
     message(golden, "answer-with-unknown-use", Answer { items, is_use_unknown: true, ..Answer::default() });
-    let key = || Some(ShopApiKey { id: "k".into(), shop: "s".into() });
+    let key = || Some(ShopApiKey { id: "k".into(), bound_shop: "s".into() });
     let text = |text: &str| text.to_owned();
     let request = Bytes::from(vec![3; 16]);
     for (name, kind) in [
@@ -475,7 +487,7 @@ fn shows_and_history(golden: &mut Golden) {
         (
             "use-at-gate",
             CommandKind::UseVoucher(UseVoucher {
-                key_id: text("k"),
+                api_key_id: text("k"),
                 shop_key: key(),
                 expected_sale_id: text("s"),
                 expected_item_id: text("i"),
@@ -527,7 +539,7 @@ fn leavers(golden: &mut Golden) {
     record(
         golden,
         "line-with-leavers",
-        LineCounters { normal: Queue { leavers_to_skip: 1, ..Queue::default() }, ..LineCounters::default() },
+        LineCounters { normal_queue: Queue { leavers_to_skip: 1, ..Queue::default() }, ..LineCounters::default() },
     );
     record(
         golden,

@@ -2,8 +2,8 @@
 
 use domain::payment::Outcome;
 use domain::sale::{
-    self, Answer, CloseSale, CommandKind, LineAction, LineCounters, LineSettings, LineStatus, MoveInLine, PlaceState,
-    Sale,
+    self, Answer, ChangePlaceInLine, CloseSale, CommandKind, LineAction, LineCounters, LineSettings, LineStatus,
+    PlaceState, Sale,
 };
 use domain::triggers::Purpose;
 use domain::{CommandOutcome, Refusal};
@@ -30,12 +30,17 @@ pub fn opened(active_max: u32, users: u32, entered: u32) -> World {
     world
 }
 
-pub fn command(what: LineAction, user: u32) -> MoveInLine {
-    MoveInLine { sale: "spring".into(), user: user.to_string(), action: what.into(), ..MoveInLine::default() }
+pub fn command(what: LineAction, user: u32) -> ChangePlaceInLine {
+    ChangePlaceInLine {
+        sale: "spring".into(),
+        user: user.to_string(),
+        action: what.into(),
+        ..ChangePlaceInLine::default()
+    }
 }
 
 pub fn make(world: &mut World, what: LineAction, user: u32) -> Result<CommandOutcome<Answer>, Refusal> {
-    world.ask(CommandKind::MoveInLine(command(what, user)))
+    world.ask(CommandKind::ChangePlaceInLine(command(what, user)))
 }
 
 pub fn all(world: &mut World, what: LineAction, users: impl IntoIterator<Item = u32>) {
@@ -47,7 +52,7 @@ pub fn line_status(world: &World, user: u32) -> LineStatus {
 }
 
 pub fn line(world: &World) -> LineCounters {
-    line_status(world, 1).line
+    line_status(world, 1).counters
 }
 
 pub fn place(world: &World, user: u32) -> (PlaceState, u64) {
@@ -83,10 +88,10 @@ fn the_worked_example() {
         let line = line(&world);
         assert_eq!(
             [
-                line.active,
+                line.active_count,
                 line.open_offer_count(),
-                line.priority.last_offered_or_skipped,
-                line.normal.last_offered_or_skipped
+                line.priority_queue.last_offered_or_skipped,
+                line.normal_queue.last_offered_or_skipped
             ],
             counters,
             "at {second} s"
@@ -112,7 +117,7 @@ fn a_paid_order_ends_the_place_and_admits_the_next_in_one_entry() {
     assert_eq!(refused(make(&mut world, LineAction::Enter, 7)), "NOT_ADMITTED");
     buy(&mut world, 1);
     assert_eq!(
-        (world.sold(), place(&world, 1).0, line(&world).normal.last_offered_or_skipped),
+        (world.sold(), place(&world, 1).0, line(&world).normal_queue.last_offered_or_skipped),
         (1, PlaceState::Completed, 7)
     );
     for user in ["1", "7", "stranger"] {
@@ -132,13 +137,13 @@ fn a_place_ends_to_the_millisecond_and_a_new_one_is_at_the_end() {
     // Neither the trigger nor the token of the old place affects the new one.
     world.run_internal();
     assert_eq!(
-        refused(
-            world
-                .ask(CommandKind::MoveInLine(MoveInLine { created_generation: made, ..command(LineAction::Leave, 2) }))
-        ),
+        refused(world.ask(CommandKind::ChangePlaceInLine(ChangePlaceInLine {
+            created_generation: made,
+            ..command(LineAction::Leave, 2)
+        }))),
         "place"
     );
-    assert_eq!((place(&world, 2), line(&world).active), ((PlaceState::Waiting, 2), 1));
+    assert_eq!((place(&world, 2), line(&world).active_count), ((PlaceState::Waiting, 2), 1));
 }
 
 #[test]
@@ -180,7 +185,7 @@ fn an_order_that_comes_to_nothing_takes_its_time_back() {
         assert_eq!((place(&world, 1).0, ends_after_s(&world, 1)), (state, 300));
         world.until(300);
         assert_eq!([place(&world, 1), place(&world, 2)], [(PlaceState::Expired, 0), (PlaceState::Waiting, 0)]);
-        assert_eq!((line(&world).active, line(&world).open_offer_count()), (0, 1));
+        assert_eq!((line(&world).active_count, line(&world).open_offer_count()), (0, 1));
     }
 }
 
@@ -209,13 +214,13 @@ fn offers_end_at_the_second_step_and_a_user_who_missed_one_is_next() {
     let mut world = opened(6, 20, 0);
     for (second, admitted) in [(39, 6), (40, 12)] {
         world.until(second);
-        assert_eq!(line(&world).normal.last_offered_or_skipped, admitted);
+        assert_eq!(line(&world).normal_queue.last_offered_or_skipped, admitted);
     }
     all(&mut world, LineAction::Enter, [1]);
-    assert_eq!((place(&world, 1), line(&world).priority.last_number), ((PlaceState::Waiting, 1), 1));
+    assert_eq!((place(&world, 1), line(&world).priority_queue.last_number), ((PlaceState::Waiting, 1), 1));
     all(&mut world, LineAction::Leave, [7]);
     all(&mut world, LineAction::Enter, [1]);
-    assert_eq!((place(&world, 1).0, line(&world).normal.last_offered_or_skipped), (PlaceState::Active, 12));
+    assert_eq!((place(&world, 1).0, line(&world).normal_queue.last_offered_or_skipped), (PlaceState::Active, 12));
     // If there is room, a late user enters at once. An idle line has no steps.
     world.until(200);
     assert_eq!(line(&world).offer_expiry_at, 0);
@@ -254,7 +259,9 @@ fn a_line_opens_at_its_time_and_priority_comes_first() {
     assert_eq!(refused(make(&mut world, LineAction::Join, 1)), "NOT_OPEN");
     world.now += 1;
     all(&mut world, LineAction::Join, [1]);
-    world.ask(CommandKind::MoveInLine(MoveInLine { priority: true, ..command(LineAction::Join, 2) })).expect("joined");
+    world
+        .ask(CommandKind::ChangePlaceInLine(ChangePlaceInLine { priority: true, ..command(LineAction::Join, 2) }))
+        .expect("joined");
     let wait = |user| line_status(&world, user).estimated_wait_ms(1, Timestamp::from_millis(world.now));
     assert_eq!([wait(1), wait(2)], [360_000, 60_000]);
     world.until(0);
@@ -276,7 +283,7 @@ fn a_step_that_becomes_a_dead_letter_does_not_stop_the_line() {
     let step = world.due(Purpose::ExpireOffers).remove(0);
     world.fail(&step);
     world.until(40);
-    assert_eq!(line(&world).normal.last_offered_or_skipped, 2);
+    assert_eq!(line(&world).normal_queue.last_offered_or_skipped, 2);
 }
 
 #[test]

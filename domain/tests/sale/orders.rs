@@ -1,7 +1,7 @@
 //! Opening times, stock and user limits.
 
 use domain::Reason;
-use domain::sale::{CloseSale, CommandKind, Item, OpenSale, RejectionCount, Tally, TallyOfItem};
+use domain::sale::{CloseSale, CommandKind, Item, OpenSale, RejectionCount, TallyOfItem, UnloggedOrderTally};
 use scheduler::upgrade::LEVEL_0_1;
 
 use crate::world::*;
@@ -108,7 +108,13 @@ fn a_tally_counts_once() {
         let refused = vec![RejectionCount { reason: "SOLD_OUT".into(), count }];
         let gone = TallyOfItem { item: "gone".into(), duplicate_requests: 9, refused: Vec::new() };
         let items = vec![TallyOfItem { item: "coupon".into(), duplicate_requests: 2, refused }, gone];
-        CommandKind::Tally(Tally { sale: "spring".into(), term, number, items, ..Tally::default() })
+        CommandKind::UnloggedOrderTally(UnloggedOrderTally {
+            sale: "spring".into(),
+            term,
+            number,
+            items,
+            ..UnloggedOrderTally::default()
+        })
     };
     for (term, number, count, replayed) in [(3, 7, 5, false), (3, 7, 5, true), (3, 6, 5, true), (4, 1, 1, false)] {
         assert_eq!(world.ask(tally(term, number, count)).expect("told").replayed, replayed, "{term}, {number}");

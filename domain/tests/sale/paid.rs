@@ -99,19 +99,19 @@ pub fn units(world: &World) -> (u32, u32) {
 }
 
 fn vouchers(order: &Order) -> Vec<sale::VoucherState> {
-    order.vouchers.iter().map(|voucher| voucher.state(Timestamp::from_millis(OPENS))).collect()
+    order.vouchers.iter().map(|voucher| voucher.state_ignoring_postponement(Timestamp::from_millis(OPENS))).collect()
 }
 
 #[test]
 fn a_payment_that_was_captured_completes_the_order() {
     let mut world = paying(1);
-    assert_eq!((units(&world), world.counts().pending), ((1, 0), 1));
+    assert_eq!((units(&world), world.counts().pending_orders), ((1, 0), 1));
     let drawn = world.order("order-1").vouchers[0].code.clone().expect("a code").hash;
     assert_eq!(sale::voucher_by_code_hash(&world.store, SHOP, &drawn).expect("read"), None, "nobody has paid for it");
     provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     let order = world.order("order-1");
     assert_eq!((order.state(), vouchers(&order)), (OrderState::Completed, vec![sale::VoucherState::Issued]));
-    assert_eq!((units(&world), world.counts().pending, world.money()), ((0, 1), 0, [0, 0, WON, 0]));
+    assert_eq!((units(&world), world.counts().pending_orders, world.money()), ((0, 1), 0, [0, 0, WON, 0]));
     assert!(sale::voucher_by_code_hash(&world.store, SHOP, &drawn).expect("read").is_some());
     assert!(pay(&mut world, "order-1", "key", PRICE).expect("the same").replayed);
     assert_eq!(pay(&mut world, "order-1", "other", PRICE).expect_err("paid").reason_name, "WRONG_STATE");
@@ -128,7 +128,7 @@ fn a_declined_payment_gives_the_unit_back_at_once() {
     let order_1 = world.order("order-1");
     assert_eq!((order_1.state(), order_1.vouchers.len()), (OrderState::Failed, 0));
     assert_eq!(order_1.events.last().expect("said").what, "not paid: REJECT");
-    assert_eq!((units(&world), world.counts().failed), ((0, 0), 1));
+    assert_eq!((units(&world), world.counts().failed_orders), ((0, 0), 1));
     assert!(world.place(order("order-2", "lee")).is_ok());
     assert_eq!(pay(&mut world, "order-1", "key-2", PRICE).expect_err("over").reason_name, "WRONG_STATE");
 }
@@ -147,7 +147,7 @@ fn an_unpaid_order_ends_to_the_millisecond() {
     // The user's limit is free at once, but the unit only after the hold's trigger has run.
     assert_eq!(world.place(order("order-2", "kim")).expect_err("still held").reason_name, "SOLD_OUT");
     world.run_internal();
-    assert_eq!((units(&world), world.counts().failed), ((0, 0), 1));
+    assert_eq!((units(&world), world.counts().failed_orders), ((0, 0), 1));
     assert!(world.place(order("order-2", "kim")).is_ok());
 }
 
@@ -296,7 +296,7 @@ fn an_order_keeps_the_price_it_was_placed_at() {
 fn a_cancelled_order_gives_units_and_money_back() {
     let mut world = placed(1);
     assert_eq!(crate::world::placed(&cancel(&mut world, "order-1").expect("cancelled")).state(), OrderState::Cancelled);
-    assert_eq!((units(&world), world.counts().cancelled, world.money()), ((0, 0), 1, [0; 4]));
+    assert_eq!((units(&world), world.counts().cancelled_orders, world.money()), ((0, 0), 1, [0; 4]));
 
     let mut world = paid(1);
     let code = world.order("order-1");
@@ -397,5 +397,8 @@ fn requests_are_accounted_for() {
     let mut world = paid(3);
     world.place(order("order-2", "lee")).expect("placed");
     let counts = world.counts();
-    assert_eq!((counts.orders_placed, counts.completed_orders(), counts.pending, counts.free_units(3)), (2, 1, 1, 1));
+    assert_eq!(
+        (counts.orders_placed, counts.completed_orders(), counts.pending_orders, counts.free_units(3)),
+        (2, 1, 1, 1)
+    );
 }

@@ -72,9 +72,9 @@ fn a_replaced_code_only_repeats_and_returns_recorded_uses() {
     assert_eq!(placed(&returned).vouchers[0].balance_won(), 50_000);
 
     (10..30).for_each(|request| assert_eq!(reissue(&mut world, 0, "", request), Ok(false)));
-    assert_eq!(rows(&world, keys::VOUCHER), 9);
+    assert_eq!(rows(&world, keys::VOUCHER_OF_CODE), 9);
     pass(&mut world, CLOSES + 2_000 * DAY);
-    assert_eq!(rows(&world, keys::VOUCHER), 0);
+    assert_eq!(rows(&world, keys::VOUCHER_OF_CODE), 0);
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn a_user_finds_the_order_while_holding_one_of_its_vouchers() {
     provider(&mut world, RefundOutcome::Done);
 
     pass(&mut world, CLOSES + 2_000 * DAY);
-    assert_eq!([keys::ORDER, keys::ORDER_OF_USER, keys::VOUCHER].map(|table| rows(&world, table)), [0; 3]);
+    assert_eq!([keys::ORDER, keys::USER_ORDER_INDEX, keys::VOUCHER_OF_CODE].map(|table| rows(&world, table)), [0; 3]);
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::world::*;
 /// Returns a line that admits one user for a minute. User 1 has entered at the opening, and the others wait.
 fn entered(rejoin_max: u32, users: u32) -> World {
     let mut world = World::default();
-    set(&mut world, Some(LineSettings { rejoin_max, active_for: 60_000, ..terms(1) }));
+    set(&mut world, Some(LineSettings { rejoin_max, active_for_ms: 60_000, ..terms(1) }));
     all(&mut world, LineAction::Join, 1..=users);
     world.until(0);
     all(&mut world, LineAction::Enter, [1]);
@@ -27,13 +27,13 @@ fn a_user_goes_to_the_end_with_the_same_token_a_limited_number_of_times() {
     let first = made(&world);
     world.until(60);
     assert_eq!([1, 2, 3].map(|user| place(&world, user)), [(Waiting, 2), (Waiting, 0), (Waiting, 1)]);
-    assert_eq!((made(&world), line(&world).active), (first, 0));
+    assert_eq!((made(&world), line(&world).active_count), (first, 0));
     assert_eq!(refused(world.place(order("order-1", "1"))), "NOT_ADMITTED");
     all(&mut world, LineAction::Leave, [2, 3]);
     all(&mut world, LineAction::Enter, [1]);
     assert_eq!(place(&world, 1), (Active, 0));
     world.until(120);
-    assert_eq!((place(&world, 1), line(&world).active), ((Expired, 0), 0));
+    assert_eq!((place(&world, 1), line(&world).active_count), ((Expired, 0), 0));
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn a_user_who_has_gone_gets_one_more_offer_and_costs_nothing_after_it() {
     world.until(120);
     let line = line(&world);
     assert_eq!(
-        (line.active, line.open_offer_count(), line.waiting_count(), line.entered_total, line.offer_expiry_at),
+        (line.active_count, line.open_offer_count(), line.waiting_count(), line.entered_total, line.offer_expiry_at),
         (0, 0, 0, 1, 0)
     );
 }
@@ -70,7 +70,7 @@ fn a_late_trigger_changes_nothing_for_the_user() {
         let shown = rejoined(&world).and_then(|standing| standing.place).expect("shown as waiting");
         make(&mut world, what, 1).expect("done");
         world.run_internal();
-        assert_eq!((place(&world, 1), line(&world).active), (expected, 0), "{what:?}");
+        assert_eq!((place(&world, 1), line(&world).active_count), (expected, 0), "{what:?}");
         assert_eq!(line_status(&world, 1).place == Some(shown), what != LineAction::Leave, "{what:?}");
     }
 }
@@ -93,6 +93,6 @@ fn an_order_that_outlasts_the_active_time_decides_about_the_next_turn() {
             assert_eq!(place(&world, 1), (Waiting, 1));
         }
         provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, 1_000);
-        assert_eq!((place(&world, 1), line(&world).waiting_count(), line(&world).active), ((Expired, 0), 0, 0));
+        assert_eq!((place(&world, 1), line(&world).waiting_count(), line(&world).active_count), ((Expired, 0), 0, 0));
     }
 }

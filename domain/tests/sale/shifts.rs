@@ -1,6 +1,6 @@
 //! The record of bulk shifts, in the same partition as the tests of sales.
 
-use domain::shifts::{self, Command, RETENTION, SHIFTS_MAX, ShiftBusiness};
+use domain::shifts::{self, BulkShiftBusiness, Command, RETENTION, SHIFTS_MAX};
 use domain::{BusinessCommand, keys};
 use golden::Golden;
 use prost::Message;
@@ -15,7 +15,10 @@ fn command(token: &str, is_finished: bool) -> Command {
 fn record(world: &mut World, at_ms: u64, token: &str, is_finished: bool) {
     world.now = OPENS + at_ms;
     world
-        .command(domain::CommandKind::Business(BusinessCommand::wrap::<ShiftBusiness>(&command(token, is_finished))))
+        .command(domain::CommandKind::Business(BusinessCommand::wrap::<BulkShiftBusiness>(&command(
+            token,
+            is_finished,
+        ))))
         .expect("taken");
 }
 
@@ -52,7 +55,7 @@ fn stored_bytes_do_not_change() {
     record(&mut world, 2, "a", true);
     golden.assert_matches_and_read(
         "command",
-        &BusinessCommand::wrap::<ShiftBusiness>(&command("a", true)).encode_to_vec(),
+        &BusinessCommand::wrap::<BulkShiftBusiness>(&command("a", true)).encode_to_vec(),
     );
     golden.assert_matches_and_read("key", &keys::bulk_shifts(SHOP));
     golden.assert_matches_and_read("row", &world.store.rows()[&keys::bulk_shifts(SHOP)]);

@@ -10,18 +10,18 @@ use crate::sweep::{pass, rows};
 use crate::world::*;
 
 fn key(id: &str, shop: &str) -> Option<ShopApiKey> {
-    Some(ShopApiKey { id: id.into(), shop: shop.into() })
+    Some(ShopApiKey { id: id.into(), bound_shop: shop.into() })
 }
 
 fn use_of(world: &World, shop_key: &Option<ShopApiKey>, id: u128) -> UseVoucher {
     let code = world.order("order-1").vouchers[0].code.clone().expect("a code").hash;
-    let (request, ShopApiKey { id: key_id, shop }) =
+    let (request, ShopApiKey { id: key_id, bound_shop: shop }) =
         (Bytes::copy_from_slice(&id.to_be_bytes()), shop_key.clone().unwrap_or_default());
     UseVoucher {
         code_hash: code,
         request_id: request,
         shop,
-        key_id,
+        api_key_id: key_id,
         shop_key: shop_key.clone(),
         amount_won: 1,
         ..UseVoucher::default()
@@ -49,7 +49,7 @@ fn unknown_returns_add_few_rows_and_all_their_uses_stay_rejected() {
     let (mut world, till, same_shop, other_shop) = (card(50_000, 90), key("a1", "A"), key("a2", "A"), key("b", "B"));
     spend(&mut world, &till, 1_000).expect("spent");
     assert!((0..300).all(|id| !undo(&mut world, &till, id)));
-    assert_eq!(rows(&world, keys::VOUCHER_REQUEST), 101);
+    assert_eq!(rows(&world, keys::VOUCHER_USE_REQUEST_ID), 101);
     for (id, expected) in [(0, "USE_RETURNED"), (99, "USE_RETURNED"), (100, "LIMIT_REACHED"), (299, "LIMIT_REACHED")] {
         assert_eq!([&till, &same_shop].map(|key| refused(spend(&mut world, key, id))), [expected; 2]);
     }
@@ -65,7 +65,7 @@ fn unknown_returns_add_few_rows_and_all_their_uses_stay_rejected() {
     spend(&mut world, &till, 4_000).expect("a new code");
 
     pass(&mut world, CLOSES + 2_000 * DAY);
-    assert_eq!(rows(&world, keys::VOUCHER_REQUEST), 0);
+    assert_eq!(rows(&world, keys::VOUCHER_USE_REQUEST_ID), 0);
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn only_a_shop_key_runs_out_of_cycles_of_use_and_return() {
     for (key, expected) in [(key("a", ""), 100), (None, 150)] {
         let mut world = card(50_000, 90);
         let cycles = (0..150).filter(|id| spend(&mut world, &key, *id).is_ok() && undo(&mut world, &key, *id)).count();
-        assert_eq!((cycles, rows(&world, keys::VOUCHER_USE)), (expected, expected - 32));
+        assert_eq!((cycles, rows(&world, keys::ARCHIVED_VOUCHER_USE)), (expected, expected - 32));
     }
 }
 

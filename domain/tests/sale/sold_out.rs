@@ -3,7 +3,7 @@
 use domain::sale::Availability::{Begun, Closed, NotOpen, OffSale, OnSale, SoldOut};
 use domain::sale::{
     self, CommandKind, Item, LineSettings, Order, Place, PlaceOrder, PutSale, RejectedOrder, RejectionCount, Sale,
-    State, Tally, TallyOfItem,
+    State, TallyOfItem, UnloggedOrderTally,
 };
 use domain::triggers::Purpose;
 use golden::Golden;
@@ -17,7 +17,7 @@ use crate::seats::{block, hall, wish};
 use crate::world::*;
 
 fn stored(world: &World) -> Sale {
-    sale::get(&world.store, SHOP, "spring").expect("read").and_then(|found| found.sale).expect("there")
+    sale::get_with_items(&world.store, SHOP, "spring").expect("read").and_then(|found| found.sale).expect("there")
 }
 
 fn state(world: &World) -> State {
@@ -116,22 +116,22 @@ fn a_put_closes_only_a_sale_that_it_sells_out() {
     assert_eq!((state(&world), stored(&world).closes_at), (State::Open, CLOSES));
 }
 
-fn tally(number: u64, refused: &[(&str, u64)], listed: usize) -> Tally {
+fn tally(number: u64, refused: &[(&str, u64)], listed: usize) -> UnloggedOrderTally {
     let refused = refused.iter().map(|&(reason, count)| RejectionCount { reason: reason.into(), count }).collect();
     let [order, item, user, reason] = ["order-7", "coupon", "lee", "SOLD_OUT"].map(String::from);
     let rejections = vec![RejectedOrder { order, item, user, units: 1, reason, at: OPENS }; listed];
     let items = vec![TallyOfItem { item: "coupon".into(), duplicate_requests: 5, refused }];
-    Tally { sale: "spring".into(), term: 1, number, items, rejections, closed_as_sold_out: 0 }
+    UnloggedOrderTally { sale: "spring".into(), term: 1, number, items, rejections, closed_as_sold_out: 0 }
 }
 
 #[test]
 fn a_tally_announces_its_rejections_once() {
     let mut world = World::open(coupon(0));
-    world.ask(CommandKind::Tally(tally(1, &[("SOLD_OUT", 1)], 1))).expect("the sale has no topic yet");
+    world.ask(CommandKind::UnloggedOrderTally(tally(1, &[("SOLD_OUT", 1)], 1))).expect("the sale has no topic yet");
     world.put_sale(Sale { rejection_topic: "missed".into(), ..spring() }, coupon(0)).expect("put");
     let rush = tally(2, &[("LIMIT_REACHED", 200), ("NOT_ADMITTED", 7), ("SOLD_OUT", 4_001)], 1);
     for tally in [rush.clone(), rush, tally(3, &[("CLOSED", 9)], 0), tally(4, &[("SOLD_OUT", 500)], 101)] {
-        world.ask(CommandKind::Tally(tally)).expect("counted");
+        world.ask(CommandKind::UnloggedOrderTally(tally)).expect("counted");
     }
     let due = world.due(Purpose::GiftOrSaleEvent);
     let events: Vec<Value> = due.iter().map(|work| serde_json::from_slice(&work.payload).expect("JSON")).collect();
@@ -165,7 +165,10 @@ fn a_tally_announces_its_rejections_once() {
         &Order { original_storage_name: "k".into(), ..Order::default() }.encode_to_vec(),
     );
     golden.assert_matches_and_read("place", &Place { rejoin_count: 1, ..Place::default() }.encode_to_vec());
-    golden.assert_matches_and_read("sale-sold-out", &Sale { sold_out_at: 1, ..Sale::default() }.encode_to_vec());
+    golden.assert_matches_and_read(
+        "sale-sold-out",
+        &Sale { closed_as_sold_out_at: 1, ..Sale::default() }.encode_to_vec(),
+    );
     golden.assert_all_files_used();
 }
 
@@ -175,7 +178,10 @@ fn a_sale_that_closed_as_sold_out_announces_its_rejections_from_level_5_on() {
         let mut world = World::at_level(level);
         world.put_sale(Sale { rejection_topic: "missed".into(), ..spring() }, coupon(0)).expect("put");
         world
-            .ask(CommandKind::Tally(Tally { closed_as_sold_out: 1, ..tally(1, &[("CLOSED", 1)], 1) }))
+            .ask(CommandKind::UnloggedOrderTally(UnloggedOrderTally {
+                closed_as_sold_out: 1,
+                ..tally(1, &[("CLOSED", 1)], 1)
+            }))
             .expect("counted");
         assert_eq!(world.due(Purpose::GiftOrSaleEvent).len(), events);
     }

@@ -45,7 +45,7 @@ fn places_go_a_day_after_closing_unless_the_sale_is_opened_again() {
     reopen(&mut world);
     all(&mut world, LineAction::Join, [50]);
     all(&mut world, LineAction::Enter, [50]);
-    assert_eq!(line_status(&world, 50).line.active, 1);
+    assert_eq!(line_status(&world, 50).counters.active_count, 1);
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn orders_go_when_they_are_old_and_nothing_is_owed() {
     // At first the vouchers have not been expired for long enough.
     for (days, left) in [(30, 25), (395, 1)] {
         pass(&mut world, CLOSES + days * DAY);
-        let tables = [keys::ORDER, keys::PAYMENT, keys::VOUCHER, keys::ORDER_OF_USER];
+        let tables = [keys::ORDER, keys::PAYMENT, keys::VOUCHER_OF_CODE, keys::USER_ORDER_INDEX];
         assert_eq!(tables.map(|table| rows(&world, table)), [left; 4]);
     }
     assert_eq!((rows(&world, keys::BUYER_UNITS), world.sold()), (0, 24));

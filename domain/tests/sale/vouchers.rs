@@ -32,7 +32,10 @@ fn a_voucher_is_valid_up_to_its_last_millisecond() {
         let orders = ["kim", "lee"]
             .map(|user| placed(&world.place(order(&format!("order-{user}"), user)).expect("placed")).clone());
         assert_eq!(orders[0].vouchers[0].expires_at, end);
-        assert_eq!(orders[0].vouchers[0].state(Timestamp::from_millis(end)), VoucherState::Expired);
+        assert_eq!(
+            orders[0].vouchers[0].state_ignoring_postponement(Timestamp::from_millis(end)),
+            VoucherState::Expired
+        );
         world.now = end - 1;
         world.ask(using(&orders[0], 1)).expect("in time");
         world.now = end;

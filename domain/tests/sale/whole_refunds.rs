@@ -119,7 +119,7 @@ fn parts_that_level_3_left_waiting_are_merged_by_a_retry() {
     cancel(&mut world, some(1, 1)).expect("cancelled");
     provider(&mut world, Refused);
     cancel(&mut world, some(1, 2)).expect("cancelled");
-    assert!(payment(&world).can_merge_refunds() && world.due(Purpose::Refund).is_empty());
+    assert!(payment(&world).can_merge_into_full_refund() && world.due(Purpose::Refund).is_empty());
     world.level = FEATURE_LEVEL;
     world.command(Asked::RetryRefund(RetryRefund { payment: PAYMENT.into(), ..Default::default() })).expect("retried");
     assert_is_refunded_at_once(&mut world, 2_000);
@@ -137,8 +137,8 @@ fn the_parts_of_a_wallet_are_never_merged() {
         queued_refund_won: 1,
         ..Payment::default()
     };
-    assert!(failed.can_merge_refunds());
-    assert!(!Payment { provider: payment::WALLET_PROVIDER.into(), ..failed }.can_merge_refunds());
+    assert!(failed.can_merge_into_full_refund());
+    assert!(!Payment { provider: payment::WALLET_PROVIDER.into(), ..failed }.can_merge_into_full_refund());
 }
 
 #[test]

@@ -7,7 +7,7 @@ use domain::sale::{
 };
 use domain::secret::HashedAndEncryptedSecret;
 use domain::triggers::{self, Purpose};
-use domain::{BusinessCommand, CommandKind as Asked, CommandOutcome, Domains, Refusal, Reply};
+use domain::{AllBusinesses, BusinessCommand, CommandKind as Asked, CommandOutcome, Refusal, Reply};
 use prost::Message;
 use scheduler::command::{Command as Stored, CommandKind as Proposed, Complete, Entry, Fail};
 use scheduler::machine::{FEATURE_LEVEL, Halt, Machine};
@@ -24,7 +24,7 @@ pub const DAY: u64 = 86_400_000;
 pub const CLOSES: u64 = OPENS + 7 * DAY;
 
 pub struct World {
-    pub machine: Machine<Domains>,
+    pub machine: Machine<AllBusinesses>,
     pub store: MemoryStore,
     pub now: u64,
     pub level: u32,
@@ -53,7 +53,7 @@ pub fn order(id: &str, user: &str) -> PlaceOrder {
 impl World {
     /// Returns a partition whose entries are written at this feature level.
     pub fn at_level(level: u32) -> World {
-        let (machine, store) = (Machine::new(Domains), MemoryStore::default());
+        let (machine, store) = (Machine::new(AllBusinesses), MemoryStore::default());
         World { machine, store, now: OPENS - DAY, level, drawn: 0 }
     }
 
@@ -109,7 +109,7 @@ impl World {
     }
 
     pub fn stocked(&self) -> Vec<ItemWithCounts> {
-        sale::get(&self.store, SHOP, "spring").expect("read").expect("there").items
+        sale::get_with_items(&self.store, SHOP, "spring").expect("read").expect("there").items
     }
 
     /// Returns the due triggers with this purpose that are not completed.
@@ -172,7 +172,7 @@ impl World {
     }
 
     pub fn order(&self, id: &str) -> Order {
-        sale::order(&self.store, SHOP, "spring", id).expect("read").expect("there")
+        sale::get_order(&self.store, SHOP, "spring", id).expect("read").expect("there")
     }
 
     /// Returns the balances held, in transit, delivered and refunded.

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 
-use super::messengers::{ALERT_KIND, Messenger, Messengers};
+use super::messengers::{ALERT_KIND, Messengers, RateLimitedMessageProvider};
 use super::report;
 use crate::delivery::Delivery;
 use crate::handler::Handler;
@@ -16,7 +16,7 @@ const TEXT_CHARS_MAX: usize = 2_000;
 /// The handler of the topic `operator.alert`. After an unknown outcome it sends again, because a duplicate alert is
 /// better than a lost one.
 #[derive(Clone)]
-pub struct SendAlert(Messenger);
+pub struct SendAlert(RateLimitedMessageProvider);
 
 #[derive(serde::Deserialize)]
 struct Alert {
@@ -37,7 +37,7 @@ struct ChannelMessage {
 impl SendAlert {
     /// Creates the handler, or returns `None` if the operators' channel has no provider.
     pub fn new(messengers: &Messengers) -> Option<Self> {
-        messengers.for_operators(ALERT_KIND).cloned().map(SendAlert)
+        messengers.for_operator_notification(ALERT_KIND).cloned().map(SendAlert)
     }
 
     async fn send(self, delivery: Delivery) -> Outcome {
@@ -45,7 +45,9 @@ impl SendAlert {
             Ok(alert) => alert,
             Err(error) => return Outcome::retry(format!("payload: expected JSON with a text: {error}")),
         };
-        let text = input::text::truncate(&input::text::normalize_single_line(&alert.text), TEXT_CHARS_MAX).to_owned();
+        let text =
+            input::text::truncate_to_code_points(&input::text::normalize_single_line(&alert.text), TEXT_CHARS_MAX)
+                .to_owned();
         post(&self.0, &delivery, "the operators' channel", text).await
     }
 }
@@ -76,7 +78,7 @@ impl SendToSlackChannel {
 }
 
 /// Posts a text to Slack. `channel` describes the destination, for error messages.
-async fn post(messenger: &Messenger, delivery: &Delivery, channel: &str, body: String) -> Outcome {
+async fn post(messenger: &RateLimitedMessageProvider, delivery: &Delivery, channel: &str, body: String) -> Outcome {
     let message = Message {
         to: Address::operators(),
         // Only alerts show the title. The messages of `notify.slack` are posted without it.

@@ -37,7 +37,7 @@ impl InterruptGuard {
     }
 
     /// Records that a call with an effect begins.
-    pub(super) fn mark_call_in_flight(&self) {
+    pub(super) fn defer_stop_during_call(&self) {
         self.0.send_replace(CallState::Calling);
     }
 

@@ -36,16 +36,16 @@ pub(super) const ROUTABLE_KINDS: [&str; 3] = [ALERT_KIND, "attention", "terminal
 /// A set of message providers, with at most one for each channel. Clones share the providers.
 #[derive(Clone, Default)]
 pub struct Messengers {
-    by_channel: Arc<BTreeMap<Channel, Messenger>>,
+    by_channel: Arc<BTreeMap<Channel, RateLimitedMessageProvider>>,
     /// The further channels for operators, by name.
-    operator_channels_by_name: Arc<BTreeMap<String, Messenger>>,
+    operator_channels_by_name: Arc<BTreeMap<String, RateLimitedMessageProvider>>,
     /// The channel for each of [`ROUTABLE_KINDS`]. Empty without named channels.
-    routes: Arc<BTreeMap<&'static str, Messenger>>,
+    operator_channels_by_kind: Arc<BTreeMap<&'static str, RateLimitedMessageProvider>>,
 }
 
 /// A provider, with its rate limit and the time at which it last worked.
 #[derive(Clone)]
-pub(super) struct Messenger {
+pub(super) struct RateLimitedMessageProvider {
     provider: Arc<dyn MessageProvider>,
     /// False if this executor can only search for the messages that others have sent.
     can_send: bool,
@@ -55,7 +55,7 @@ pub(super) struct Messenger {
     /// A limit on the handlers that this Slack channel may occupy, if it shares them with other channels.
     postponing_limiter: Option<Arc<PostponingLimiter>>,
     /// The provider for messages that this one rejects because of its account.
-    fallback: Option<Arc<Messenger>>,
+    fallback: Option<Arc<RateLimitedMessageProvider>>,
 }
 
 impl Messengers {
@@ -87,7 +87,8 @@ impl Messengers {
             message::Channel::Push => Channel::Push,
             message::Channel::Operator => Channel::Operator,
         };
-        Arc::make_mut(&mut self.by_channel).insert(channel, Messenger::new(provider, rate_per_s, can_send));
+        Arc::make_mut(&mut self.by_channel)
+            .insert(channel, RateLimitedMessageProvider::new(provider, rate_per_s, can_send));
         self
     }
 
@@ -102,16 +103,16 @@ impl Messengers {
         rate_per_s: u32,
     ) -> Self {
         let new_limiter = || Some(Arc::new(PostponingLimiter::new(Duration::from_secs(1) / rate_per_s)));
-        let messenger = |slack: &Slack| Messenger {
+        let messenger = |slack: &Slack| RateLimitedMessageProvider {
             postponing_limiter: new_limiter(),
-            ..Messenger::new(slack.posting_body_only(), Some(rate_per_s), true)
+            ..RateLimitedMessageProvider::new(slack.posting_body_only(), Some(rate_per_s), true)
         };
         let named_channels: BTreeMap<_, _> =
             webhooks.iter().map(|(name, slack)| (name.clone(), messenger(slack))).collect();
         let route = |kind: &'static str| {
             let default_channel = self.provider_for_sending(Channel::Operator)?.clone();
             let messenger = match routes.get(kind) {
-                Some(name) => Messenger {
+                Some(name) => RateLimitedMessageProvider {
                     provider: Arc::new(webhooks.get(name)?.clone()),
                     fallback: Some(Arc::new(default_channel)),
                     ..named_channels.get(name)?.clone()
@@ -122,21 +123,24 @@ impl Messengers {
             // need none, because they have their own pool of handlers.
             Some((
                 kind,
-                Messenger { postponing_limiter: if kind == ALERT_KIND { None } else { new_limiter() }, ..messenger },
+                RateLimitedMessageProvider {
+                    postponing_limiter: if kind == ALERT_KIND { None } else { new_limiter() },
+                    ..messenger
+                },
             ))
         };
         let routes = Arc::new(ROUTABLE_KINDS.into_iter().filter_map(route).collect());
-        Messengers { operator_channels_by_name: Arc::new(named_channels), routes, ..self }
+        Messengers { operator_channels_by_name: Arc::new(named_channels), operator_channels_by_kind: routes, ..self }
     }
 
     /// Returns the named channels for operators.
-    pub(super) fn operator_channels_by_name(&self) -> &BTreeMap<String, Messenger> {
+    pub(super) fn operator_channels_by_name(&self) -> &BTreeMap<String, RateLimitedMessageProvider> {
         &self.operator_channels_by_name
     }
 
     /// Returns the provider for this kind of notification to operators.
-    pub(super) fn for_operators(&self, kind: &str) -> Option<&Messenger> {
-        self.routes.get(kind).or(self.provider_for_sending(Channel::Operator))
+    pub(super) fn for_operator_notification(&self, kind: &str) -> Option<&RateLimitedMessageProvider> {
+        self.operator_channels_by_kind.get(kind).or(self.provider_for_sending(Channel::Operator))
     }
 
     /// Returns whether the set has no provider.
@@ -145,12 +149,12 @@ impl Messengers {
     }
 
     /// Returns the provider that sends on this channel.
-    pub(super) fn provider_for_sending(&self, channel: Channel) -> Option<&Messenger> {
+    pub(super) fn provider_for_sending(&self, channel: Channel) -> Option<&RateLimitedMessageProvider> {
         self.provider_for_lookup(channel).filter(|messenger| messenger.can_send)
     }
 
     /// Returns the provider to ask about a message on this channel. It may be unable to send.
-    pub(super) fn provider_for_lookup(&self, channel: Channel) -> Option<&Messenger> {
+    pub(super) fn provider_for_lookup(&self, channel: Channel) -> Option<&RateLimitedMessageProvider> {
         self.by_channel.get(&channel)
     }
 
@@ -165,13 +169,13 @@ impl Messengers {
     }
 }
 
-impl Messenger {
+impl RateLimitedMessageProvider {
     fn new(provider: impl MessageProvider, rate_per_s: Option<u32>, can_send: bool) -> Self {
         let limit_from_rate = rate_per_s.filter(|rate| *rate > 0).map(|rate| (rate as usize * 2).max(CONCURRENCY_MIN));
         let concurrency = provider.concurrency().min(limit_from_rate.unwrap_or(usize::MAX)).max(1);
         let provider = Arc::new(provider);
         let rate_limiter = RateLimiter::new(rate_per_s);
-        Messenger {
+        RateLimitedMessageProvider {
             provider,
             can_send,
             concurrency,

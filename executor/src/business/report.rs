@@ -18,7 +18,7 @@ const ERROR_CHARS_MAX: usize = 256;
 /// that another executor can take the job. Retries rotate among the executors, and these attempts take half a minute.
 pub(super) const ATTEMPTS_WITHOUT_PROVIDER_MAX: u32 = 6;
 
-/// The limit of [`shortest_retry_delay`].
+/// The limit of [`min_retry_delay_for_attempt`].
 const SHORTEST_RETRY_DELAY_CAP: Duration = Duration::from_secs(600);
 
 /// A message of the business services that an executor can report.
@@ -75,7 +75,7 @@ pub(super) fn outcome_of_cluster_error(delivery: &Delivery, error: &Error) -> Ou
 /// system's rate limit ([`is_throttling_error`]). Both run the job again later, but only the retry uses an attempt.
 /// `after` is the delay that the other system asks for, and can only lengthen the backoff.
 pub(super) fn retry_or_throttle(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
-    let delay = after.unwrap_or_default().max(shortest_retry_delay(delivery));
+    let delay = after.unwrap_or_default().max(min_retry_delay_for_attempt(delivery));
     match after {
         _ if is_throttling_error(&error) => delivery.throttled(Some(delay), error),
         Some(_) => delivery.retry_at_least(delay, error),
@@ -85,7 +85,7 @@ pub(super) fn retry_or_throttle(delivery: &Delivery, after: Option<Duration>, er
 
 /// Returns the outcome for work that waits until a provider works again. Like a throttle, that uses no attempt.
 pub(super) fn snooze_for_provider(delivery: &Delivery, after: Option<Duration>, error: &str) -> Outcome {
-    delivery.throttled(Some(after.unwrap_or_default().max(shortest_retry_delay(delivery))), error)
+    delivery.throttled(Some(after.unwrap_or_default().max(min_retry_delay_for_attempt(delivery))), error)
 }
 
 /// Returns the shortest delay that a retry or a throttle may request.
@@ -93,7 +93,7 @@ pub(super) fn snooze_for_provider(delivery: &Delivery, after: Option<Duration>, 
 /// Nodes of release 0.3.0 use a requested delay instead of the trigger's backoff, and count every throttle as an
 /// attempt. Short delays would use up the attempts in seconds there. So this one grows with the attempts, though more
 /// slowly than the backoff.
-pub(super) fn shortest_retry_delay(delivery: &Delivery) -> Duration {
+pub(super) fn min_retry_delay_for_attempt(delivery: &Delivery) -> Duration {
     Duration::from_secs(u64::from(delivery.attempt().saturating_sub(1)).pow(2).max(1)).min(SHORTEST_RETRY_DELAY_CAP)
 }
 

@@ -21,7 +21,7 @@ impl Engine {
     /// Returns whether a new delivery must be released at once, because it would overtake released work of its shard.
     pub(super) fn would_overtake_released_work(&self, delivery: &Delivery) -> bool {
         let partition = &self.partitions[&delivery.partition];
-        partition.server_takes_work_back && partition.outbox.has_earlier_release(delivery)
+        partition.server_accepts_release_and_snooze && partition.outbox.has_earlier_release(delivery)
     }
 
     /// Starts handlers, and releases the work that cannot start soon.
@@ -82,40 +82,41 @@ impl Engine {
 
     /// Returns the time at which the oldest waiting work is released.
     pub(super) fn next_release_at(&self) -> Option<Duration> {
-        if !self.partitions.values().any(|partition| partition.server_takes_work_back) {
+        if !self.partitions.values().any(|partition| partition.server_accepts_release_and_snooze) {
             return None;
         }
         let mut waiting = self.held_work.waiting();
-        let (_, oldest) = waiting.find(|(_, work)| self.partitions[&work.delivery.partition].server_takes_work_back)?;
+        let (_, oldest) =
+            waiting.find(|(_, work)| self.partitions[&work.delivery.partition].server_accepts_release_and_snooze)?;
         Some(oldest.lease.received_at().saturating_add(HANDLER_WAIT_MAX))
     }
 
     /// Decides how much of the credit of finished work goes back to the servers, and how much extra credit is lent to
     /// busy streams.
     pub(super) fn grant_credit(&mut self, now: Duration, actions: &mut Vec<Action>) {
-        self.partitions
-            .values_mut()
-            .for_each(|partition| partition.credit_window.expire_loan(now, partition.server_takes_work_back));
+        self.partitions.values_mut().for_each(|partition| {
+            partition.credit_window.expire_loan(now, partition.server_accepts_release_and_snooze)
+        });
         if self.is_draining || self.held_work.is_reserved_for_one_job() {
             return self.prefetch.clear_timers();
         }
         for (partition_id, partition) in
-            self.partitions.iter_mut().filter(|(_, partition)| partition.has_adjustable_credit())
+            self.partitions.iter_mut().filter(|(_, partition)| partition.accepts_credit_and_releases())
         {
             let suspects = self.held_work.suspect_partitions().filter(|partition| partition == partition_id).count();
-            partition.credit_window.set_waiting_to_run_alone(suspects as u32, self.settings.max_in_flight);
+            partition.credit_window.widen_for_run_alone_jobs(suspects as u32, self.settings.max_in_flight);
         }
         let mut loan_budget = usize::MAX;
         // Once work has waited too long and was released, ask only for as much as the handlers can start soon.
         if self.prefetch.is_throttled() {
             let handler_demand = self.deliveries_needing_handlers();
-            let open = self.partitions.iter_mut().filter(|(_, partition)| partition.has_adjustable_credit());
+            let open = self.partitions.iter_mut().filter(|(_, partition)| partition.accepts_credit_and_releases());
             let mut windows: Vec<_> =
                 open.map(|(partition_id, partition)| (*partition_id, &mut partition.credit_window)).collect();
             loan_budget = self.prefetch.distribute_credit(now, handler_demand, &self.settings, &mut windows);
         }
         for partition in self.partitions.values_mut().filter(|partition| partition.can_grant_credit()) {
-            if !self.prefetch.is_throttled() || !partition.server_takes_work_back {
+            if !self.prefetch.is_throttled() || !partition.server_accepts_release_and_snooze {
                 partition.credit_window.grant(now, partition.credit_window.withheld_credit());
             }
         }
@@ -138,7 +139,7 @@ impl Engine {
     }
 
     fn release_unstarted(&mut self, is_selected: impl Fn(&Delivery) -> bool) {
-        let can_release = |work: &Work| self.partitions[&work.delivery.partition].server_takes_work_back;
+        let can_release = |work: &Work| self.partitions[&work.delivery.partition].server_accepts_release_and_snooze;
         for work in self.held_work.take_unstarted(|work| can_release(work) && is_selected(&work.delivery)) {
             self.partitions.entry(work.delivery.partition).or_default().queue_release(work.delivery);
         }
@@ -146,8 +147,8 @@ impl Engine {
 
     /// Releases all waiting work, not only the oldest: a later job of a shard must not start before an earlier one.
     fn release_waiting(&mut self) {
-        let can_release = |work: &Work| self.partitions[&work.delivery.partition].server_takes_work_back;
-        for work in self.held_work.take_waiting(can_release) {
+        let can_release = |work: &Work| self.partitions[&work.delivery.partition].server_accepts_release_and_snooze;
+        for work in self.held_work.take_waiting_for_handler(can_release) {
             self.prefetch.throttle();
             self.partitions.entry(work.delivery.partition).or_default().queue_release(work.delivery);
         }

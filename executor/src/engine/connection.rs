@@ -83,7 +83,7 @@ impl Default for ConnectionState {
 
 impl LeaderConnection {
     /// Returns the current stream, even if it has not received its welcome yet.
-    pub fn stream(&self) -> Option<StreamId> {
+    pub fn opening_or_established_stream(&self) -> Option<StreamId> {
         match &self.state {
             ConnectionState::Down { .. } => None,
             ConnectionState::Dialing { stream, .. } | ConnectionState::Up { stream, .. } => Some(*stream),

@@ -22,8 +22,9 @@ const DELIVERIES_PER_HANDLER: usize = 2;
 impl Engine {
     /// Lends at most `budget` credit in total to the streams that have none left.
     pub(super) fn lend_credit(&mut self, now: Duration, budget: usize, actions: &mut Vec<Action>) {
-        let expected = self.partitions.values().map(|partition| partition.credit_window.unused_loan_credit() as usize);
-        let held_or_expected = self.deliveries_needing_handlers() + expected.sum::<usize>();
+        let unused_loan_credits =
+            self.partitions.values().map(|partition| partition.credit_window.unused_loan_credit() as usize);
+        let held_or_expected = self.deliveries_needing_handlers() + unused_loan_credits.sum::<usize>();
         let concurrency = self.settings.concurrency;
         // The hello, a stream's first message, must be able to list all leases after a reconnect.
         let max_in_flight = self.settings.max_in_flight.min(HELLO_LEASES_MAX as u32);
@@ -45,7 +46,7 @@ impl Engine {
             let window = &mut partition.credit_window;
             let mut loan = budget.div_ceil(busy.len() - index).min(window.next_loan_max() as usize);
             // The server is older than 0.3.0, so the executor cannot give surplus work back.
-            if !partition.server_takes_work_back {
+            if !partition.server_accepts_release_and_snooze {
                 loan = loan.min(free_handlers).min(window.base_credit() as usize);
             }
             if loan == 0 {
@@ -55,7 +56,7 @@ impl Engine {
             free_handlers = free_handlers.saturating_sub(loan);
             self.next_partition_for_loan = partition_id.wrapping_add(1);
             let needed_max_in_flight = window.held_deliveries() + loan as u32;
-            if partition.server_takes_work_back {
+            if partition.server_accepts_release_and_snooze {
                 window.raise_max_in_flight(max_in_flight);
             }
             if needed_max_in_flight <= window.max_in_flight() {

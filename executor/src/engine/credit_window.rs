@@ -76,7 +76,7 @@ impl CreditWindow {
     }
 
     /// Makes room for `max_in_flight` other deliveries beside those that wait to run alone.
-    pub fn set_waiting_to_run_alone(&mut self, count: u32, max_in_flight: u32) {
+    pub fn widen_for_run_alone_jobs(&mut self, count: u32, max_in_flight: u32) {
         self.waiting_to_run_alone = count;
         if count > 0 {
             self.raise_max_in_flight(max_in_flight.saturating_add(count).min(HELLO_LEASES_MAX as u32));

@@ -16,7 +16,7 @@ use std::time::Duration;
 use proto::v1::{Delivery, HeldLease, Progress};
 
 use super::lease::Lease;
-use super::partition::held_lease;
+use super::partition::held_lease_proto;
 use super::stopping::StoppingHandlers;
 use super::{Settings, WorkId};
 
@@ -133,11 +133,11 @@ impl HeldWork {
     /// Marks a delivery as running. Returns it, with the deadline of its handler.
     pub fn start(&mut self, now: Duration, id: WorkId) -> Option<(Arc<Delivery>, Duration)> {
         let work = self.by_id.get_mut(&id)?;
-        let started = (work.delivery.clone(), work.lease.start(now));
+        let delivery_and_deadline = (work.delivery.clone(), work.lease.start_and_get_deadline(now));
         self.pending_claims.remove(&id);
         self.running_count += 1;
         self.update_timer(id);
-        Some(started)
+        Some(delivery_and_deadline)
     }
 
     /// Returns whether a delivery runs alone, or the executor drains for one.
@@ -173,14 +173,14 @@ impl HeldWork {
     }
 
     /// Removes the waiting work that `is_selected` accepts, and returns it in order of arrival.
-    pub fn take_waiting(&mut self, is_selected: impl Fn(&Work) -> bool) -> Vec<Work> {
+    pub fn take_waiting_for_handler(&mut self, is_selected: impl Fn(&Work) -> bool) -> Vec<Work> {
         let ids: Vec<WorkId> = self.waiting().filter(|(_, work)| is_selected(work)).map(|(id, _)| id).collect();
         let taken = ids.into_iter().filter_map(|id| self.remove(id)).collect();
         self.queue.retain(|id| self.by_id.contains_key(id));
         taken
     }
 
-    /// Like `take_waiting`, for all work that has not started.
+    /// Like `take_waiting_for_handler`, for all work that has not started.
     pub fn take_unstarted(&mut self, is_selected: impl Fn(&Work) -> bool) -> Vec<Work> {
         let unstarted = self.by_id.iter().filter(|(_, work)| !work.is_running() && is_selected(work));
         let ids: BTreeSet<WorkId> = unstarted.map(|(id, _)| *id).collect();
@@ -208,7 +208,7 @@ impl HeldWork {
         if now >= lease.expires_at() {
             return Some(LeaseTimer::Expired(id));
         }
-        let not_started = lease.request_extension(now);
+        let not_started = lease.record_extension_request(now);
         self.update_timer(id);
         Some(LeaseTimer::Extend { work: id, not_started })
     }
@@ -225,7 +225,7 @@ impl HeldWork {
     pub fn on_progress(&mut self, id: WorkId, progress: Progress) {
         if let Some(work) = self.by_id.get_mut(&id).filter(|work| work.progress.as_deref() != Some(&progress)) {
             work.progress = Some(Box::new(progress));
-            work.lease.make_extension_due();
+            work.lease.mark_progress_unsent();
             self.update_timer(id);
         }
     }
@@ -236,19 +236,19 @@ impl HeldWork {
             work.lease.forget_pending_extension();
             // The stream's first message may have had no room for the progress, so send it again.
             if work.progress.is_some() {
-                work.lease.make_extension_due();
+                work.lease.mark_progress_unsent();
             }
             self.update_timer(id);
         }
     }
 
-    pub fn find(&self, id: &str, generation: u64) -> Option<WorkId> {
+    pub fn find_by_trigger(&self, id: &str, generation: u64) -> Option<WorkId> {
         self.id_by_trigger.get(&(id.to_owned(), generation)).copied()
     }
 
     /// Finds the delivery of exactly this lease. A newer delivery of the same trigger has another token.
     pub fn find_lease(&self, lease: &HeldLease) -> Option<WorkId> {
-        let id = self.find(&lease.id, lease.generation)?;
+        let id = self.find_by_trigger(&lease.id, lease.generation)?;
         (self.get(id)?.delivery.token == lease.token).then_some(id)
     }
 
@@ -302,7 +302,7 @@ impl HeldWork {
 impl Work {
     /// Returns the lease, with the newest progress.
     pub fn to_held_lease(&self) -> HeldLease {
-        HeldLease { progress: self.progress.as_deref().cloned(), ..held_lease(&self.delivery) }
+        HeldLease { progress: self.progress.as_deref().cloned(), ..held_lease_proto(&self.delivery) }
     }
 
     pub fn is_running(&self) -> bool {

@@ -47,7 +47,7 @@ pub(super) struct Lease {
 #[derive(Clone, Copy, Debug)]
 enum TimeLimitSource {
     Lease { renews_to_max_run_time: bool },
-    Extension,
+    ExtendUpToSetting,
     MaxRunTime,
 }
 
@@ -76,7 +76,7 @@ impl Lease {
         let wanted_run_time = length.max(extend_up_to.unwrap_or_default());
         let (allowed_run_time, limit_source) = match max_run_time {
             Some(max_run_time) if max_run_time <= wanted_run_time => (max_run_time, TimeLimitSource::MaxRunTime),
-            _ if settings.extend_up_to.is_some() => (wanted_run_time, TimeLimitSource::Extension),
+            _ if settings.extend_up_to.is_some() => (wanted_run_time, TimeLimitSource::ExtendUpToSetting),
             _ => (length, TimeLimitSource::Lease { renews_to_max_run_time }),
         };
         Lease {
@@ -104,7 +104,7 @@ impl Lease {
     }
 
     /// Records the start of the handler, and returns its deadline.
-    pub fn start(&mut self, now: Duration) -> Duration {
+    pub fn start_and_get_deadline(&mut self, now: Duration) -> Duration {
         // After a very short wait, count the lease from now, which saves an extension. The margin covers the error.
         if now.saturating_sub(self.received_at) <= self.margin / 10 {
             self.renewed_at = now;
@@ -124,13 +124,13 @@ impl Lease {
     }
 
     /// Makes an extension due at once, or after the response to the pending one.
-    pub fn make_extension_due(&mut self) {
+    pub fn mark_progress_unsent(&mut self) {
         self.progress_unsent = true;
     }
 
     /// Records a request for an extension, and returns the value for the request's `not_started` flag. That flag makes
     /// the server count the maximum run time anew.
-    pub fn request_extension(&mut self, now: Duration) -> bool {
+    pub fn record_extension_request(&mut self, now: Duration) -> bool {
         self.pending_extension = Some(Extension {
             requested_at: now,
             reports_start: self.start_unreported,
@@ -185,7 +185,9 @@ impl Lease {
         let option = "--extend-leases (extend_leases in Rust)";
         match self.limit_source {
             TimeLimitSource::MaxRunTime => format!("not done within the topic's maximum run time of {allowed_s} s"),
-            TimeLimitSource::Extension => format!("not done within {allowed_s} s; to allow more, raise {option}"),
+            TimeLimitSource::ExtendUpToSetting => {
+                format!("not done within {allowed_s} s; to allow more, raise {option}")
+            }
             TimeLimitSource::Lease { renews_to_max_run_time } => {
                 let alternative = if renews_to_max_run_time { " or set the topic's maximum run time" } else { "" };
                 format!("not done within its lease of {lease} s; to allow more, use {option}{alternative}")

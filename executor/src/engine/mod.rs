@@ -62,7 +62,7 @@ use proto::v1::{
 use crate::outcome::{self, Outcome};
 use held_work::{HeldWork, LeaseTimer, Work};
 pub(crate) use incidents::Incident;
-use partition::{PartitionState, held_lease};
+use partition::{PartitionState, held_lease_proto};
 use prefetch::PrefetchThrottle;
 pub(crate) use stopping::ABORTED_HANDLER_WAIT_MAX;
 use stopping::{StoppingHandlers, interrupted_by_shutdown_outcome};
@@ -255,14 +255,18 @@ impl Engine {
         use work_response::Message;
         match message.message {
             Some(Message::Welcome(welcome)) => {
-                if welcome.epoch.is_none_or(|epoch| self.accept_epoch(now, epoch, Some(partition), actions)) {
+                if welcome
+                    .epoch
+                    .is_none_or(|epoch| self.accept_epoch_unless_older(now, epoch, Some(partition), actions))
+                {
                     self.on_welcome(now, partition, &welcome, actions);
                 }
             }
             Some(Message::Deliveries(Deliveries { deliveries })) => {
                 for delivery in deliveries {
                     let epoch = delivery.token.map(|token| token.epoch);
-                    if epoch.is_some_and(|epoch| !self.accept_epoch(now, epoch, Some(partition), actions)) {
+                    if epoch.is_some_and(|epoch| !self.accept_epoch_unless_older(now, epoch, Some(partition), actions))
+                    {
                         return;
                     }
                     self.on_delivery(now, partition, delivery, actions);
@@ -293,7 +297,7 @@ impl Engine {
             return;
         };
         partition.connection.on_welcome();
-        partition.server_takes_work_back = welcome.accepts_release;
+        partition.server_accepts_release_and_snooze = welcome.accepts_release;
         if !welcome.accepts_release {
             // The leadership has moved to a node that is not upgraded yet, so the work has to run here after all.
             for delivery in partition.outbox.take_releases() {
@@ -310,7 +314,7 @@ impl Engine {
                 self.held_work.on_adopted(id);
                 unfinished += 1;
             } else if let Some(work) = self.held_work.remove(id) {
-                partition.unreported_drop_count += 1;
+                partition.dropped_without_report_count += 1;
                 lost.push((id, work));
             }
         }
@@ -340,7 +344,7 @@ impl Engine {
             // The server has moved on from the earlier delivery, so its report no longer matters.
             partition.outbox.remove(sequence);
         }
-        if let Some(older) = self.held_work.find(&delivery.id, delivery.generation) {
+        if let Some(older) = self.held_work.find_by_trigger(&delivery.id, delivery.generation) {
             // The older delivery has lost its lease, and two handlers must not run the same work.
             self.drop_lost_work(now, older, actions);
         }
@@ -370,7 +374,7 @@ impl Engine {
                 let max = REPORT_BACKOFF.max.min(lease::length(&delivery) / 3);
                 partition.outbox.retry_later(now, result.sequence, &Backoff { max, ..REPORT_BACKOFF }, random);
                 // `false` is the flag `not_started`: the handler has run.
-                partition.queue_lease_extension(held_lease(&delivery), false);
+                partition.queue_lease_extension(held_lease_proto(&delivery), false);
                 if is_first_failure && error.reason().is_some_and(|reason| reason.as_str() == "UPGRADE_UNFINISHED") {
                     self.record_incident(&delivery, || Incident::OutputNotYetAccepted { error: error.to_string() });
                 }
@@ -384,7 +388,7 @@ impl Engine {
         } else if is_transient {
             partition.outbox.retry_later(now, result.sequence, &REPORT_BACKOFF, random);
         } else if let Some(report) = partition.outbox.remove(result.sequence) {
-            partition.unreported_drop_count += u64::from(verdict == OutcomeVerdict::Error);
+            partition.dropped_without_report_count += u64::from(verdict == OutcomeVerdict::Error);
             let delivery = report.delivery;
             let outcome = report.outcome;
             actions.push(Action::Settled(Settled { delivery, outcome, verdict, result }));
@@ -422,14 +426,14 @@ impl Engine {
         };
         let partition = self.partitions.entry(work.delivery.partition).or_default();
         partition.credit_window.on_delivery_ended();
-        partition.unreported_drop_count += 1;
+        partition.dropped_without_report_count += 1;
         self.abort_after_lost_lease(now, id, &work, actions);
     }
 
     fn abort_after_lost_lease(&mut self, now: Duration, id: WorkId, work: &Work, actions: &mut Vec<Action>) {
         if work.is_running() {
             self.record_incident(&work.delivery, || Incident::LeaseLost);
-            self.abort(now, id, &work.delivery, actions);
+            self.abort_handler(now, id, &work.delivery, actions);
         }
     }
 
@@ -457,7 +461,7 @@ impl Engine {
                 LeaseTimer::Extend { not_started, .. } => {
                     partition.queue_lease_extension(work.to_held_lease(), not_started)
                 }
-                LeaseTimer::Expired(_) if !work.is_running() && partition.server_takes_work_back => {
+                LeaseTimer::Expired(_) if !work.is_running() && partition.server_accepts_release_and_snooze => {
                     partition.queue_release(work.delivery.clone());
                     self.held_work.remove(id);
                 }
@@ -468,7 +472,7 @@ impl Engine {
                     let delivery = work.delivery.clone();
                     let error = work.lease.expiry_error();
                     if work.is_running() {
-                        self.abort(now, id, &delivery, actions);
+                        self.abort_handler(now, id, &delivery, actions);
                     }
                     self.finish_work(now, id, Outcome::retry(error).into_proto());
                 }

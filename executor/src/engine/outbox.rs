@@ -122,7 +122,7 @@ impl Outbox {
 
     /// Turns the selected successes into interruptions, so that their work is delivered again. It skips successes that
     /// carry a business result.
-    pub fn retract_successes_without_result(&mut self, is_selected: impl Fn(&Delivery) -> bool) {
+    pub fn retract_non_business_successes(&mut self, is_selected: impl Fn(&Delivery) -> bool) {
         for report in self.reports.values_mut().filter(|report| is_selected(&report.delivery)) {
             if matches!(&report.outcome, delivery_outcome::Outcome::Success(success) if success.result.is_none()) {
                 report.outcome = super::stopping::interrupted_by_shutdown_outcome();
@@ -137,7 +137,7 @@ impl Outbox {
         self.offer_reports.len()
     }
 
-    pub fn has_releases(&self) -> bool {
+    pub fn has_releases_awaiting_result(&self) -> bool {
         !self.releases.is_empty()
     }
 
@@ -179,7 +179,7 @@ impl Outbox {
     /// count them as started.
     pub fn held_leases(&self) -> impl Iterator<Item = HeldLease> + '_ {
         let listed = self.reports.values().filter(|report| !report.is_released_offer());
-        listed.map(|report| super::partition::held_lease(&report.delivery))
+        listed.map(|report| super::partition::held_lease_proto(&report.delivery))
     }
 
     pub fn len(&self) -> usize {

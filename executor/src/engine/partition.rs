@@ -25,10 +25,10 @@ pub(super) struct PartitionState {
     pub outbox: Outbox,
     pub credit_window: CreditWindow,
     /// Whether the last server that sent a welcome accepts the outcomes `Release` and `Snooze`, which postpones a job.
-    pub server_takes_work_back: bool,
+    pub server_accepts_release_and_snooze: bool,
     /// The number of deliveries that were dropped without an accepted report. A leader may still count them as held,
     /// for example if a deposed leader declined to adopt them.
-    pub unreported_drop_count: u64,
+    pub dropped_without_report_count: u64,
     /// Set while deliveries that the server sent before it saw the drain may still arrive.
     pub drain_unconfirmed_until: Option<Duration>,
     /// The leases to extend with the next flush. The index is the value of the request's flag `not_started`, which
@@ -53,12 +53,12 @@ impl PartitionState {
     /// A delivery that arrives while a release has no result may have to be released too, to keep the order of its
     /// shard. That could repeat without end, so credit waits until all releases have results.
     pub fn can_grant_credit(&self) -> bool {
-        self.connection.established_stream().is_some() && !self.outbox.has_releases()
+        self.connection.established_stream().is_some() && !self.outbox.has_releases_awaiting_result()
     }
 
     /// Returns whether credit can be granted now, to a server that can also take work back.
-    pub fn has_adjustable_credit(&self) -> bool {
-        self.server_takes_work_back && self.can_grant_credit()
+    pub fn accepts_credit_and_releases(&self) -> bool {
+        self.server_accepts_release_and_snooze && self.can_grant_credit()
     }
 
     pub fn queue_lease_extension(&mut self, lease: HeldLease, not_started: bool) {
@@ -69,12 +69,12 @@ impl PartitionState {
     pub fn request_drain(&mut self, now: Duration, actions: &mut Vec<Action>) {
         let until = now.saturating_add(DRAIN_CONFIRMATION_MAX);
         let Some(stream) = self.connection.established_stream() else {
-            self.drain_unconfirmed_until = self.connection.stream().map(|_| until);
+            self.drain_unconfirmed_until = self.connection.opening_or_established_stream().map(|_| until);
             return;
         };
         actions.push(Action::Send { stream, request: work_request_of(Message::Drain(Drain {})) });
-        self.drain_unconfirmed_until = self.server_takes_work_back.then_some(until);
-        if self.server_takes_work_back {
+        self.drain_unconfirmed_until = self.server_accepts_release_and_snooze.then_some(until);
+        if self.server_accepts_release_and_snooze {
             // A drain has no response. So send an empty lease extension too: its response arrives after all earlier
             // deliveries, and confirms the drain.
             actions.push(Action::Send { stream, request: work_request_of(Message::Extend(Extend::default())) });
@@ -89,7 +89,7 @@ impl PartitionState {
         };
         let mut send = |message| actions.push(Action::Send { stream, request: work_request_of(message) });
         loop {
-            let outcomes = self.outbox.take_unsent(now, self.server_takes_work_back);
+            let outcomes = self.outbox.take_unsent(now, self.server_accepts_release_and_snooze);
             if outcomes.is_empty() {
                 break;
             }
@@ -114,8 +114,8 @@ impl PartitionState {
     }
 
     /// Forgets everything that belonged to the stream. The next hello lists the leases that are held.
-    pub fn on_stream_lost(&mut self, now: Duration, leader_hint: Option<&str>, random: u32) {
-        self.connection.on_stream_lost(now, leader_hint, random);
+    pub fn on_stream_lost(&mut self, now: Duration, leader_hint: Option<&str>, backoff_jitter: u32) {
+        self.connection.on_stream_lost(now, leader_hint, backoff_jitter);
         self.on_disconnect();
     }
 
@@ -137,7 +137,7 @@ pub(super) fn work_request_of(message: Message) -> WorkRequest {
     WorkRequest { message: Some(message) }
 }
 
-pub(super) fn held_lease(delivery: &Delivery) -> HeldLease {
+pub(super) fn held_lease_proto(delivery: &Delivery) -> HeldLease {
     HeldLease {
         namespace: delivery.namespace.clone(),
         id: delivery.id.clone(),

@@ -11,7 +11,7 @@ use std::time::Duration;
 use proto::v1::{Delivery, SnoozeCause, delivery_outcome};
 
 use super::{Action, Engine, Incident, WorkId};
-use crate::outcome::{INTERRUPTED_REASON, SNOOZE_MIN, snooze_report};
+use crate::outcome::{INTERRUPTED_REASON, SNOOZE_DELAY_MIN, snooze_report};
 
 /// The longest wait for an aborted handler. It exceeds the time that a command has between SIGTERM and SIGKILL.
 pub(crate) const ABORTED_HANDLER_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -78,7 +78,7 @@ impl Engine {
         self.begin_drain(now, actions);
         let running = self.held_work.running();
         for (work, delivery) in &running {
-            self.abort(now, *work, delivery, actions);
+            self.abort_handler(now, *work, delivery, actions);
         }
         self.has_aborted_all_handlers = true;
         if !self.confirms_aborts {
@@ -103,7 +103,13 @@ impl Engine {
     }
 
     /// Aborts a running handler, unless an interruption has already done so.
-    pub(super) fn abort(&mut self, now: Duration, work: WorkId, delivery: &Arc<Delivery>, actions: &mut Vec<Action>) {
+    pub(super) fn abort_handler(
+        &mut self,
+        now: Duration,
+        work: WorkId,
+        delivery: &Arc<Delivery>,
+        actions: &mut Vec<Action>,
+    ) {
         if self.has_aborted_all_handlers {
             return;
         }
@@ -128,5 +134,5 @@ impl Engine {
 /// Returns the outcome of work that a shutdown has interrupted: a snooze, which asks for another delivery without using
 /// an attempt.
 pub(super) fn interrupted_by_shutdown_outcome() -> delivery_outcome::Outcome {
-    snooze_report(SNOOZE_MIN, INTERRUPTED_REASON.to_owned(), SnoozeCause::Interrupted)
+    snooze_report(SNOOZE_DELAY_MIN, INTERRUPTED_REASON.to_owned(), SnoozeCause::Interrupted)
 }

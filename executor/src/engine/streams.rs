@@ -32,7 +32,7 @@ impl Engine {
     /// Checks the cluster epoch of a response to [`Action::AskLeaders`]. If this returns false, the response comes from
     /// a cluster that a restore has replaced: pass on [`super::Event::LeadersFailed`] instead of its leaders.
     pub fn accept_leaders_epoch(&mut self, now: Duration, epoch: u64, actions: &mut Vec<Action>) -> bool {
-        let accepted = self.accept_epoch(now, epoch, None, actions);
+        let accepted = self.accept_epoch_unless_older(now, epoch, None, actions);
         if !accepted && !self.fallback_addresses.is_empty() {
             // The same node may answer every time, so look for the current cluster at the fallback addresses.
             self.partitions.values_mut().for_each(|partition| partition.connection.allow_fallback_without_leader());
@@ -47,7 +47,7 @@ impl Engine {
 
     /// Adopts a higher epoch, and returns false for a lower one. `source` is the partition whose stream reported it, or
     /// `None` for a leader lookup.
-    pub(super) fn accept_epoch(
+    pub(super) fn accept_epoch_unless_older(
         &mut self,
         now: Duration,
         epoch: u64,
@@ -74,9 +74,9 @@ impl Engine {
                 // A built-in handler succeeds without a business result if the cluster responds that its work is no
                 // longer needed. The restored cluster may still need that work, so it must be delivered again.
                 // `run_alone_exempt_topics` serves here as the set of the built-in handlers' topics.
-                partition.outbox.retract_successes_without_result(|delivery| {
-                    self.run_alone_exempt_topics.contains(&delivery.topic)
-                });
+                partition
+                    .outbox
+                    .retract_non_business_successes(|delivery| self.run_alone_exempt_topics.contains(&delivery.topic));
             }
         }
         epoch >= known_epoch
@@ -121,7 +121,7 @@ impl Engine {
     ) {
         let random = self.next_random();
         if let Some(partition) = self.partitions.get_mut(&partition_id)
-            && let Some(stream) = partition.connection.stream()
+            && let Some(stream) = partition.connection.opening_or_established_stream()
         {
             self.partition_by_stream.remove(&stream);
             actions.push(Action::HangUp { stream });
@@ -205,7 +205,7 @@ impl Engine {
         // `instance` identifies this process. If it is unchanged, the server concludes that work which is missing from
         // `held` has never run. A delivery that was dropped without a report may have run, so each one changes the
         // instance. The multiplier avoids the instance of a process with a neighbouring seed.
-        let instance = self.settings.seed ^ partition.unreported_drop_count.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let instance = self.settings.seed ^ partition.dropped_without_report_count.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         // 0 identifies no process, so the server concludes nothing from an incomplete list.
         let instance = if held.len() <= HELLO_LEASES_MAX { instance } else { 0 };
         held.truncate(HELLO_LEASES_MAX);
@@ -239,7 +239,7 @@ impl Engine {
     pub(super) fn partition_of(&self, stream: StreamId) -> Option<u32> {
         let partition_id = *self.partition_by_stream.get(&stream)?;
         let partition = self.partitions.get(&partition_id)?;
-        (partition.connection.stream() == Some(stream)).then_some(partition_id)
+        (partition.connection.opening_or_established_stream() == Some(stream)).then_some(partition_id)
     }
 
     /// Returns whether the partition should have a stream. A draining executor connects only to partitions where it has

@@ -69,7 +69,7 @@ impl Endpoint {
         let base = parse_base_url(&config.base_url)?;
         if !(TIMEOUT_MIN..=TIMEOUT_MAX).contains(&config.timeout) {
             let message = format!("expected {TIMEOUT_MIN:?} to {TIMEOUT_MAX:?}, not {:?}", config.timeout);
-            return Err(Error::new("timeout", message));
+            return Err(Error::invalid_setting("timeout", message));
         }
         let roots = match (&config.ca_file, base.scheme()) {
             (Some(path), _) => RootCertificates::File(path.clone()),
@@ -77,13 +77,14 @@ impl Endpoint {
             // Plain HTTP must work on a system without root certificates.
             (None, _) => RootCertificates::Empty,
         };
-        let client = outbound::client_builder(roots, &base).map_err(|message| Error::new("ca_file", message))?;
+        let client =
+            outbound::client_builder(roots, &base).map_err(|message| Error::invalid_setting("ca_file", message))?;
         let client = client
             .connect_timeout(connect_timeout(config.timeout))
             .timeout(config.timeout)
             .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)
             .build()
-            .map_err(|error| Error::new("base_url", innermost_cause(&error)))?;
+            .map_err(|error| Error::invalid_setting("base_url", innermost_cause(&error)))?;
         Ok(Endpoint { client, base_url: base, timeout: config.timeout })
     }
 
@@ -160,11 +161,14 @@ fn x_retry_after(response: &Response) -> Option<Duration> {
 }
 
 fn parse_base_url(text: &str) -> Result<Url, Error> {
-    let invalid = |problem: &str| Error::new("base_url", format!("{text:?}: {problem}"));
+    let invalid = |problem: &str| Error::invalid_setting("base_url", format!("{text:?}: {problem}"));
     let url: Url = text.parse().map_err(|error| invalid(&format!("a URL expected: {error}")))?;
     // Check this first, because the other errors show the URL.
     if !url.username().is_empty() || url.password().is_some() {
-        return Err(Error::new("base_url", "a URL without user and password expected; secrets are read from files"));
+        return Err(Error::invalid_setting(
+            "base_url",
+            "a URL without user and password expected; secrets are read from files",
+        ));
     }
     match url.scheme() {
         "https" => {}

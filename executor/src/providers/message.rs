@@ -437,7 +437,7 @@ pub(crate) fn sanitize_provider_text(text: &str, to: &Address) -> String {
 }
 
 /// Returns the first text that is not blank, or `otherwise`.
-pub(crate) fn first_non_blank<'a>(texts: &[Option<&'a str>], otherwise: &'static str) -> Cow<'a, str> {
+pub(crate) fn first_non_blank_or<'a>(texts: &[Option<&'a str>], otherwise: &'static str) -> Cow<'a, str> {
     let text = texts.iter().flatten().find(|text| !text.trim().is_empty());
     text.map_or(Cow::Borrowed(otherwise), |text| Cow::Borrowed(*text))
 }

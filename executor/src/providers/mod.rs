@@ -43,7 +43,7 @@ pub struct Error {
 }
 
 impl Error {
-    pub(crate) fn new(field: &'static str, message: impl Into<String>) -> Self {
+    pub(crate) fn invalid_setting(field: &'static str, message: impl Into<String>) -> Self {
         Error { field, message: message.into() }
     }
 }

@@ -18,7 +18,7 @@ impl Secret {
     /// Returns an error if the file cannot be read, is empty, exceeds 64 KiB, or contains anything but printable ASCII
     /// and line breaks. The error names the file but never shows its content.
     pub fn from_file(field: &'static str, path: &Path) -> Result<Self, Error> {
-        let invalid = |problem: &str| Error::new(field, format!("{}: {problem}", path.display()));
+        let invalid = |problem: &str| Error::invalid_setting(field, format!("{}: {problem}", path.display()));
         let size = std::fs::metadata(path).map_err(|error| invalid(&error.to_string()))?.len();
         if size > SECRET_BYTES_MAX {
             return Err(invalid(&format!("the file has {size} bytes; a secret may have at most {SECRET_BYTES_MAX}")));

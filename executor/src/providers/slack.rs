@@ -77,7 +77,7 @@ impl Slack {
         let endpoint = endpoint.map_err(|error| match error.field {
             "base_url" => {
                 let expected = "the address of a webhook is expected: https://, or http:// and a loopback address";
-                Error::new("webhook_file", format!("{}: {expected}", webhook_file.display()))
+                Error::invalid_setting("webhook_file", format!("{}: {expected}", webhook_file.display()))
             }
             _ => error,
         })?;

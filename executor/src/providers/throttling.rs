@@ -14,6 +14,6 @@ pub(crate) fn is_throttling_error(error: &str) -> bool {
     error.starts_with(PREFIX)
 }
 
-pub(crate) fn without_throttled_mark(error: &str) -> &str {
+pub(crate) fn without_throttled_prefix(error: &str) -> &str {
     error.strip_prefix(PREFIX).unwrap_or(error)
 }

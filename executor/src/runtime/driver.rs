@@ -107,9 +107,9 @@ impl Driver {
     ) -> Self {
         let Executor {
             client,
-            pools,
+            pool_settings: pools,
             handlers,
-            run_alone_exempt_topics: never_alone,
+            run_alone_exempt_topics: exempt_topics,
             renews_to_max_run_time,
             observers,
             ..
@@ -120,7 +120,7 @@ impl Driver {
             let engine = Engine::new(Settings { seed: uuid::Uuid::now_v7().as_u64_pair().1, ..settings })
                 .with_fallback_addresses(client.endpoints().to_vec())
                 // The server asks that a job runs alone if it may have crashed an executor. These topics ignore that.
-                .with_run_alone_exempt_topics(never_alone.clone())
+                .with_run_alone_exempt_topics(exempt_topics.clone())
                 // An aborted handler counts as running until `on_job_end` reports that it has stopped.
                 .with_confirmed_aborts()
                 // An incident describes how a job did not succeed. `advance_engines` logs them.
@@ -220,7 +220,7 @@ impl Driver {
     }
 
     /// Stops the running handlers, because the shutdown cannot wait for them any longer.
-    pub fn interrupt(&mut self) {
+    pub fn interrupt_running_handlers(&mut self) {
         // Carry out the pending aborts first: once `is_interrupted` is set, the summary no longer counts aborts.
         (0..self.pools.len()).for_each(|pool| self.execute_pending_actions(pool));
         self.is_interrupted = true;
@@ -234,7 +234,7 @@ impl Driver {
     /// Advances the engines that have had an event or a timer, and carries out their actions.
     pub fn advance_engines(&mut self) {
         let now = self.started_at.elapsed();
-        self.log.rotate_window_if_due(now);
+        self.log.reset_warning_limit_if_due(now);
         if self.flush_progress_at.take_if(|at| *at <= now).is_some() {
             for ((pool, work), progress) in self.jobs.take_progress() {
                 self.pools[pool].engine.progress(work, progress);

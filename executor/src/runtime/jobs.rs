@@ -21,7 +21,7 @@ use crate::outcome::{Outcome, RETRY_AFTER_MAX};
 
 /// The handlers of all pools. Their tasks end when this is dropped.
 pub(super) struct Jobs {
-    handlers: HashMap<String, Arc<dyn Handler>>,
+    handlers_by_topic: HashMap<String, Arc<dyn Handler>>,
     tasks: JoinSet<()>,
     /// The task of each handler that has neither ended nor been aborted. The reference is weak, because dropping the
     /// sender signals the handler's end.
@@ -77,7 +77,7 @@ impl Jobs {
             is_interrupted: AssertUnwindSafe(watch::Sender::new(false)),
             progress: Default::default(),
         });
-        Jobs { handlers, tasks: JoinSet::new(), running: HashMap::new(), shared }
+        Jobs { handlers_by_topic: handlers, tasks: JoinSet::new(), running: HashMap::new(), shared }
     }
 
     /// Returns the progress that was reported since the last call.
@@ -107,7 +107,7 @@ impl Jobs {
         });
         let delivery = delivery.with_job_handle(end_sender.clone());
         let weak_sender = Arc::downgrade(&end_sender);
-        let handler = self.handlers.get(delivery.topic()).cloned();
+        let handler = self.handlers_by_topic.get(delivery.topic()).cloned();
         let task = self.tasks.spawn(async move {
             let report = match handler {
                 Some(handler) => run_handler(handler, &delivery).await,
@@ -184,7 +184,7 @@ async fn run_handler(handler: Arc<dyn Handler>, delivery: &Delivery) -> delivery
     let work = async { handler.handle(delivery.clone()).await };
     match AssertUnwindSafe(work).catch_unwind().await {
         Ok(outcome) => {
-            if let Some(after) = outcome.excessive_delay() {
+            if let Some(after) = outcome.retry_delay_if_above_max() {
                 let id = delivery.id();
                 tracing::warn!(%id, ?after, longest = ?RETRY_AFTER_MAX, "a handler's delay was cut to the maximum");
             }

@@ -20,7 +20,7 @@ pub(super) struct JobLog {
 
 impl JobLog {
     /// Begins a new window if the current one is over.
-    pub fn rotate_window_if_due(&mut self, now: Duration) {
+    pub fn reset_warning_limit_if_due(&mut self, now: Duration) {
         if now >= self.window_began + WINDOW {
             self.flush();
             self.window_began = now;
@@ -101,7 +101,7 @@ mod tests {
         let lines = lines(|log, delivery| {
             (0..WARNINGS_MAX + 7).for_each(|_| log.log_incident(delivery, &failure()));
             log.log_incident(delivery, &Incident::Abandoned);
-            log.rotate_window_if_due(WINDOW);
+            log.reset_warning_limit_if_due(WINDOW);
             log.log_incident(delivery, &failure());
         });
         let [abandoned, count, next] = &lines[WARNINGS_MAX as usize..] else { panic!("{} lines", lines.len()) };

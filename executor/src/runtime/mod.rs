@@ -28,7 +28,7 @@ use crate::shutdown::ShutdownDeadlines;
 use driver::Driver;
 
 /// The number of messages that are read ahead of the engine. Beyond it, the flow control of the streams applies.
-const EVENTS_MAX: usize = 1_024;
+const NODE_EVENT_QUEUE_MAX: usize = 1_024;
 /// The number of events that are handled together, so that the resulting reports and credit share messages.
 const EVENT_BATCH: usize = 256;
 
@@ -41,7 +41,7 @@ pub struct Executor {
     pub(crate) client: Client,
     pub(crate) name: String,
     pub(crate) topics: Vec<String>,
-    pub(crate) pools: Vec<Settings>,
+    pub(crate) pool_settings: Vec<Settings>,
     pub(crate) handlers: HashMap<String, Arc<dyn Handler>>,
     /// The topics that ignore the server's request to run a job alone, which it makes if the job may have crashed an
     /// executor.
@@ -117,7 +117,7 @@ impl Executor {
         shutdown: impl Future<Output = ()>,
         interrupt: impl Future<Output = ()>,
     ) -> Summary {
-        let (node_events, mut node_inbox) = mpsc::channel(EVENTS_MAX);
+        let (node_events, mut node_inbox) = mpsc::channel(NODE_EVENT_QUEUE_MAX);
         let (job_events, mut job_inbox) = mpsc::unbounded_channel();
         let drain_timeout = self.drain_timeout;
         let mut driver = Driver::new(self, node_events, job_events);
@@ -128,19 +128,22 @@ impl Executor {
         let mut job_batch = Vec::new();
         loop {
             if shutdown_deadlines.as_mut().is_some_and(|deadline| deadline.take_due_interrupt(Instant::now())) {
-                driver.interrupt();
+                driver.interrupt_running_handlers();
             }
             driver.advance_engines();
             // After the last handler has ended, the executor waits only a limited time for the results of its reports.
-            let give_up_at = shutdown_deadlines
+            let result_wait_deadline = shutdown_deadlines
                 .as_mut()
-                .and_then(|deadline| deadline.give_up_at(Instant::now(), driver.has_running_handlers()));
-            if driver.is_drained() || give_up_at.is_some_and(|at| Instant::now() >= at) {
+                .and_then(|deadline| deadline.result_wait_deadline(Instant::now(), driver.has_running_handlers()));
+            if driver.is_drained() || result_wait_deadline.is_some_and(|at| Instant::now() >= at) {
                 return driver.into_summary();
             }
             driver.report_problems();
-            let wake_times =
-                [driver.wake_at(), shutdown_deadlines.as_ref().and_then(ShutdownDeadlines::interrupt_at), give_up_at];
+            let wake_times = [
+                driver.wake_at(),
+                shutdown_deadlines.as_ref().and_then(ShutdownDeadlines::interrupt_at),
+                result_wait_deadline,
+            ];
             tokio::select! {
                 // The shutdown comes first, so that no handler starts after it.
                 biased;

@@ -82,7 +82,7 @@ pub enum ReadError {
 
 /// Why a membership change or a leadership transfer was rejected or did not finish.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum ChangeError {
+pub enum GroupChangeError {
     /// This node does not lead the group.
     #[error("not the leader")]
     NotLeader {
@@ -109,15 +109,15 @@ pub enum ChangeError {
     Unavailable(String),
 }
 
-impl ChangeError {
-    pub(crate) fn no_response(node: u64, error: &CallError) -> Self {
-        ChangeError::Unavailable(format!("node {node} does not respond ({error})"))
+impl GroupChangeError {
+    pub(crate) fn no_response(node: u64, error: &PeerCallError) -> Self {
+        GroupChangeError::Unavailable(format!("node {node} does not respond ({error})"))
     }
 }
 
 /// Why a [`Node::call`](crate::Node::call) failed.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum CallError {
+pub enum PeerCallError {
     /// No member has that node id.
     #[error("node {0} is not a member")]
     UnknownNode(u64),

@@ -8,8 +8,8 @@ pub(crate) struct ScratchDir(PathBuf);
 impl ScratchDir {
     /// Creates the directory. `name` separates the targets of one process.
     pub(crate) fn new(name: &str) -> ScratchDir {
-        let memory = Path::new("/dev/shm");
-        let parent = if memory.is_dir() { memory.to_owned() } else { std::env::temp_dir() };
+        let tmpfs = Path::new("/dev/shm");
+        let parent = if tmpfs.is_dir() { tmpfs.to_owned() } else { std::env::temp_dir() };
         let dir = parent.join(format!("bosingak-fuzz-{}-{name}", std::process::id()));
         std::fs::create_dir_all(&dir).expect("a directory can be made");
         ScratchDir(dir)

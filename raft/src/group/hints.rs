@@ -62,15 +62,15 @@ impl GroupInner {
                 replica.is_removed.store(true, Ordering::Relaxed);
             }
         }
-        self.publish_hinted_leader();
+        self.publish_or_expire_hint();
     }
 
     /// Publishes the hinted leadership, unless a usable replica on this node knows better.
-    pub(crate) fn publish_hinted_leader(&self) {
+    pub(crate) fn publish_or_expire_hint(&self) {
         let Some(view) = self.leader_hint() else { return };
         let health = self.health();
         let is_fresh = self.fresh_leader_hint().is_some();
-        if self.has_usable_replica() {
+        if self.has_member_replica_with_data() {
             if !is_fresh {
                 *self.leader_hint.lock() = None;
             }

@@ -27,7 +27,7 @@ use parking_lot::{Mutex, RwLock};
 use raft_tuning::timing::Timing;
 use tokio::sync::{oneshot, watch};
 
-use crate::error::{ChangeError, Halt, ProposeError, ReadError, leader_rejection_from};
+use crate::error::{GroupChangeError, Halt, ProposeError, ReadError, leader_rejection_from};
 use crate::group::hints::LeaderHint;
 use crate::group::placement::Placement;
 use crate::log::skipped::SkippedEntries;
@@ -125,26 +125,27 @@ impl<M: StateMachine> Group<M> {
         Ok(PendingProposal { partition: self.inner.partition, outcome: outcome?, reply: PhantomData })
     }
 
-    /// Waits until everything committed before the call is readable in this node's [`store`](Self::store). Returns an
-    /// index up to which the store is applied.
+    /// Waits until everything committed before the call is readable in this node's
+    /// [`store_if_open`](Self::store_if_open). Returns an index up to which the store is applied.
     ///
-    /// While the [lease](Self::has_valid_lease) is valid this needs no network. Otherwise it takes one round trip to a
-    /// majority, shared by concurrent callers. It succeeds only on the leader and fails after two election timeouts.
+    /// While the [lease](Self::has_valid_leader_lease) is valid this needs no network. Otherwise it takes one round
+    /// trip to a majority, shared by concurrent callers. It succeeds only on the leader and fails after two election
+    /// timeouts.
     pub async fn read_barrier(&self) -> Result<u64, ReadError> {
         self.inner.read_barrier().await
     }
 
     /// Returns the local store, or `None` if no replica runs here. Installing a snapshot replaces the store, so call
     /// this for every read and do not keep the result.
-    pub fn store(&self) -> Option<Store> {
+    pub fn store_if_open(&self) -> Option<Store> {
         self.inner.running_replica().ok().map(|replica| replica.rows.store())
     }
 
     /// Returns whether this node has a usable replica. One that is still being filled with the group's data, or that
-    /// may have been removed from the group, has a [`store`](Self::store) but is not usable. This can change at any
-    /// time.
-    pub fn has_usable_replica(&self) -> bool {
-        self.inner.has_usable_replica()
+    /// may have been removed from the group, has a [`store_if_open`](Self::store_if_open) but is not usable. This can
+    /// change at any time.
+    pub fn has_member_replica_with_data(&self) -> bool {
+        self.inner.has_member_replica_with_data()
     }
 
     /// Returns where the replicas are, as far as this node knows, without asking another node. It may lag behind
@@ -182,7 +183,7 @@ impl<M: StateMachine> Group<M> {
     ///
     /// Followers grant no votes for half of the longest election timeout. The leader relies on two thirds of that time,
     /// so their clocks may run up to 50% faster than its own.
-    pub fn has_valid_lease(&self) -> bool {
+    pub fn has_valid_leader_lease(&self) -> bool {
         self.inner.running_replica().is_ok_and(|replica| self.inner.leader_lease(&replica).is_valid())
     }
 
@@ -217,16 +218,16 @@ impl<M: StateMachine> Group<M> {
     ///
     /// This node must be the leader, and the target must be a voter that is at most a few entries behind. During the
     /// transfer, proposals fail with [`ProposeError::NoQuorum`].
-    pub async fn transfer_leadership(&self, node: u64) -> Result<(), ChangeError> {
+    pub async fn transfer_leadership(&self, node: u64) -> Result<(), GroupChangeError> {
         self.inner.transfer_leadership(node).await
     }
 
     /// Ends `term` by restarting the local replica, for a leader that must leave its term and has no transfer target.
     /// The node then takes part in the election and may win it.
     ///
-    /// Does nothing if this node does not lead in `term`. Fails with [`ChangeError::Unavailable`] if no replica runs
-    /// here. The restart counts as a rebuild, and too many rebuilds in a short time end the process.
-    pub async fn end_term_by_restart(&self, term: u64) -> Result<(), ChangeError> {
+    /// Does nothing if this node does not lead in `term`. Fails with [`GroupChangeError::Unavailable`] if no replica
+    /// runs here. The restart counts as a rebuild, and too many rebuilds in a short time end the process.
+    pub async fn end_term_by_restart(&self, term: u64) -> Result<(), GroupChangeError> {
         self.inner.end_term_by_restart(term).await
     }
 
@@ -304,8 +305,8 @@ impl GroupInner {
         }
     }
 
-    /// See [`Group::has_usable_replica`].
-    pub(crate) fn has_usable_replica(&self) -> bool {
+    /// See [`Group::has_member_replica_with_data`].
+    pub(crate) fn has_member_replica_with_data(&self) -> bool {
         let Ok(replica) = self.running_replica() else { return false };
         let we_lead = self.leadership.borrow().we_lead;
         let applied = *self.applied_index.borrow();
@@ -341,7 +342,7 @@ impl GroupInner {
                 leadership.leader = None;
                 leadership.we_lead = false;
             });
-            self.publish_hinted_leader();
+            self.publish_or_expire_hint();
         }
     }
 
@@ -386,11 +387,11 @@ impl GroupInner {
         self.confirm_leadership().boxed()
     }
 
-    fn transfer_leadership(&self, node: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
+    fn transfer_leadership(&self, node: u64) -> BoxFuture<'_, Result<(), GroupChangeError>> {
         transfer::transfer_leadership(self, node).boxed()
     }
 
-    fn end_term_by_restart(&self, term: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
+    fn end_term_by_restart(&self, term: u64) -> BoxFuture<'_, Result<(), GroupChangeError>> {
         transfer::end_term_by_restart(self, term).boxed()
     }
 
@@ -444,7 +445,7 @@ impl GroupInner {
     pub(crate) fn leader_lease(&self, replica: &RunningReplica) -> Lease {
         Lease {
             raft: replica.raft.clone(),
-            acks: replica.acks.clone(),
+            follower_acks: replica.follower_acks.clone(),
             last_transfer_term: self.last_transfer_term.clone(),
             duration: self.timing.leader_lease(),
         }
@@ -473,13 +474,13 @@ pub(crate) fn leadership_from_metrics(metrics: &openraft::metrics::RaftServerMet
 }
 
 /// Returns the replica and its metrics if this node leads the group.
-pub(crate) fn require_leading_replica(
+pub(crate) fn require_leading_replica_and_metrics(
     group: &GroupInner,
-) -> Result<(Arc<RunningReplica>, RaftMetrics<TypeConfig>), ChangeError> {
+) -> Result<(Arc<RunningReplica>, RaftMetrics<TypeConfig>), GroupChangeError> {
     let replica = match group.running_replica() {
         Ok(replica) => replica,
-        Err(_) if group.is_only_on_other_nodes() => return Err(ChangeError::NotLeader { leader: group.leader() }),
-        Err(reason) => return Err(ChangeError::Unavailable(reason)),
+        Err(_) if group.is_only_on_other_nodes() => return Err(GroupChangeError::NotLeader { leader: group.leader() }),
+        Err(reason) => return Err(GroupChangeError::Unavailable(reason)),
     };
     let raft_metrics = replica.raft_metrics();
     if is_elected_leader(&raft_metrics) {
@@ -488,7 +489,7 @@ pub(crate) fn require_leading_replica(
     let membership = raft_metrics.membership_config.membership();
     let leader = raft_metrics.current_leader.filter(|id| *id != raft_metrics.id);
     let leader = leader.and_then(|id| membership.get_node(&id)).cloned();
-    Err(ChangeError::NotLeader { leader: leader.map(Leader::from) })
+    Err(GroupChangeError::NotLeader { leader: leader.map(Leader::from) })
 }
 
 /// Returns whether a replica replied to its leader within the last two election timeouts.

@@ -78,7 +78,7 @@ impl GroupInner {
     /// Returns the best knowledge that this node has of the group's members.
     pub(crate) fn best_known_membership(&self) -> Option<Arc<StoredMembership>> {
         let announced_by_leader = || self.leader_hint().map(|view| view.membership);
-        if self.has_usable_replica() {
+        if self.has_member_replica_with_data() {
             self.local_replica_membership().or_else(announced_by_leader)
         } else {
             announced_by_leader().or_else(|| self.local_replica_membership())
@@ -86,7 +86,7 @@ impl GroupInner {
     }
 
     /// Returns the best knowledge that this node has of the group's leader and members.
-    pub(crate) fn best_known_view(&self) -> Option<KnownLeaderAndMembers> {
+    pub(crate) fn best_known_leader_and_members(&self) -> Option<KnownLeaderAndMembers> {
         let leadership = self.leadership.borrow().clone();
         let leader = leadership.leader.map_or(0, |leader| leader.node);
         Some(KnownLeaderAndMembers {
@@ -98,7 +98,7 @@ impl GroupInner {
 
     /// See [`Group::placement`](crate::Group::placement).
     pub(crate) fn placement(&self) -> Option<Placement> {
-        let view = self.best_known_view()?;
+        let view = self.best_known_leader_and_members()?;
         Some(Placement::new(self.partition, view.leader().map(|leader| leader.node), &view.membership))
     }
 }

@@ -11,7 +11,7 @@ use crate::types::{has_caught_up, is_elected_leader, matched_index, node_of_repl
 impl GroupInner {
     /// Returns how long this leader has been without a majority's acknowledgement, or `None` if this node does not
     /// lead.
-    pub(crate) fn time_without_quorum(&self) -> Option<Duration> {
+    pub(crate) fn time_since_quorum_ack(&self) -> Option<Duration> {
         let replica = self.running_replica().ok().filter(|_| self.leadership.borrow().we_lead)?;
         let led_for = self.leads_since.lock().elapsed();
         Some(self.leader_lease(&replica).time_since_quorum_ack().map_or(led_for, |since| since.min(led_for)))
@@ -22,7 +22,7 @@ impl GroupInner {
         // A node may have no replica, or one that is still being filled or may have been removed. It then relies on
         // hints, the announcements that leaders send to all nodes.
         let follows_hints =
-            || matches!(self.health(), Health::NoReplica | Health::Running) && !self.has_usable_replica();
+            || matches!(self.health(), Health::NoReplica | Health::Running) && !self.has_member_replica_with_data();
         self.has_quorum_or_leader_contact() || (self.fresh_leader_hint().is_some() && follows_hints())
     }
 
@@ -88,7 +88,7 @@ impl GroupInner {
             let silence = since_last_reply(&raft_metrics, *id).unwrap_or_else(|| self.leads_since.lock().elapsed());
             status.replicas.push(ReplicaStatus {
                 node: member.node,
-                endpoint: member.client_endpoint.clone(),
+                client_endpoint: member.client_endpoint.clone(),
                 peer_endpoint: member.peer_endpoint.clone(),
                 is_voter: membership.voter_ids().any(|voter| voter == *id),
                 matched_index: if is_local { raft_metrics.last_log_index } else { matched_index(&raft_metrics, *id) },
@@ -104,7 +104,8 @@ impl GroupInner {
     pub(crate) fn snapshot_copies(&self) -> Vec<CopyStatus> {
         let Ok(replica) = self.running_replica() else { return Vec::new() };
         let raft_metrics = replica.raft_metrics();
-        let mut copies = replica.replicas_being_filled.status(Instant::now(), |id| has_caught_up(&raft_metrics, id));
+        let mut copies =
+            replica.replicas_filling_from_snapshot.status(Instant::now(), |id| has_caught_up(&raft_metrics, id));
         let is_member = |node: u64| raft_metrics.membership_config.nodes().any(|(id, _)| node_of_replica(*id) == node);
         copies.retain(|copy| is_elected_leader(&raft_metrics) && is_member(copy.node));
         copies

@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering;
 
 use openraft::RaftMetrics;
 
-use crate::error::ChangeError;
-use crate::group::{GroupInner, has_replied_recently, require_leading_replica};
+use crate::error::GroupChangeError;
+use crate::group::{GroupInner, has_replied_recently, require_leading_replica_and_metrics};
 use crate::metrics;
 use crate::types::{Member, TypeConfig, is_elected_leader, matched_index};
 
@@ -34,19 +34,19 @@ pub(crate) fn transfer_candidates_by_lag(
 }
 
 /// Transfers leadership to the replica on node `to` and waits until it leads.
-pub(crate) async fn transfer_leadership(group: &GroupInner, to: u64) -> Result<(), ChangeError> {
-    let (replica, raft_metrics) = require_leading_replica(group)?;
+pub(crate) async fn transfer_leadership(group: &GroupInner, to: u64) -> Result<(), GroupChangeError> {
+    let (replica, raft_metrics) = require_leading_replica_and_metrics(group)?;
     let membership = raft_metrics.membership_config.membership();
     let target = membership.voter_ids().find(|id| {
         let member = membership.get_node(id);
         member.is_some_and(|member| member.node == to)
     });
-    let target = target.ok_or(ChangeError::UnknownNode(to))?;
+    let target = target.ok_or(GroupChangeError::UnknownNode(to))?;
     if target == raft_metrics.id {
         return Ok(());
     }
     if !transfer_candidates_by_lag(group, &raft_metrics).iter().any(|(_, member)| member.node == to) {
-        return Err(ChangeError::Refused(format!(
+        return Err(GroupChangeError::Refused(format!(
             "node {to} is not ready to lead: it is more than {LAG_MAX} entries behind, does not respond, or is still becoming a voter"
         )));
     }
@@ -54,7 +54,7 @@ pub(crate) async fn transfer_leadership(group: &GroupInner, to: u64) -> Result<(
     // `trigger()` is openraft's handle for manual actions, and has nothing to do with the scheduler's triggers. The
     // gate closes when the replica stops, so that no call reaches a stopped openraft task.
     let started = replica.core_shutdown_gate.run_unless_closed(replica.raft.trigger().transfer_leader(target)).await;
-    started.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
+    started.map_err(|e| GroupChangeError::Unavailable(e.to_string()))?;
     let mut leadership = group.leadership.subscribe();
     // Twice the longest election timeout.
     let transfer_timeout = group.timing.election_max * 2;
@@ -64,15 +64,17 @@ pub(crate) async fn transfer_leadership(group: &GroupInner, to: u64) -> Result<(
     if !has_succeeded {
         // openraft cannot cancel a transfer. The old leader accepts no writes and sends no heartbeats until the other
         // replicas elect a leader, which takes one election timeout.
-        return Err(ChangeError::TimedOut(format!("node {to} did not become the leader within {transfer_timeout:?}")));
+        return Err(GroupChangeError::TimedOut(format!(
+            "node {to} did not become the leader within {transfer_timeout:?}"
+        )));
     }
     tracing::info!(partition = group.partition, node = to, "transferred leadership");
     Ok(())
 }
 
 /// Restarts the replica if it leads in `term`. openraft cannot step down, but a restarted replica is never the leader.
-pub(crate) async fn end_term_by_restart(group: &GroupInner, term: u64) -> Result<(), ChangeError> {
-    let replica = group.running_replica().map_err(ChangeError::Unavailable)?;
+pub(crate) async fn end_term_by_restart(group: &GroupInner, term: u64) -> Result<(), GroupChangeError> {
+    let replica = group.running_replica().map_err(GroupChangeError::Unavailable)?;
     let raft_metrics = replica.raft_metrics();
     if is_elected_leader(&raft_metrics) && raft_metrics.vote.leader_id.term == term {
         tracing::warn!(partition = group.partition, term, "restarting the replica to end its term");

@@ -55,7 +55,7 @@ impl DataDirectory {
     /// Opens the directory. Rejects it if the cluster, node, format or partition count differs, or if `HEARD` or
     /// the log is missing. Call [`finish_opening`](Self::finish_opening) once the log is open.
     pub(crate) fn open(dir: &Path, cluster: &str, node: u64, partitions: u32) -> Result<Self, Error> {
-        match reason_not_to_start(dir) {
+        match describe_backup_or_unfinished_restore(dir) {
             Some(reason) => Err(Error::UnusableDirectory { dir: dir.to_owned(), reason: reason.into() }),
             None => Self::open_allowing_restore(dir, cluster, node, partitions),
         }
@@ -303,7 +303,7 @@ fn check_same_owner(content: &str, ours: &str) -> Result<(), String> {
 
 /// Returns the reason why a node must not start on `dir`, if it holds a backup or an unfinished restore. The node would
 /// treat it as empty or serve incomplete data.
-pub(crate) fn reason_not_to_start(dir: &Path) -> Option<&'static str> {
+pub(crate) fn describe_backup_or_unfinished_restore(dir: &Path) -> Option<&'static str> {
     if dir.join(RESTORING_MARKER_FILE).exists() {
         Some("a restore into it has not finished: run `bosingakd restore` again")
     } else if dir.join(BACKUP_PARTITIONS_DIR).exists() && !dir.join("NODE").exists() {
@@ -335,7 +335,7 @@ pub(crate) mod tests {
         Ok(identity)
     }
 
-    fn refused(dir: &Path, cluster: &str, node: u64, partitions: u32) -> String {
+    fn open_error_text(dir: &Path, cluster: &str, node: u64, partitions: u32) -> String {
         match open(dir, (cluster, node, partitions), &[]) {
             Ok(_) => panic!("opened"),
             Err(e) => e.to_string(),
@@ -348,12 +348,12 @@ pub(crate) mod tests {
         let dir = dir.path();
         drop(open(dir, ("berlin", 1, 4), &[]).unwrap());
         drop(open(dir, ("berlin", 1, 4), &[]).unwrap());
-        assert!(refused(dir, "paris", 1, 4).contains(r#"cluster "berlin""#));
-        assert!(refused(dir, "berlin", 2, 4).contains(r#"node "1""#));
-        assert!(refused(dir, "berlin", 1, 8).contains(r#"partitions "4""#));
+        assert!(open_error_text(dir, "paris", 1, 4).contains(r#"cluster "berlin""#));
+        assert!(open_error_text(dir, "berlin", 2, 4).contains(r#"node "1""#));
+        assert!(open_error_text(dir, "berlin", 1, 8).contains(r#"partitions "4""#));
         let newer = fs::read_to_string(dir.join(NODE_FILE)).unwrap().replace("format 1", "format 2");
         fs::write(dir.join(NODE_FILE), newer).unwrap();
-        assert!(refused(dir, "berlin", 1, 4).contains("newer version"));
+        assert!(open_error_text(dir, "berlin", 1, 4).contains("newer version"));
     }
 
     /// Fails if `NODE` or `HEARD` is read without checking its checksums.
@@ -399,7 +399,7 @@ pub(crate) mod tests {
         assert!(identity.has_heard_from_replica(12));
         drop(identity);
         fs::write(at(NODE_FILE), "format 1\nnode 1\npartitions 4\ncluster berlin").unwrap();
-        assert!(refused(dir.path(), "berlin", 1, 4).contains("middle of a line"));
+        assert!(open_error_text(dir.path(), "berlin", 1, 4).contains("middle of a line"));
         fs::remove_file(at(NODE_FILE)).unwrap();
         let unowned = open(dir.path(), ("berlin", 1, 4), &[1 << 10]).map(drop).unwrap_err();
         assert!(unowned.to_string().contains("names its owner"), "{unowned}");
@@ -411,7 +411,7 @@ pub(crate) mod tests {
     fn a_directory_in_use_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let _held = open(dir.path(), ("berlin", 1, 4), &[]).unwrap();
-        assert!(refused(dir.path(), "berlin", 1, 4).contains("another process"));
+        assert!(open_error_text(dir.path(), "berlin", 1, 4).contains("another process"));
     }
 
     #[test]

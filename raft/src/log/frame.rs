@@ -121,7 +121,7 @@ pub fn parse<'a>(bytes: &'a [u8], seed: &Hasher) -> Result<Frame<'a>, &'static s
 ///
 /// This distinguishes corruption from a torn last write. A batch record is written only after the sync that it reports
 /// has returned, so no such record can follow a torn write.
-pub fn was_durable_beyond(bytes: &[u8], from: usize, seed: &Hasher) -> bool {
+pub fn later_batch_proves_durable(bytes: &[u8], from: usize, seed: &Hasher) -> bool {
     let mut pattern = [0; 9];
     pattern[..4].copy_from_slice(&BATCH_BODY_BYTES.to_le_bytes());
     pattern[4..8].copy_from_slice(&NO_GROUP.to_le_bytes());

@@ -261,7 +261,7 @@ impl LogIo for MemoryDisk {
         Ok(())
     }
 
-    fn list(&self, _: &Path) -> io::Result<Vec<PathBuf>> {
+    fn list_or_create_dir(&self, _: &Path) -> io::Result<Vec<PathBuf>> {
         Ok(self.0.lock().keys().filter_map(|path| path.file_name().map(PathBuf::from)).collect())
     }
 

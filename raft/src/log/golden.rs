@@ -107,7 +107,7 @@ fn the_beginning_of_a_segment_is_read_and_written_the_same() {
     let (segment, end) = Segment::create(&FileIo, dir.path(), (spare, file), 3, 0x1234, groups).unwrap();
     let current_bytes = std::fs::read(&segment.path).unwrap();
     // The current bytes are only used to record a new file.
-    let golden_bytes = golden.recorded_bytes("begin", &current_bytes[..end as usize]);
+    let golden_bytes = golden.read_without_comparing("begin", &current_bytes[..end as usize]);
     let mask_random_bytes = |bytes: &[u8]| {
         let mut bytes = bytes[..end as usize].to_vec();
         // The nonce, the preamble's checksum and the header record's checksum.

@@ -191,7 +191,7 @@ impl GroupState {
     ///
     /// Uncommitted entries stay unless `even_uncommitted` is set, because the state machine and the followers are about
     /// to read them.
-    pub fn evict(&mut self, bytes: usize, even_uncommitted: bool) -> usize {
+    pub fn evict_from_cache(&mut self, bytes: usize, even_uncommitted: bool) -> usize {
         let first_uncommitted_index = self.marks.committed.map_or(0, |id| id.index + 1);
         let limit = if even_uncommitted {
             self.first_non_durable_index

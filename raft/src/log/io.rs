@@ -27,7 +27,7 @@ pub trait LogIo: fmt::Debug + Send + Sync + 'static {
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
     /// Lists the file names in `dir`, and creates `dir` if it does not exist.
-    fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>>;
+    fn list_or_create_dir(&self, dir: &Path) -> io::Result<Vec<PathBuf>>;
 
     /// Locks the directory until the result is dropped. Returns `None` if another process holds the lock.
     fn try_lock_dir(&self, dir: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>>;
@@ -86,7 +86,7 @@ impl LogIo for FileIo {
         File::open(dir)?.sync_all()
     }
 
-    fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>> {
+    fn list_or_create_dir(&self, dir: &Path) -> io::Result<Vec<PathBuf>> {
         crate::files::create_dir_durably(dir)?;
         std::fs::read_dir(dir)?.map(|entry| entry.map(|e| e.file_name().into())).collect()
     }
@@ -145,8 +145,8 @@ impl<W: FileWrappingIo> LogIo for W {
         FileIo.sync_dir(dir)
     }
 
-    fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>> {
-        FileIo.list(dir)
+    fn list_or_create_dir(&self, dir: &Path) -> io::Result<Vec<PathBuf>> {
+        FileIo.list_or_create_dir(dir)
     }
 
     fn try_lock_dir(&self, dir: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>> {

@@ -32,7 +32,7 @@ struct StoredReplica {
     node: u64,
     /// The node's address for clients.
     #[prost(string, tag = "3")]
-    endpoint: String,
+    client_endpoint: String,
     #[prost(string, tag = "4")]
     peer_endpoint: String,
 }
@@ -44,7 +44,7 @@ pub fn encode(membership: &Membership, buf: &mut Vec<u8>) {
     let replicas = membership.nodes().map(|(id, member)| StoredReplica {
         id: *id,
         node: member.node,
-        endpoint: member.client_endpoint.clone(),
+        client_endpoint: member.client_endpoint.clone(),
         peer_endpoint: member.peer_endpoint.clone(),
     });
     let record = MembershipRecord { voter_sets: configs, replicas: replicas.collect() };
@@ -60,7 +60,11 @@ pub fn decode(bytes: &[u8]) -> Result<Membership, String> {
     let members = record.replicas.into_iter().map(|replica| {
         (
             replica.id,
-            Member { node: replica.node, client_endpoint: replica.endpoint, peer_endpoint: replica.peer_endpoint },
+            Member {
+                node: replica.node,
+                client_endpoint: replica.client_endpoint,
+                peer_endpoint: replica.peer_endpoint,
+            },
         )
     });
     Membership::new(configs, members.collect::<BTreeMap<_, _>>()).map_err(|e| format!("membership: {e}"))

@@ -191,7 +191,7 @@ impl Log {
         config.check()?;
         let dir = dir.as_ref();
         let io: Arc<dyn LogIo> = Arc::from(io);
-        io.list(dir).map_err(Error::io("list", dir))?;
+        io.list_or_create_dir(dir).map_err(Error::io("list", dir))?;
         let lock = io
             .try_lock_dir(dir)
             .map_err(Error::io("lock", dir))?

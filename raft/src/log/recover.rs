@@ -43,7 +43,7 @@ pub struct RecoveredLog {
 
 /// Reads the log in `dir` and makes what it found durable.
 pub fn recover(io: &dyn LogIo, dir: &Path, segment_bytes: u64) -> Result<RecoveredLog, Error> {
-    let names = io.list(dir).map_err(Error::io("list", dir))?;
+    let names = io.list_or_create_dir(dir).map_err(Error::io("list", dir))?;
     let segments = open_segments(io, dir, &names)?;
     let mut replay = Replay::new(segments.iter().map(|segment| segment.file_bytes).sum());
     let mut end = 0;
@@ -153,7 +153,7 @@ impl Replay {
         segment.file.read_exact_at(&mut bytes, 0).map_err(Error::io("read", &segment.path))?;
 
         let mut at = PREAMBLE_BYTES as usize;
-        let mut durable = PREAMBLE_BYTES;
+        let mut durable_offset = PREAMBLE_BYTES;
         while at < bytes.len() {
             let frame = match frame::parse(&bytes[at..], &segment.checksum_seed) {
                 Ok(frame) => frame,
@@ -163,21 +163,21 @@ impl Replay {
             let location = RecordLocation { segment_seq: segment.seq, offset: at as u32, bytes: frame.size() as u32 };
             let is_header = at as u64 == PREAMBLE_BYTES;
             let record = Record::decode(&frame);
-            if let Err(reason) =
-                record.and_then(|record| self.replay_record(frame.group_id, record, location, is_header, &mut durable))
+            if let Err(reason) = record
+                .and_then(|record| self.replay_record(frame.group_id, record, location, is_header, &mut durable_offset))
             {
                 return corrupt(at, reason);
             }
             at += frame.size();
         }
         self.has_first_header = true;
-        Ok(SegmentContent { bytes, durable_offset: durable as usize, end_offset: at })
+        Ok(SegmentContent { bytes, durable_offset: durable_offset as usize, end_offset: at })
     }
 
     fn is_torn_end(&self, segment: &Segment, recorded_end: Option<u64>, bytes: &[u8], at: usize) -> bool {
         recorded_end.is_none()
             && at as u64 > PREAMBLE_BYTES
-            && !frame::was_durable_beyond(bytes, at, &segment.checksum_seed)
+            && !frame::later_batch_proves_durable(bytes, at, &segment.checksum_seed)
     }
 
     fn replay_record(
@@ -186,14 +186,14 @@ impl Replay {
         record: Record,
         location: RecordLocation,
         is_header: bool,
-        durable: &mut u64,
+        durable_offset: &mut u64,
     ) -> Result<(), String> {
         match record {
             Record::Header(groups) if is_header => return self.replay_header(groups),
             Record::Header(_) => return Err("unexpected header in the middle of the segment".to_owned()),
             _ if is_header => return Err("no header".to_owned()),
             Record::Batch(durable_before_batch) => {
-                *durable = (*durable).max(durable_before_batch);
+                *durable_offset = (*durable_offset).max(durable_before_batch);
                 return Ok(());
             }
             Record::RemoveGroup => {

@@ -76,13 +76,13 @@ impl Segment {
     pub fn create<'a>(
         io: &dyn LogIo,
         dir: &Path,
-        (spare, file): SpareFile,
+        (spare_path, file): SpareFile,
         seq: u32,
         previous_end: u64,
         groups: impl Iterator<Item = (u32, &'a GroupMarks)>,
     ) -> Result<(Segment, u64), Error> {
         let path = dir.join(file_name(seq));
-        let bytes = file.size().map_err(Error::io("read size of", &spare))?;
+        let bytes = file.size().map_err(Error::io("read size of", &spare_path))?;
         let mut buf = Vec::with_capacity(4096);
         buf.extend_from_slice(MAGIC);
         buf.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
@@ -102,9 +102,9 @@ impl Segment {
             let source = io::Error::new(io::ErrorKind::FileTooLarge, "the header does not fit");
             return Err(Error::Io { action: "begin", path, source });
         }
-        file.write_all_at(&buf, 0).map_err(Error::io("write", &spare))?;
-        file.sync().map_err(Error::io("sync", &spare))?;
-        io.rename(&spare, &path).map_err(Error::io("rename", &spare))?;
+        file.write_all_at(&buf, 0).map_err(Error::io("write", &spare_path))?;
+        file.sync().map_err(Error::io("sync", &spare_path))?;
+        io.rename(&spare_path, &path).map_err(Error::io("rename", &spare_path))?;
         io.sync_dir(dir).map_err(Error::io("sync", dir))?;
         Ok((
             Segment { seq, path, file, checksum_seed: seed, file_bytes: bytes, previous_segment_end: previous_end },

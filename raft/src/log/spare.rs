@@ -109,7 +109,7 @@ impl SpareFiles {
     }
 
     /// Makes `new_file` the next file, and deletes the ready one, which may hold old records.
-    pub fn replace_ready_file(&mut self, new_file: &Path) -> Result<(), Error> {
+    pub fn replace_next_segment_file(&mut self, new_file: &Path) -> Result<(), Error> {
         let file = self.io.open(new_file).map_err(Error::io("open", new_file))?;
         match self.ready.replace((new_file.to_owned(), file)) {
             Some((path, _)) => self.delete_file(&path),

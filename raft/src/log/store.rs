@@ -174,8 +174,8 @@ impl RaftLogReader<TypeConfig> for GroupLog {
             let message = format!("entries from {start} were requested, but those before {} are purged", plan.start);
             Err(io::Error::new(io::ErrorKind::NotFound, message))
         });
-        let read_bytes = self.shared.config.read_bytes;
-        let (disk, cached) = plan.split(read_bytes);
+        let bytes_per_read_max = self.shared.config.read_bytes;
+        let (disk, cached) = plan.split(bytes_per_read_max);
         let from_disk = stream::iter(disk).then(ReadPlan::read).flat_map(|read| match read {
             Ok(entries) => stream::iter(entries.into_iter().map(Ok).collect::<Vec<_>>()),
             Err(error) => stream::iter(vec![Err(error)]),

@@ -45,7 +45,7 @@ pub struct OfflineLogReader {
 impl OfflineLogReader {
     /// Reads the log in `dir`; fails at the first damage.
     pub fn open(dir: &Path) -> Result<OfflineLogReader, Error> {
-        replay(dir, &ReadOnlyIo.list(dir).map_err(Error::io("list", dir))?, &mut LogReport::default())
+        replay(dir, &ReadOnlyIo.list_or_create_dir(dir).map_err(Error::io("list", dir))?, &mut LogReport::default())
     }
 
     /// Returns the id of a group's last entry.
@@ -67,7 +67,7 @@ impl OfflineLogReader {
 /// Checks every segment in `dir`. An unreadable segment counts as damaged.
 pub fn check_log(dir: &Path) -> io::Result<LogReport> {
     let mut report = LogReport::default();
-    let names = ReadOnlyIo.list(dir)?;
+    let names = ReadOnlyIo.list_or_create_dir(dir)?;
     let mut segment_numbers: Vec<u32> = names.iter().filter_map(|name| segment::parse_file_name(name)).collect();
     segment_numbers.sort_unstable();
     report.segments = segment_numbers.len();
@@ -193,7 +193,7 @@ impl LogIo for ReadOnlyIo {
         read_only_error()
     }
 
-    fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>> {
+    fn list_or_create_dir(&self, dir: &Path) -> io::Result<Vec<PathBuf>> {
         std::fs::read_dir(dir)?.map(|entry| entry.map(|e| e.file_name().into())).collect()
     }
 

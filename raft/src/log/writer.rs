@@ -196,7 +196,7 @@ impl Writer {
             }
             WriteOp::BeginScrub(path, _) => {
                 self.flush(Durability::Synced)?;
-                self.spares.replace_ready_file(path)?;
+                self.spares.replace_next_segment_file(path)?;
                 self.start_segment()?;
                 // Earlier segments may hold erased data, so their files must be deleted instead of recycled.
                 self.shared.first_recyclable_seq.store(self.segment.seq, Ordering::Relaxed);
@@ -301,12 +301,12 @@ impl Writer {
         let io = &*self.shared.io;
         let dir = &self.shared.dir;
         crash::point("segment-taken");
-        let (segment, end) = Segment::create(io, dir, spare, seq, self.write_offset, groups)?;
+        let (segment, header_end) = Segment::create(io, dir, spare, seq, self.write_offset, groups)?;
         crash::point("segment-created");
         self.full_segments.push_back(self.segment.seq);
         self.segment = Arc::new(segment);
-        self.write_offset = end;
-        self.synced_offset = end;
+        self.write_offset = header_end;
+        self.synced_offset = header_end;
         self.shared.segments.lock().insert(seq, self.segment.clone());
         metrics::set_segment_count(self.full_segments.len() + 1);
         Ok(())
@@ -324,7 +324,7 @@ impl Writer {
         for (limit, even_uncommitted) in [(budget, false), (2 * budget, true)] {
             for (_, group) in &by_size {
                 if cached > limit {
-                    cached -= group.lock().evict(cached - limit, even_uncommitted).min(cached);
+                    cached -= group.lock().evict_from_cache(cached - limit, even_uncommitted).min(cached);
                 }
             }
         }

@@ -53,7 +53,7 @@ impl AnnouncedAddresses {
     }
 
     /// Returns the member with its current addresses.
-    pub(crate) fn resolve(&self, member: &Member) -> Member {
+    pub(crate) fn with_current_addresses(&self, member: &Member) -> Member {
         let announced = self.announced.read();
         let found = announced.get(&member.node).filter(|announced| announced.overridden.contains(member));
         found.map_or(member, |announced| &announced.current).clone()
@@ -78,14 +78,20 @@ mod tests {
     #[test]
     fn an_announcement_overrides_only_older_addresses() {
         let addresses = AnnouncedAddresses::default();
-        assert_eq!(addresses.resolve(&at("a")), at("a"));
+        assert_eq!(addresses.with_current_addresses(&at("a")), at("a"));
         addresses.record(at("b"), [at("a"), at("b")]);
-        assert_eq!((addresses.resolve(&at("a")), addresses.resolve(&at("b"))), (at("b"), at("b")));
-        assert_eq!(addresses.resolve(&at("c")), at("c"));
+        assert_eq!(
+            (addresses.with_current_addresses(&at("a")), addresses.with_current_addresses(&at("b"))),
+            (at("b"), at("b"))
+        );
+        assert_eq!(addresses.with_current_addresses(&at("c")), at("c"));
         let changes = addresses.change_count();
         addresses.record(at("b"), [at("a"), at("b")]);
         assert_eq!(addresses.change_count(), changes, "nothing new");
         addresses.record(at("a"), [at("b")]);
-        assert_eq!((addresses.resolve(&at("a")), addresses.resolve(&at("b"))), (at("a"), at("a")));
+        assert_eq!(
+            (addresses.with_current_addresses(&at("a")), addresses.with_current_addresses(&at("b"))),
+            (at("a"), at("a"))
+        );
     }
 }

@@ -24,9 +24,9 @@ use tokio::sync::Notify;
 
 use super::link::{OnReply, PeerConnection, PeerLink, PeerLinks, PendingReply, Unreachable};
 use super::snapshot::SendError;
-use super::{APPEND_TIMEOUT, Host, TrafficLane};
+use super::{APPEND_TIMEOUT, LocalNode, TrafficLane};
 use crate::replica::adapter::SnapshotData;
-use crate::replica::copies::ReplicasBeingFilled;
+use crate::replica::copies::ReplicasFillingFromSnapshot;
 use crate::replica::gate::CoreShutdownGate;
 use crate::types::{CommittedLeaderId, Member, TypeConfig, Vote};
 use crate::wire::frame::Body;
@@ -45,12 +45,12 @@ const COPY_PAUSED: &str = "the copy to this replica has failed, and will start a
 /// Creates the clients of one replica.
 #[derive(Clone)]
 pub(crate) struct ClientFactory {
-    pub(crate) host: Arc<dyn Host>,
+    pub(crate) local_node: Arc<dyn LocalNode>,
     pub(crate) peer_connections: Arc<PeerLinks>,
     pub(crate) partition: u32,
     pub(crate) own_replica_id: u64,
-    pub(crate) acks: Arc<FollowerAcks>,
-    pub(crate) replicas_being_filled: Arc<ReplicasBeingFilled>,
+    pub(crate) follower_acks: Arc<FollowerAcks>,
+    pub(crate) replicas_filling_from_snapshot: Arc<ReplicasFillingFromSnapshot>,
     /// While set, no appends are sent. See [`elections`](crate::node::leaders::elections).
     pub(crate) appends_paused: Arc<AtomicBool>,
     /// Closed when this replica stops, so that nothing more is passed to openraft's core task.
@@ -60,12 +60,12 @@ pub(crate) struct ClientFactory {
 impl ClientFactory {
     fn client(&self, target: u64, node: &Member, lane: TrafficLane) -> ReplicaClient {
         let address_version = self.peer_connections.announced_addresses.change_count();
-        let address = self.peer_connections.announced_addresses.resolve(node).peer_endpoint;
+        let address = self.peer_connections.announced_addresses.with_current_addresses(node).peer_endpoint;
         ReplicaClient {
             factory: self.clone(),
             target_replica_id: target,
-            append_link: self.peer_connections.get(node.node, &address, lane),
-            control_link: self.peer_connections.get(node.node, &address, TrafficLane::Control),
+            append_link: self.peer_connections.get_or_create(node.node, &address, lane),
+            control_link: self.peer_connections.get_or_create(node.node, &address, TrafficLane::Control),
             address,
             target_member: node.clone(),
             lane,
@@ -125,11 +125,12 @@ impl ReplicaClient {
             return;
         }
         self.address_version = addresses.change_count();
-        let address = addresses.resolve(&self.target_member).peer_endpoint;
+        let address = addresses.with_current_addresses(&self.target_member).peer_endpoint;
         if address != self.address {
-            self.append_link = self.factory.peer_connections.get(self.target_member.node, &address, self.lane);
+            self.append_link =
+                self.factory.peer_connections.get_or_create(self.target_member.node, &address, self.lane);
             self.control_link =
-                self.factory.peer_connections.get(self.target_member.node, &address, TrafficLane::Control);
+                self.factory.peer_connections.get_or_create(self.target_member.node, &address, TrafficLane::Control);
             self.address = address;
         }
     }
@@ -141,7 +142,7 @@ impl ReplicaClient {
         }
         // openraft purges no entry that a running stream needs, so the stream must end.
         if self.lane == TrafficLane::Log
-            && self.factory.replicas_being_filled.is_replication_paused(self.target_replica_id, Instant::now())
+            && self.factory.replicas_filling_from_snapshot.is_replication_paused(self.target_replica_id, Instant::now())
         {
             return Err(Unreachable(COPY_PAUSED.into()));
         }
@@ -164,8 +165,8 @@ impl ReplicaClient {
     /// heartbeat quickly, but a late reply still counts for the lease.
     fn ack_recorder(&self, term: u64) -> OnReply {
         use appended::Result::{Conflict, Partial, Success};
-        let host = self.factory.host.clone();
-        let acks = self.factory.acks.clone();
+        let local_node = self.factory.local_node.clone();
+        let acks = self.factory.follower_acks.clone();
         let target = self.target_replica_id;
         let sent_at = TypeConfig::uptime();
         let heartbeat_accepted = self.heartbeat_accepted.clone();
@@ -173,7 +174,7 @@ impl ReplicaClient {
             let Some(Body::Appended(response)) = &frame.body else { return };
             let accepts_leader =
                 matches!(appended::Result::try_from(response.result), Ok(Success | Partial | Conflict));
-            if accepts_leader && host.record_sender_durably(frame.from).is_ok() {
+            if accepts_leader && local_node.record_sender_durably(frame.from).is_ok() {
                 acks.record(target, term, sent_at);
                 if let Some(accepted) = heartbeat_accepted.filter(|_| response.result() != Conflict) {
                     accepted.notify_one();
@@ -192,7 +193,7 @@ impl ReplicaClient {
         let response = self
             .control_link
             .get_or_connect()
-            .and_then(|link| link.send_request(self.frame(0, body)))
+            .and_then(|connection| connection.send_request(self.frame(0, body)))
             .map_err(unreachable_error)?;
         let timeout = Timeout {
             action: kind,
@@ -201,7 +202,7 @@ impl ReplicaClient {
             timeout: option.hard_ttl(),
         };
         let frame = await_reply(timeout, response).await?;
-        reply_body(&*self.factory.host, frame)
+        reply_body(&*self.factory.local_node, frame)
     }
 }
 
@@ -213,11 +214,11 @@ async fn await_reply(timeout: Timeout<TypeConfig>, response: PendingReply) -> Re
 
 /// Returns the body of a reply. First records its sender on disk, so that this node can later tell a replica that has
 /// lost its disk from a new one.
-fn reply_body(host: &dyn Host, frame: Frame) -> Result<Body, RPCError<TypeConfig>> {
+fn reply_body(local_node: &dyn LocalNode, frame: Frame) -> Result<Body, RPCError<TypeConfig>> {
     match frame.body {
         Some(Body::Refusal(refusal)) => Err(unreachable_error(Unreachable(refusal.reason))),
         Some(body) => {
-            host.record_sender_durably(frame.from).map_err(network_error)?;
+            local_node.record_sender_durably(frame.from).map_err(network_error)?;
             Ok(body)
         }
         None => Err(network_error("empty reply")),
@@ -226,14 +227,14 @@ fn reply_body(host: &dyn Host, frame: Frame) -> Result<Body, RPCError<TypeConfig
 
 /// Ends the session at the receiver when the stream is dropped.
 struct SessionGuard {
-    link: PeerConnection,
+    connection: PeerConnection,
     end_frame: Option<Frame>,
 }
 
 impl Drop for SessionGuard {
     fn drop(&mut self) {
         if let Some(end) = self.end_frame.take() {
-            self.link.send(end);
+            self.connection.send_without_waiting(end);
         }
     }
 }
@@ -276,12 +277,12 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
                     let term = request.vote.leader_id.term;
                     let last = request.entries.last().map(|e| e.log_id).or(prev);
                     let connection = match &session {
-                        Some(session) => Ok(session.link.clone()),
+                        Some(session) => Ok(session.connection.clone()),
                         None => self.append_link.get_or_connect().inspect(|link| {
                             // The control lane keeps no state for a session.
                             let end = (self.lane == TrafficLane::Log)
                                 .then(|| self.frame(session_id, Body::End(EndSession {})));
-                            session = Some(SessionGuard { link: link.clone(), end_frame: end });
+                            session = Some(SessionGuard { connection: link.clone(), end_frame: end });
                         }),
                     };
                     let connection = self.check_not_paused().and(connection);
@@ -292,7 +293,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
                     let request = self.frame(session_id, Body::Append(request.into()));
                     let response =
                         connection.and_then(|link| link.send_request_with_callback(Some(ack_recorder), request));
-                    let host = self.factory.host.clone();
+                    let local_node = self.factory.local_node.clone();
                     let gate = self.factory.core_shutdown_gate.clone();
                     let id = self.factory.own_replica_id;
                     let target = self.target_replica_id;
@@ -309,7 +310,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
                         // `None`: the follower has accepted an earlier heartbeat, which counts as the reply to this
                         // one.
                         let Some(frame) = frame else { return Ok(Ok(prev)) };
-                        match reply_body(&*host, frame)? {
+                        match reply_body(&*local_node, frame)? {
                             Body::Appended(response) => {
                                 let response: AppendEntriesResponse<TypeConfig> =
                                     response.try_into().map_err(network_error)?;
@@ -359,18 +360,18 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         self.refresh_address();
-        let SnapshotData::Own { rows, log_hold: hold } = snapshot.snapshot else {
+        let SnapshotData::Own { rows, log_hold: log_purge_guard } = snapshot.snapshot else {
             return Err(StreamingError::Network(NetworkError::from_string("only a replica's own rows can be sent")));
         };
         let failed = |reason: &str| StreamingError::Unreachable(RaftUnreachable::from_string(reason));
-        if self.factory.replicas_being_filled.is_replication_paused(self.target_replica_id, Instant::now()) {
+        if self.factory.replicas_filling_from_snapshot.is_replication_paused(self.target_replica_id, Instant::now()) {
             return Err(failed(COPY_PAUSED));
         }
         let bandwidth_limiter =
-            self.factory.host.snapshot_bandwidth_limiter(self.factory.partition, self.target_replica_id);
+            self.factory.local_node.snapshot_bandwidth_limiter(self.factory.partition, self.target_replica_id);
         let transfer = self
             .factory
-            .replicas_being_filled
+            .replicas_filling_from_snapshot
             .begin_attempt(self.target_replica_id, snapshot.meta.last_log_id.map_or(0, |id| id.index));
         // Only the single stages of a transfer have timeouts. One for the whole transfer would restart a large snapshot
         // forever.
@@ -379,7 +380,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
             () = transfer.wait_until_abandoned() => return Err(failed(COPY_PAUSED)),
             sent = super::snapshot::send(self, vote, rows, bandwidth_limiter, &transfer) => sent,
         };
-        drop(hold);
+        drop(log_purge_guard);
         let reason = match sent {
             Ok(vote) => {
                 transfer.record_installed();
@@ -421,7 +422,7 @@ mod tests {
 
     struct Offline;
 
-    impl Host for Offline {
+    impl LocalNode for Offline {
         fn cluster_name(&self) -> &str {
             "test"
         }
@@ -477,12 +478,12 @@ mod tests {
     async fn an_unreachable_peer_fails_the_first_request() {
         let dialer = Dialer::new("test", 1, Arc::new(crate::PlainTcp));
         let mut network = ClientFactory {
-            host: Arc::new(Offline),
+            local_node: Arc::new(Offline),
             peer_connections: Arc::new(PeerLinks::new(dialer, Default::default())),
             partition: 0,
             own_replica_id: 1,
-            acks: Arc::default(),
-            replicas_being_filled: Arc::default(),
+            follower_acks: Arc::default(),
+            replicas_filling_from_snapshot: Arc::default(),
             appends_paused: Arc::default(),
             core_shutdown_gate: Arc::default(),
         };

@@ -19,7 +19,7 @@ use super::log_throttle::LogThrottle;
 use super::transport::{AcceptedConnection, Transport};
 
 /// Most connections from one node. The limit also allows one more per partition, for snapshots.
-const CONNECTIONS_MAX: usize = 8;
+const BASE_CONNECTIONS_PER_NODE_MAX: usize = 8;
 /// Most concurrent handshakes. Another one aborts the oldest, so that idle connections cannot lock out real nodes.
 const HANDSHAKES_MAX: usize = 256;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,7 +29,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Decides which connections are served.
 pub(crate) struct Acceptor {
     transport: Arc<dyn Transport>,
-    connections_max: usize,
+    connections_per_node_max: usize,
     permits_by_node: Mutex<HashMap<u64, Arc<Semaphore>>>,
     log_throttle: LogThrottle,
 }
@@ -46,10 +46,10 @@ pub(crate) struct AuthenticatedNode(pub(super) Option<u64>);
 
 impl Acceptor {
     pub(crate) fn new(transport: Arc<dyn Transport>, partitions: u32) -> Arc<Acceptor> {
-        let connections_max = CONNECTIONS_MAX + partitions as usize;
+        let connections_per_node_max = BASE_CONNECTIONS_PER_NODE_MAX + partitions as usize;
         Arc::new(Acceptor {
             transport,
-            connections_max,
+            connections_per_node_max,
             permits_by_node: Mutex::default(),
             log_throttle: LogThrottle::default(),
         })
@@ -104,7 +104,7 @@ impl Acceptor {
     }
 
     fn try_acquire_permit(&self, node: u64) -> io::Result<OwnedSemaphorePermit> {
-        let limit = self.connections_max;
+        let limit = self.connections_per_node_max;
         let permits =
             self.permits_by_node.lock().entry(node).or_insert_with(|| Arc::new(Semaphore::new(limit))).clone();
         let limit_error = |_| {

@@ -27,7 +27,7 @@ use super::handshake_check::HandshakeCheck;
 use super::log_throttle::LogThrottle;
 use super::transport::{Connection, Transport};
 use super::{MESSAGE_BYTES_MAX, TrafficLane};
-use crate::error::CallError;
+use crate::error::PeerCallError;
 use crate::identity::cluster_id::ClusterId;
 use crate::identity::counters::DirectoryCounters;
 use crate::net::addresses::AnnouncedAddresses;
@@ -88,18 +88,15 @@ impl Dialer {
         self.rejections.lock().get(&peer).cloned()
     }
 
-    pub(crate) fn with_admission(self, admission: Option<Arc<dyn HandshakeCheck>>) -> Self {
-        Dialer { handshake_check: admission, ..self }
+    pub(crate) fn with_handshake_check(self, check: Option<Arc<dyn HandshakeCheck>>) -> Self {
+        Dialer { handshake_check: check, ..self }
     }
 
     /// Makes the first call on a new connection, and checks the reply. See [`HandshakeCheck`].
-    async fn check_admission(&self, peer: u64, client: &mut PeerClient<Channel>) -> Result<(), ConnectError> {
-        let Some(admission) = &self.handshake_check else { return Ok(()) };
-        let call = Frame {
-            seq: 1,
-            body: Some(Body::Call(Call { request: admission.handshake_request() })),
-            ..Frame::default()
-        };
+    async fn run_handshake_check(&self, peer: u64, client: &mut PeerClient<Channel>) -> Result<(), ConnectError> {
+        let Some(check) = &self.handshake_check else { return Ok(()) };
+        let call =
+            Frame { seq: 1, body: Some(Body::Call(Call { request: check.handshake_request() })), ..Frame::default() };
         // A peer that rejects this node's certificate, or that expects TLS, closes the connection without a status.
         let failed = |status: tonic::Status| match std::error::Error::source(&status) {
             // A peer port rejects a caller only with these codes.
@@ -121,7 +118,7 @@ impl Dialer {
             .into_inner();
         match replies.message().await.map_err(failed)?.and_then(|frame| frame.body) {
             Some(Body::CallReply(CallReply { outcome: Some(outcome) })) => match outcome {
-                call_reply::Outcome::Reply(reply) => admission.check_reply(peer, &reply).map_err(ConnectError::Refused),
+                call_reply::Outcome::Reply(reply) => check.check_reply(peer, &reply).map_err(ConnectError::Refused),
                 call_reply::Outcome::Refused(reason) => Err(ConnectError::Unreachable(reason)),
             },
             _ => Err(ConnectError::Unreachable("the peer did not reply to the first call".into())),
@@ -179,7 +176,7 @@ impl PeerLinks {
     }
 
     /// Returns the link to a node at an address for one lane. It may not be connected.
-    pub(crate) fn get(&self, node: u64, address: &str, lane: TrafficLane) -> Arc<PeerLink> {
+    pub(crate) fn get_or_create(&self, node: u64, address: &str, lane: TrafficLane) -> Arc<PeerLink> {
         self.links
             .lock()
             .entry((node, address.to_owned(), lane))
@@ -344,12 +341,12 @@ impl PeerConnection {
             }
             waiters.insert(frame.seq, Waiter { reply_sender, on_reply });
         }
-        self.send(frame);
+        self.send_without_waiting(frame);
         Ok(PendingReply { frame: rx, in_flight: self.in_flight.clone() })
     }
 
     /// Sends a frame without waiting for a reply.
-    pub(crate) fn send(&self, frame: Frame) {
+    pub(crate) fn send_without_waiting(&self, frame: Frame) {
         // If the connection has ended, its waiters already know.
         let _ = self.out.send(frame);
     }
@@ -432,13 +429,17 @@ impl From<ConnectError> for String {
 }
 
 /// Tests whether a new connection to the member succeeds, including the handshake check.
-pub(crate) fn probe<'a>(dialer: &'a Dialer, to: &'a Member, timeout: Duration) -> BoxFuture<'a, Result<(), CallError>> {
+pub(crate) fn probe_new_connection<'a>(
+    dialer: &'a Dialer,
+    to: &'a Member,
+    timeout: Duration,
+) -> BoxFuture<'a, Result<(), PeerCallError>> {
     Box::pin(async move {
         match tokio::time::timeout(timeout, connect(dialer, to.node, &to.peer_endpoint)).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(ConnectError::Refused(reason))) => Err(CallError::Refused(reason)),
-            Ok(Err(ConnectError::Unreachable(reason))) => Err(CallError::Unreachable(reason)),
-            Err(_) => Err(CallError::Unreachable(format!("no answer within {timeout:?}"))),
+            Ok(Err(ConnectError::Refused(reason))) => Err(PeerCallError::Refused(reason)),
+            Ok(Err(ConnectError::Unreachable(reason))) => Err(PeerCallError::Unreachable(reason)),
+            Err(_) => Err(PeerCallError::Unreachable(format!("no answer within {timeout:?}"))),
         }
     })
 }
@@ -468,7 +469,7 @@ pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result
             false => ConnectError::Unreachable(reason),
         }
     })?;
-    dialer.check_admission(node, &mut client).await?;
+    dialer.run_handshake_check(node, &mut client).await?;
     Ok(client)
 }
 

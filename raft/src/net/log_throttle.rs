@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 const INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of distinct keys that are logged per interval. Lines with the same key count as repeats.
-const SUBJECTS_MAX: usize = 64;
+const THROTTLE_KEYS_MAX: usize = 64;
 
 /// When a line with each key was last logged.
 #[derive(Debug, Default)]
@@ -15,12 +15,12 @@ pub(super) struct LogThrottle(Mutex<HashMap<String, Instant>>);
 
 impl LogThrottle {
     /// Returns whether a line with this key may be logged now, and if so, records it as logged.
-    pub(super) fn should_log(&self, subject: &str, now: Instant) -> bool {
+    pub(super) fn should_log(&self, throttle_key: &str, now: Instant) -> bool {
         let mut logged = self.0.lock();
         logged.retain(|_, at| now.duration_since(*at) < INTERVAL);
-        let may_log = logged.len() < SUBJECTS_MAX && !logged.contains_key(subject);
+        let may_log = logged.len() < THROTTLE_KEYS_MAX && !logged.contains_key(throttle_key);
         if may_log {
-            logged.insert(subject.to_owned(), now);
+            logged.insert(throttle_key.to_owned(), now);
         }
         may_log
     }

@@ -69,7 +69,7 @@ impl PeerIdentity {
 }
 
 /// The node's interface to the network code.
-pub(crate) trait Host: Send + Sync + 'static {
+pub(crate) trait LocalNode: Send + Sync + 'static {
     /// Returns the cluster name.
     fn cluster_name(&self) -> &str;
 

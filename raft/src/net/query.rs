@@ -7,17 +7,17 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 
 use super::link::PeerLinks;
-use crate::error::CallError;
+use crate::error::PeerCallError;
 use crate::types::Member;
 use crate::wire::QueryBody;
 
 /// Sends a query to a member, and waits for the response.
-pub(crate) fn send(links: &PeerLinks, to: Member, body: Bytes) -> BoxFuture<'_, Result<Bytes, CallError>> {
+pub(crate) fn send(connections: &PeerLinks, to: Member, body: Bytes) -> BoxFuture<'_, Result<Bytes, PeerCallError>> {
     async move {
-        let mut client = links.query_client(to.node, &to.peer_endpoint).map_err(CallError::Unreachable)?;
-        match client.query(links.dialer().request_with_headers(to.node, QueryBody { body })).await {
+        let mut client = connections.query_client(to.node, &to.peer_endpoint).map_err(PeerCallError::Unreachable)?;
+        match client.query(connections.dialer().request_with_headers(to.node, QueryBody { body })).await {
             Ok(response) => Ok(response.into_inner().body),
-            Err(status) => Err(CallError::Unreachable(status.message().to_owned())),
+            Err(status) => Err(PeerCallError::Unreachable(status.message().to_owned())),
         }
     }
     .boxed()

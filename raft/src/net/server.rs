@@ -25,7 +25,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::coalesce::coalesce_writes;
 use super::incoming::AuthenticatedNode;
 use super::log_throttle::LogThrottle;
-use super::{Host, MESSAGE_BYTES_MAX, PeerIdentity, check_replica_is_on_node, link};
+use super::{LocalNode, MESSAGE_BYTES_MAX, PeerIdentity, check_replica_is_on_node, link};
 use crate::identity::counters::DirectoryCounters;
 use crate::replica::lag::ReplicaLag;
 use crate::types::TypeConfig;
@@ -50,7 +50,7 @@ pub(crate) struct Server<H> {
     log_throttle: LogThrottle,
 }
 
-impl<H: Host> Server<H> {
+impl<H: LocalNode> Server<H> {
     pub(crate) fn service(host: Arc<H>, counters: Arc<DirectoryCounters>, stop: CancellationToken) -> PeerServer<Self> {
         PeerServer::new(Server { host, directory_counters: counters, stop, log_throttle: LogThrottle::default() })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -139,7 +139,7 @@ async fn reject(out: &Outgoing, request: &Frame, reason: impl Into<String>) {
 }
 
 #[tonic::async_trait]
-impl<H: Host> Peer for Server<H> {
+impl<H: LocalNode> Peer for Server<H> {
     type LogStream = BoxStream<'static, Result<Frame, Status>>;
     type ControlStream = BoxStream<'static, Result<Frame, Status>>;
     type SnapshotStream = BoxStream<'static, Result<SnapshotFrame, Status>>;
@@ -187,7 +187,7 @@ struct Session {
 }
 
 /// Serves the log lane. The requests of a session reach the core in order, and sessions do not block each other.
-async fn serve_log_lane<H: Host>(
+async fn serve_log_lane<H: LocalNode>(
     host: Arc<H>,
     caller: PeerIdentity,
     mut frames: Streaming<Frame>,
@@ -262,7 +262,7 @@ async fn serve_log_lane<H: Host>(
 }
 
 /// Starts the task that passes the appends of a session to the core, and sends the replies in the same order.
-fn start_session<H: Host>(
+fn start_session<H: LocalNode>(
     host: &Arc<H>,
     frame: &Frame,
     out: &Outgoing,
@@ -321,7 +321,12 @@ fn start_session<H: Host>(
 }
 
 /// Serves the control lane, with one task per request.
-async fn serve_control_lane<H: Host>(host: Arc<H>, caller: PeerIdentity, mut frames: Streaming<Frame>, out: Outgoing) {
+async fn serve_control_lane<H: LocalNode>(
+    host: Arc<H>,
+    caller: PeerIdentity,
+    mut frames: Streaming<Frame>,
+    out: Outgoing,
+) {
     let node = caller.node;
     let permits = Arc::new(Semaphore::new(CONTROL_CONCURRENCY));
     while let Some(Ok(mut frame)) = frames.next().await
@@ -347,7 +352,7 @@ async fn serve_control_lane<H: Host>(host: Arc<H>, caller: PeerIdentity, mut fra
 
 /// Handles a control request. One that waits for a core exchanges the lane's `permit` for that of its replica.
 /// Otherwise a hung disk would block the whole lane, and the node could not even report its fault.
-async fn handle_control_request<H: Host>(
+async fn handle_control_request<H: LocalNode>(
     host: Arc<H>,
     node: u64,
     frame: &Frame,

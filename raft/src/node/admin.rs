@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::error::{CallError, ChangeError};
+use crate::error::{GroupChangeError, PeerCallError};
 use crate::group::transfer::transfer_leadership;
 use crate::node::cluster::{addresses, founding, membership, moves, placement, stale};
 use crate::node::host::NodeInner;
@@ -75,12 +75,12 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
             .check_skippable(entry.index, entry.digest)
             .map_or_else(|reason| reply(AdminResult::Refused, reason), yes_no),
         Action::Skip(entry) => {
-            into_reply(crate::node::skip::record_local_skip(&node, &group, entry).map_err(ChangeError::Refused))
+            into_reply(crate::node::skip::record_local_skip(&node, &group, entry).map_err(GroupChangeError::Refused))
         }
         Action::HasSkipped(entry) => yes_no(group.skipped_entries.contains(entry.index, entry.digest)),
         Action::Transfer(to) => into_reply(transfer_leadership(&group, to).await),
         // The sender announces the groups that it leads, and their members.
-        Action::Hints(hints) => into_reply(hints::receive(&node, hints).map_err(ChangeError::Refused)),
+        Action::Hints(hints) => into_reply(hints::receive(&node, hints).map_err(GroupChangeError::Refused)),
         // Moves the partition to these voters.
         Action::Place(voters) => {
             let voters: Vec<Member> = voters.members.into_iter().map(Member::from).collect();
@@ -105,39 +105,41 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
             reply(AdminResult::Ok, "")
         }
         // Asks whether this node bootstraps the same cluster as the sender.
-        Action::Bootstrap(theirs) => into_reply(founding::check_same_bootstrap_layout(&node, theirs)),
+        Action::Bootstrap(theirs) => into_reply(founding::check_peer_bootstrap_layout(&node, theirs)),
     }
 }
 
-fn into_reply(outcome: Result<(), ChangeError>) -> AdminReply {
+fn into_reply(outcome: Result<(), GroupChangeError>) -> AdminReply {
     match outcome {
         Ok(()) => reply(AdminResult::Ok, ""),
-        Err(ChangeError::NotLeader { leader }) => {
+        Err(GroupChangeError::NotLeader { leader }) => {
             AdminReply { leader: leader.map(|leader| Member::from(leader).into()), ..reply(AdminResult::NotLeader, "") }
         }
-        Err(ChangeError::Busy) => reply(AdminResult::Busy, ""),
-        Err(ChangeError::UnknownNode(node)) => reply(AdminResult::UnknownNode, node),
-        Err(ChangeError::Refused(reason)) => reply(AdminResult::Refused, reason),
-        Err(ChangeError::Permanent(reason)) => AdminReply { permanent: true, ..reply(AdminResult::Refused, reason) },
-        Err(ChangeError::TimedOut(reason)) => reply(AdminResult::TimedOut, reason),
-        Err(ChangeError::Unavailable(reason)) => reply(AdminResult::Unavailable, reason),
+        Err(GroupChangeError::Busy) => reply(AdminResult::Busy, ""),
+        Err(GroupChangeError::UnknownNode(node)) => reply(AdminResult::UnknownNode, node),
+        Err(GroupChangeError::Refused(reason)) => reply(AdminResult::Refused, reason),
+        Err(GroupChangeError::Permanent(reason)) => {
+            AdminReply { permanent: true, ..reply(AdminResult::Refused, reason) }
+        }
+        Err(GroupChangeError::TimedOut(reason)) => reply(AdminResult::TimedOut, reason),
+        Err(GroupChangeError::Unavailable(reason)) => reply(AdminResult::Unavailable, reason),
     }
 }
 
 /// Converts a reply back into the result that the peer had.
-pub(crate) fn into_result(reply: Result<AdminReply, CallError>) -> Result<(), ChangeError> {
-    let reply = reply.map_err(|error| ChangeError::Unavailable(error.to_string()))?;
+pub(crate) fn reply_to_result(reply: Result<AdminReply, PeerCallError>) -> Result<(), GroupChangeError> {
+    let reply = reply.map_err(|error| GroupChangeError::Unavailable(error.to_string()))?;
     match AdminResult::try_from(reply.result) {
         Ok(AdminResult::Ok) => Ok(()),
         Ok(AdminResult::NotLeader) => {
-            Err(ChangeError::NotLeader { leader: reply.leader.map(|m| Leader::from(Member::from(m))) })
+            Err(GroupChangeError::NotLeader { leader: reply.leader.map(|m| Leader::from(Member::from(m))) })
         }
-        Ok(AdminResult::Busy) => Err(ChangeError::Busy),
-        Ok(AdminResult::UnknownNode) => Err(ChangeError::UnknownNode(reply.reason.parse().unwrap_or(0))),
-        Ok(AdminResult::TimedOut) => Err(ChangeError::TimedOut(reply.reason)),
-        Ok(AdminResult::Unavailable) => Err(ChangeError::Unavailable(reply.reason)),
-        Ok(AdminResult::Refused) if reply.permanent => Err(ChangeError::Permanent(reply.reason)),
-        Ok(AdminResult::No | AdminResult::Refused) => Err(ChangeError::Refused(reply.reason)),
-        Err(_) => Err(ChangeError::Refused(format!("unknown reply kind {}", reply.result))),
+        Ok(AdminResult::Busy) => Err(GroupChangeError::Busy),
+        Ok(AdminResult::UnknownNode) => Err(GroupChangeError::UnknownNode(reply.reason.parse().unwrap_or(0))),
+        Ok(AdminResult::TimedOut) => Err(GroupChangeError::TimedOut(reply.reason)),
+        Ok(AdminResult::Unavailable) => Err(GroupChangeError::Unavailable(reply.reason)),
+        Ok(AdminResult::Refused) if reply.permanent => Err(GroupChangeError::Permanent(reply.reason)),
+        Ok(AdminResult::No | AdminResult::Refused) => Err(GroupChangeError::Refused(reply.reason)),
+        Err(_) => Err(GroupChangeError::Refused(format!("unknown reply kind {}", reply.result))),
     }
 }

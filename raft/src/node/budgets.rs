@@ -18,7 +18,7 @@ impl NodeInner {
 /// Gives each store its part of both budgets whenever the number of replicas has changed, until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut has_warned = false;
-    while node.stop.run_until_cancelled(node.ticker.wait_for_tick(CHECK_INTERVAL)).await.is_some() {
+    while node.shutdown_token.run_until_cancelled(node.ticker.wait_for_tick(CHECK_INTERVAL)).await.is_some() {
         let replicas = node.local_replica_count();
         if replicas == 0 {
             continue;
@@ -33,7 +33,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             );
         }
         has_warned = wanted.is_some();
-        let budget_per_store = node.store_resources.set_store_count(replicas);
+        let budget_per_store = node.store_resources.divide_among_stores(replicas);
         for group in &node.groups {
             let store = group.running_replica().ok().map(|replica| replica.rows.store());
             let Some(store) = store.filter(|store| store.budget() != Some(budget_per_store)) else { continue };

@@ -14,7 +14,7 @@ use tokio::sync::{MutexGuard, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::error::{CallError, Error};
+use crate::error::{Error, PeerCallError};
 use crate::group::GroupInner;
 use crate::identity::DataDirectory;
 use crate::identity::cluster_id::ClusterId;
@@ -23,7 +23,7 @@ use crate::log::Log;
 use crate::net::bandwidth::BandwidthLimiter;
 use crate::net::client::ClientFactory;
 use crate::net::link::PeerLinks;
-use crate::net::{Host, PeerIdentity, TrafficLane};
+use crate::net::{LocalNode, PeerIdentity, TrafficLane};
 use crate::node::threads::Threads;
 use crate::node::{CallHandler, Config, supervisor};
 use crate::replica::adapter::ReplicaRows;
@@ -52,7 +52,7 @@ pub(crate) struct NodeInner {
     /// The counters with which nodes detect a data directory that was replaced with an older copy.
     pub(crate) directory_counters: Arc<DirectoryCounters>,
     pub(crate) store_resources: StoreResources,
-    pub(crate) peer_links: Arc<PeerLinks>,
+    pub(crate) peer_connections: Arc<PeerLinks>,
     pub(crate) groups: Vec<Arc<GroupInner>>,
     pub(crate) raft_config: Arc<RaftConfig>,
     /// The schedule of the node's periodic ticks, at which it sends heartbeats.
@@ -75,7 +75,7 @@ pub(crate) struct NodeInner {
     pub(crate) is_removal_reported: AtomicBool,
     /// For each partition, the node that an operator has chosen to lead it, or 0 for none.
     pub(crate) pinned_leaders: Vec<AtomicU64>,
-    pub(crate) stop: CancellationToken,
+    pub(crate) shutdown_token: CancellationToken,
     pub(crate) tasks: TaskTracker,
     /// The bootstrap members, used until the groups' memberships are known.
     pub(crate) initial_members: RwLock<Vec<Member>>,
@@ -139,12 +139,12 @@ impl NodeInner {
     ) -> Result<Arc<RunningReplica>, Error> {
         let own_replica_id = rows.current_file.lock().replica_id;
         let network = ClientFactory {
-            host: self.clone(),
-            peer_connections: self.peer_links.clone(),
+            local_node: self.clone(),
+            peer_connections: self.peer_connections.clone(),
             partition: group.partition,
             own_replica_id,
-            acks: Arc::default(),
-            replicas_being_filled: Arc::default(),
+            follower_acks: Arc::default(),
+            replicas_filling_from_snapshot: Arc::default(),
             appends_paused: Arc::default(),
             core_shutdown_gate: Arc::default(),
         };
@@ -153,8 +153,8 @@ impl NodeInner {
             partition: group.partition,
             machine,
             raft_config: self.raft_config.clone(),
-            acks: network.acks.clone(),
-            replicas_being_filled: network.replicas_being_filled.clone(),
+            follower_acks: network.follower_acks.clone(),
+            replicas_filling_from_snapshot: network.replicas_filling_from_snapshot.clone(),
             appends_paused: network.appends_paused.clone(),
             core_shutdown_gate: network.core_shutdown_gate.clone(),
             network,
@@ -316,8 +316,8 @@ impl NodeInner {
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;
         }
         // `None`: no directory of rows is kept.
-        let swept = tokio::task::spawn_blocking(move || group_dir.delete_dirs_except(None)).await;
-        swept.map_err(|e| Error::Raft(e.to_string()))?.map_err(|e| Error::io("delete the rows", e))
+        let deletion = tokio::task::spawn_blocking(move || group_dir.delete_dirs_except(None)).await;
+        deletion.map_err(|e| Error::Raft(e.to_string()))?.map_err(|e| Error::io("delete the rows", e))
     }
 
     /// Returns the group's `CURRENT` record. The caller holds `replica_open_close_lock`.
@@ -343,24 +343,24 @@ impl NodeInner {
         partition: u32,
         body: Body,
         timeout: Duration,
-    ) -> Result<Body, CallError> {
+    ) -> Result<Body, PeerCallError> {
         let frame = Frame { group: partition, body: Some(body), ..Frame::default() };
-        let link = self.peer_links.get(node, address, TrafficLane::Control);
-        let answer = link.send_and_wait(frame, timeout).await;
+        let connection = self.peer_connections.get_or_create(node, address, TrafficLane::Control);
+        let answer = connection.send_and_wait(frame, timeout).await;
         answer
-            .map_err(|e| CallError::Unreachable(e.0))?
+            .map_err(|e| PeerCallError::Unreachable(e.0))?
             .body
-            .ok_or_else(|| CallError::Unreachable("empty reply".into()))
+            .ok_or_else(|| PeerCallError::Unreachable("empty reply".into()))
     }
 
     /// Sends an admin request to a node, which may be this one.
-    pub(crate) async fn send_admin(
+    pub(crate) async fn send_admin_request(
         self: &Arc<Self>,
         to: &Member,
         partition: u32,
         request: impl Into<wire::AdminRequest>,
         timeout: Duration,
-    ) -> Result<AdminReply, CallError> {
+    ) -> Result<AdminReply, PeerCallError> {
         let request = wire::AdminRequest { cluster_id: self.cluster_id.get(), ..request.into() };
         if to.node == self.id() {
             return Ok(self.clone().handle_admin_request(partition, request).await);
@@ -371,7 +371,7 @@ impl NodeInner {
             .await?
         {
             Body::AdminReply(reply) => Ok(reply),
-            _ => Err(CallError::Unreachable("unexpected reply type".into())),
+            _ => Err(PeerCallError::Unreachable("unexpected reply type".into())),
         }
     }
 
@@ -381,16 +381,16 @@ impl NodeInner {
         node: u64,
         request: Bytes,
         timeout: Duration,
-    ) -> BoxFuture<'_, Result<Bytes, CallError>> {
+    ) -> BoxFuture<'_, Result<Bytes, PeerCallError>> {
         self.route_call(node, request, timeout).boxed()
     }
 
-    async fn route_call(&self, node: u64, request: Bytes, timeout: Duration) -> Result<Bytes, CallError> {
+    async fn route_call(&self, node: u64, request: Bytes, timeout: Duration) -> Result<Bytes, PeerCallError> {
         if node == self.id() {
-            return self.handle_sync_call(node, request).map_err(CallError::Refused);
+            return self.handle_sync_call(node, request).map_err(PeerCallError::Refused);
         }
         let member = self.members().into_iter().find(|m| m.node == node);
-        self.call_at_address(&member.ok_or(CallError::UnknownNode(node))?, request, timeout).await
+        self.call_at_address(&member.ok_or(PeerCallError::UnknownNode(node))?, request, timeout).await
     }
 
     /// Sends a request to the call handler of another node.
@@ -399,20 +399,20 @@ impl NodeInner {
         member: &Member,
         request: Bytes,
         timeout: Duration,
-    ) -> Result<Bytes, CallError> {
+    ) -> Result<Bytes, PeerCallError> {
         let call = Body::Call(wire::Call { request });
         // The call concerns the whole node, so the partition number 0 is only a placeholder.
         match self.send_control_request(member.node, &member.peer_endpoint, 0, call, timeout).await? {
             Body::CallReply(wire::CallReply { outcome: Some(outcome) }) => match outcome {
                 wire::call_reply::Outcome::Reply(reply) => Ok(reply),
-                wire::call_reply::Outcome::Refused(reason) => Err(CallError::Refused(reason)),
+                wire::call_reply::Outcome::Refused(reason) => Err(PeerCallError::Refused(reason)),
             },
-            _ => Err(CallError::Unreachable("unexpected reply type".into())),
+            _ => Err(PeerCallError::Unreachable("unexpected reply type".into())),
         }
     }
 }
 
-impl Host for NodeInner {
+impl LocalNode for NodeInner {
     fn cluster_name(&self) -> &str {
         &self.config.cluster
     }

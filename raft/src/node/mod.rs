@@ -38,7 +38,7 @@ use raft_tuning::fitness::WillingnessToLead;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use crate::error::{CallError, ChangeError, Error};
+use crate::error::{Error, GroupChangeError, PeerCallError};
 use crate::group::Group;
 use crate::group::placement::Placement;
 use crate::machine::StateMachine;
@@ -86,10 +86,11 @@ impl<M: StateMachine> Node<M> {
     pub async fn open(
         config: Config,
         listener: TcpListener,
-        machine: impl Fn(u32) -> M + Send + Sync + 'static,
+        create_machine: impl Fn(u32) -> M + Send + Sync + 'static,
     ) -> Result<Self, Error> {
-        let machines =
-            Box::new(move |partition| Box::new(TypeEraser(machine(partition))) as Box<dyn TypeErasedStateMachine>);
+        let machines = Box::new(move |partition| {
+            Box::new(TypeEraser(create_machine(partition))) as Box<dyn TypeErasedStateMachine>
+        });
         let inner = NodeInner::open(config, listener, machines).await?;
         Ok(Node { groups: inner.groups.iter().cloned().map(Group::new).collect(), inner, machine: PhantomData })
     }
@@ -98,7 +99,7 @@ impl<M: StateMachine> Node<M> {
     ///
     /// Does nothing if this node was bootstrapped before. Otherwise it waits until every other member has confirmed
     /// that it never had contact with this node's replica, and for [`Config::wait_before_bootstrap`].
-    pub async fn init(&self, members: &[Member]) -> Result<(), Error> {
+    pub async fn bootstrap(&self, members: &[Member]) -> Result<(), Error> {
         self.on_own_runtime(self.inner.clone().bootstrap(members.to_vec(), None)).await
     }
 
@@ -107,15 +108,15 @@ impl<M: StateMachine> Node<M> {
     ///
     /// Every member must be called with the same arguments, and waits until it has compared them with all others. After
     /// the bootstrap they have no effect, so they may become outdated.
-    pub async fn init_with_placement(&self, members: &[Member], voters: &[Vec<u64>]) -> Result<(), Error> {
+    pub async fn bootstrap_with_placement(&self, members: &[Member], voters: &[Vec<u64>]) -> Result<(), Error> {
         self.on_own_runtime(self.inner.clone().bootstrap(members.to_vec(), Some(voters.to_vec()))).await
     }
 
     /// Fails if this initial member has lost its data, as soon as one of the other members knows that, even if the rest
     /// are down. This is the first check of [`Self::bootstrap`], for a caller that must wait for the other members
     /// before it can bootstrap.
-    pub async fn check_initial_member_data(&self, members: &[Member]) -> Result<(), Error> {
-        self.on_own_runtime(cluster::founding::check_initial_member_data(self.inner.clone(), members.to_vec())).await
+    pub async fn fail_if_own_data_lost(&self, members: &[Member]) -> Result<(), Error> {
+        self.on_own_runtime(cluster::founding::fail_if_own_data_lost(self.inner.clone(), members.to_vec())).await
     }
 
     pub fn id(&self) -> u64 {
@@ -167,7 +168,7 @@ impl<M: StateMachine> Node<M> {
 
     /// Asks the leaders of all partitions where their replicas are. The result is indexed by partition, and has an
     /// error for each partition whose leader does not respond within a few election timeouts.
-    pub async fn fetch_placements(&self) -> Vec<Result<Placement, ChangeError>> {
+    pub async fn fetch_placements(&self) -> Vec<Result<Placement, GroupChangeError>> {
         self.on_own_runtime(self.inner.fetch_placements()).await
     }
 
@@ -177,14 +178,14 @@ impl<M: StateMachine> Node<M> {
         let others = self.members().into_iter().filter(|member| member.node != self.id());
         others
             .map(|member| {
-                (member.node, self.inner.peer_links.time_since_last_reply(member.node, &member.peer_endpoint))
+                (member.node, self.inner.peer_connections.time_since_last_reply(member.node, &member.peer_endpoint))
             })
             .collect()
     }
 
     /// Returns the reason why the latest connection to a member was rejected, such as another cluster or certificate.
     pub fn connection_rejection_reason(&self, node: u64) -> Option<String> {
-        self.inner.peer_links.dialer().rejection_reason(node)
+        self.inner.peer_connections.dialer().rejection_reason(node)
     }
 
     /// Sets the handler of other nodes' [`call`](Self::call)s. Until then, calls are rejected.
@@ -194,28 +195,34 @@ impl<M: StateMachine> Node<M> {
     }
 
     /// Sends a request to the [`CallHandler`] of another node. Keep it small: it shares a connection with heartbeats.
-    pub async fn call(&self, node: u64, request: Bytes, timeout: Duration) -> Result<Bytes, CallError> {
+    pub async fn call(&self, node: u64, request: Bytes, timeout: Duration) -> Result<Bytes, PeerCallError> {
         self.on_own_runtime(self.inner.send_call(node, request, timeout)).await
     }
 
     /// Like [`call`](Self::call), to another node that need not be a member yet.
-    pub async fn call_at_address(&self, to: &Member, request: Bytes, timeout: Duration) -> Result<Bytes, CallError> {
+    pub async fn call_at_address(
+        &self,
+        to: &Member,
+        request: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, PeerCallError> {
         self.on_own_runtime(self.inner.call_at_address(to, request, timeout)).await
     }
 
     /// Opens a new connection to a node that need not be a member yet, and runs the application's check of peers
-    /// ([`Config::handshake_check`]) on it. Fails with [`CallError::Refused`] if one side rejects the other, which a
-    /// retry would not change.
-    pub async fn probe_connection(&self, to: &Member, timeout: Duration) -> Result<(), CallError> {
-        self.on_own_runtime(crate::net::link::probe(self.inner.peer_links.dialer(), to, timeout)).await
+    /// ([`Config::handshake_check`]) on it. Fails with [`PeerCallError::Refused`] if one side rejects the other, which
+    /// a retry would not change.
+    pub async fn probe_connection(&self, to: &Member, timeout: Duration) -> Result<(), PeerCallError> {
+        self.on_own_runtime(crate::net::link::probe_new_connection(self.inner.peer_connections.dialer(), to, timeout))
+            .await
     }
 
     /// Sends a request to [`CallHandler::query`] of another node, over a connection that heartbeats do not use. The
     /// request and the response may have almost 64 MiB each. There is no timeout: drop the future to cancel.
-    pub async fn query(&self, node: u64, request: Bytes) -> Result<Bytes, CallError> {
+    pub async fn query(&self, node: u64, request: Bytes) -> Result<Bytes, PeerCallError> {
         let member = self.members().into_iter().find(|member| member.node == node);
-        let member = member.ok_or(CallError::UnknownNode(node))?;
-        self.on_own_runtime(crate::net::query::send(&self.inner.peer_links, member, request)).await
+        let member = member.ok_or(PeerCallError::UnknownNode(node))?;
+        self.on_own_runtime(crate::net::query::send(&self.inner.peer_connections, member, request)).await
     }
 
     /// Returns the status of all groups.
@@ -244,7 +251,7 @@ impl<M: StateMachine> Node<M> {
     ///
     /// The node still leads a partition whose other members elect no leader in time, because they are down or drained
     /// too. The drain does not survive a restart.
-    pub async fn drain(&self) -> Result<(), ChangeError> {
+    pub async fn drain(&self) -> Result<(), GroupChangeError> {
         self.on_own_runtime(self.inner.drain()).await
     }
 
@@ -297,13 +304,13 @@ impl<M: StateMachine> Node<M> {
 
     /// Adds a node to every group, first as a learner and, once it has caught up, as a voter. Works on any node. After
     /// an error, call it again to continue.
-    pub async fn add_node(&self, member: Member) -> Result<(), ChangeError> {
+    pub async fn add_node(&self, member: Member) -> Result<(), GroupChangeError> {
         self.on_own_runtime(self.inner.send_to_all_leaders(Action::Add(member.into()))).await
     }
 
     /// Adds a node only as a learner of partition 0, and waits until it has caught up. It can then be given replicas
     /// with [`move_partition`](Self::move_partition). Works on any node. After an error, call it again to continue.
-    pub async fn add_node_as_learner(&self, member: Member) -> Result<(), ChangeError> {
+    pub async fn add_node_as_learner(&self, member: Member) -> Result<(), GroupChangeError> {
         self.on_own_runtime(self.inner.add_node_as_learner(member)).await
     }
 
@@ -312,21 +319,21 @@ impl<M: StateMachine> Node<M> {
     ///
     /// Works on any node, and needs a majority of both the present and the new voters. After an error, call it again to
     /// continue, or with other voters to undo what it began. A copy that takes more than 10 minutes is reported as
-    /// [`ChangeError::TimedOut`] and goes on.
-    pub async fn move_partition(&self, partition: u32, voters: &[u64]) -> Result<(), ChangeError> {
+    /// [`GroupChangeError::TimedOut`] and goes on.
+    pub async fn move_partition(&self, partition: u32, voters: &[u64]) -> Result<(), GroupChangeError> {
         self.on_own_runtime(self.inner.move_partition(partition, voters)).await
     }
 
     /// Changes the addresses of a member in every group. The member must respond at the new ones. Fails with
-    /// [`ChangeError::Permanent`] if the member announces other addresses. Works on any node.
-    pub async fn change_member_address(&self, member: Member) -> Result<(), ChangeError> {
+    /// [`GroupChangeError::Permanent`] if the member announces other addresses. Works on any node.
+    pub async fn change_member_address(&self, member: Member) -> Result<(), GroupChangeError> {
         self.on_own_runtime(self.inner.change_member_address(member)).await
     }
 
     /// Removes a node from every group. Works on any node. After an error, call it again to continue.
-    pub async fn remove_node(&self, node: u64) -> Result<(), ChangeError> {
+    pub async fn remove_node(&self, node: u64) -> Result<(), GroupChangeError> {
         if !self.members().iter().any(|m| m.node == node) {
-            return Err(ChangeError::UnknownNode(node));
+            return Err(GroupChangeError::UnknownNode(node));
         }
         self.on_own_runtime(self.inner.send_to_all_leaders(Action::Remove(node))).await
     }
@@ -343,7 +350,7 @@ impl<M: StateMachine> Node<M> {
         index: u64,
         digest: u32,
         excluded_nodes: &[u64],
-    ) -> Result<Vec<u64>, ChangeError> {
+    ) -> Result<Vec<u64>, GroupChangeError> {
         self.on_own_runtime(skip::skip_on_all_members(
             &self.inner,
             partition,
@@ -354,7 +361,7 @@ impl<M: StateMachine> Node<M> {
     }
 
     /// Transfers leadership of a partition to `node`. Works on any node.
-    pub async fn transfer_leadership(&self, partition: u32, node: u64) -> Result<(), ChangeError> {
+    pub async fn transfer_leadership(&self, partition: u32, node: u64) -> Result<(), GroupChangeError> {
         self.on_own_runtime(self.inner.send_to_leader(partition, Action::Transfer(node))).await
     }
 
@@ -369,12 +376,12 @@ impl<M: StateMachine> Node<M> {
     /// Tells the followers at once what this node has committed. Otherwise a busy leader tells them up to
     /// [`COMMIT_INTERVAL`](raft_tuning::commits::COMMIT_INTERVAL) later.
     pub fn send_commits_now(&self) {
-        self.inner.peer_links.send_commits_now();
+        self.inner.peer_connections.send_commits_now();
     }
 
     /// Returns the runtime of the Raft cores, for tasks that propose entries. A slow task there delays heartbeats.
     pub fn runtime(&self) -> &tokio::runtime::Handle {
-        self.inner.threads.handle()
+        self.inner.threads.runtime_handle()
     }
 
     /// Makes the tasks and sockets that `call` creates belong to the node's own runtime.

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use openraft::RaftMetrics;
 
 use crate::group::{GroupInner, has_replied_recently};
-use crate::net::Host;
+use crate::net::LocalNode;
 use crate::node::CheckpointConfig;
 use crate::node::host::NodeInner;
 use crate::replica::RunningReplica;
@@ -42,7 +42,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut leading_since: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
     let mut interval = tokio::time::interval(node.config.checkpoints.check_interval);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    while node.stop.run_until_cancelled(interval.tick()).await.is_some() {
+    while node.shutdown_token.run_until_cancelled(interval.tick()).await.is_some() {
         for (group, leading_since) in node.groups.iter().zip(&mut leading_since) {
             checkpoint_and_purge(&node, group, leading_since).await;
         }
@@ -78,7 +78,7 @@ async fn checkpoint_and_purge(node: &NodeInner, group: &GroupInner, leading_sinc
     let pinned_bytes = stats.pinned_bytes.get(&log_group_id(group.partition, incarnation)).copied().unwrap_or(0);
     let led_for = leading_since.map(|(_, since)| since.elapsed());
     let checkpoint_index = progress.checkpoint_index();
-    replica.replicas_being_filled.remove_ended(|id| {
+    replica.replicas_filling_from_snapshot.remove_ended(|id| {
         let is_member = raft_metrics.membership_config.get_node(&id).is_some();
         let is_active = led_for.is_some_and(|led_for| follower_silence(&raft_metrics, id, led_for) < COPY_SILENCE_MAX);
         !is_member
@@ -94,7 +94,7 @@ async fn checkpoint_and_purge(node: &NodeInner, group: &GroupInner, leading_sinc
         limits,
         pinned_bytes,
         led_for,
-        &replica.replicas_being_filled.snapshot_indexes(),
+        &replica.replicas_filling_from_snapshot.snapshot_indexes(),
     );
     if upto > raft_metrics.purged.map_or(0, |id| id.index) {
         // This fails only if the replica's openraft task is stopping or has died, which its supervisor task handles.
@@ -119,15 +119,17 @@ fn fail_slow_copies(
     pinned_bytes: u64,
 ) {
     let raft_metrics = replica.raft_metrics();
-    let copies = replica.replicas_being_filled.snapshot_indexes();
+    let copies = replica.replicas_filling_from_snapshot.snapshot_indexes();
     let now = Instant::now();
     for id in raft_metrics.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != raft_metrics.id) {
         // A follower that lacks purged entries waits for a snapshot, and reads no log.
         let reads_log = matched_index_or_zero(&raft_metrics, id) >= raft_metrics.purged.map_or(1, |id| id.index)
             && has_replied_recently(group, &raft_metrics, id)
             && !has_caught_up(&raft_metrics, id)
-            && !replica.replicas_being_filled.is_replication_paused(id, now);
-        if (reads_log || copies.contains_key(&id)) && needs_log_after(&raft_metrics, &copies, id) < checkpoint_index {
+            && !replica.replicas_filling_from_snapshot.is_replication_paused(id, now);
+        if (reads_log || copies.contains_key(&id))
+            && last_index_not_needed(&raft_metrics, &copies, id) < checkpoint_index
+        {
             let reason = format!(
                 "writes outran the copy, and node {} cannot keep more than {} MiB of log for it. Free disk space \
                  there, raise rebalance.bandwidth, or wait for fewer writes",
@@ -135,7 +137,7 @@ fn fail_slow_copies(
                 pinned_bytes.div_ceil(1 << 20)
             );
             tracing::warn!(partition = group.partition, node = node_of_replica(id), reason, "a copy has failed");
-            replica.replicas_being_filled.fail_and_pause(id, reason, now);
+            replica.replicas_filling_from_snapshot.fail_and_pause(id, reason, now);
         }
     }
 }
@@ -147,7 +149,7 @@ fn matched_index_or_zero(raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> u64
 
 /// Returns the index after which a follower needs the log. `copies` maps each replica that is being filled to the index
 /// of its snapshot.
-fn needs_log_after(raft_metrics: &RaftMetrics<TypeConfig>, copies: &BTreeMap<u64, u64>, id: u64) -> u64 {
+fn last_index_not_needed(raft_metrics: &RaftMetrics<TypeConfig>, copies: &BTreeMap<u64, u64>, id: u64) -> u64 {
     matched_index_or_zero(raft_metrics, id).max(copies.get(&id).copied().unwrap_or(0))
 }
 
@@ -167,7 +169,8 @@ fn last_purgeable_index(
     copies: &BTreeMap<u64, u64>,
 ) -> u64 {
     let checkpoint_index = progress.checkpoint_index();
-    let mut upto = copies.keys().map(|id| needs_log_after(raft_metrics, copies, *id)).fold(checkpoint_index, u64::min);
+    let mut upto =
+        copies.keys().map(|id| last_index_not_needed(raft_metrics, copies, *id)).fold(checkpoint_index, u64::min);
     if pinned_bytes > limits.log_bytes_max {
         // A follower that needs older entries gets a snapshot. A full disk would stop every group.
         return upto;
@@ -178,7 +181,7 @@ fn last_purgeable_index(
             if *id != raft_metrics.id && silence < limits.silent_follower_timeout {
                 let urgent = progress.urgent_scrub_purge_index.load(Ordering::Relaxed);
                 let forced_index = if silence < URGENT_SCRUB_SILENCE_MAX { 0 } else { urgent };
-                upto = upto.min(needs_log_after(raft_metrics, copies, *id).max(forced_index));
+                upto = upto.min(last_index_not_needed(raft_metrics, copies, *id).max(forced_index));
             }
         }
     } else {
@@ -188,7 +191,7 @@ fn last_purgeable_index(
         upto = upto.min(progress.checkpoint_index_older_than(limits.silent_follower_timeout).max(scrub_purge_index));
     }
     // A snapshot that is being sent also keeps the entries after its index.
-    match progress.lowest_held_index() {
+    match progress.lowest_index_held_by_snapshots() {
         Some(held) => upto.min(held),
         None => upto,
     }

@@ -14,7 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::error::{ChangeError, Error};
+use crate::error::{Error, GroupChangeError};
 use crate::group::GroupInner;
 use crate::identity::DataDirectory;
 use crate::identity::cluster_id::ClusterId;
@@ -67,7 +67,7 @@ impl NodeInner {
             let cluster_id = Arc::new(ClusterId::open(&config.dir, &groups[0])?);
             let dialer = Dialer::new(&config.cluster, config.member.node, config.transport.clone())
                 .with_cluster_id(cluster_id.clone())
-                .with_admission(config.handshake_check.clone());
+                .with_handshake_check(config.handshake_check.clone());
             // The leader that an operator has chosen for each partition, or 0 for none.
             let pinned = (0..config.partitions).map(|_| AtomicU64::new(0)).collect();
             let log_failed = log.watch_failure();
@@ -80,7 +80,7 @@ impl NodeInner {
                 // Nodes exchange these counters to detect a data directory that was replaced with an older copy.
                 directory_counters: dialer.directory_counters.clone(),
                 store_resources,
-                peer_links: Arc::new(PeerLinks::new(dialer, stop.clone())),
+                peer_connections: Arc::new(PeerLinks::new(dialer, stop.clone())),
                 groups,
                 raft_config,
                 ticker,
@@ -94,7 +94,7 @@ impl NodeInner {
                 willingness_to_lead: watch::Sender::new(WillingnessToLead::Willing),
                 is_removal_reported: AtomicBool::new(false),
                 pinned_leaders: pinned,
-                stop,
+                shutdown_token: stop,
                 tasks: TaskTracker::new(),
                 initial_members: RwLock::default(),
                 bootstrap_layout_digest: Mutex::default(),
@@ -126,10 +126,10 @@ impl NodeInner {
         // Move the listener from the caller's runtime to the node's own.
         let listener = listener.into_std().and_then(TcpListener::from_std);
         let listener = listener.map_err(|e| Error::io("take over the port for peers", e))?;
-        let service = Server::service(node.clone(), node.directory_counters.clone(), node.stop.clone());
+        let service = Server::service(node.clone(), node.directory_counters.clone(), node.shutdown_token.clone());
         let (connection_sender, incoming) = mpsc::channel(16);
         let acceptor = Acceptor::new(node.config.transport.clone(), node.config.partitions);
-        node.tasks.spawn(acceptor.run(listener, connection_sender, node.stop.clone()));
+        node.tasks.spawn(acceptor.run(listener, connection_sender, node.shutdown_token.clone()));
         let serve = tonic::transport::Server::builder()
             .initial_stream_window_size(8 << 20)
             .initial_connection_window_size(8 << 20)
@@ -140,7 +140,7 @@ impl NodeInner {
             // the connection.
             .http2_max_pending_accept_reset_streams(Some(16_384))
             .add_service(service)
-            .serve_with_incoming_shutdown(ReceiverStream::new(incoming), node.stop.clone().cancelled_owned());
+            .serve_with_incoming_shutdown(ReceiverStream::new(incoming), node.shutdown_token.clone().cancelled_owned());
         let inner = node.clone();
         node.tasks.spawn(async move {
             if let Err(error) = serve.await {
@@ -151,7 +151,7 @@ impl NodeInner {
         node.tasks.spawn(async move {
             let failed = tokio::select! {
                 failed = log_failed.wait_for(Option::is_some) => failed.ok().and_then(|failure| failure.clone()),
-                () = inner.stop.cancelled() => None,
+                () = inner.shutdown_token.cancelled() => None,
             };
             if let Some(error) = failed {
                 inner.report_fatal(format!("the log failed: {error}"));
@@ -227,19 +227,19 @@ impl NodeInner {
     }
 
     /// See [`Node::drain`](crate::Node::drain).
-    pub(crate) fn drain(self: &Arc<Self>) -> BoxFuture<'_, Result<(), ChangeError>> {
+    pub(crate) fn drain(self: &Arc<Self>) -> BoxFuture<'_, Result<(), GroupChangeError>> {
         async move {
             self.set_draining_leadership(true);
             let timeout = Duration::from_secs(30);
             tokio::time::timeout(timeout, self.give_up_leadership()).await.map_err(|_| {
-                ChangeError::TimedOut(format!("this node still leads after {timeout:?}: no other voter is ready"))
+                GroupChangeError::TimedOut(format!("this node still leads after {timeout:?}: no other voter is ready"))
             })?
         }
         .boxed()
     }
 
     /// Transfers leadership until this node leads nothing. It has no timeout.
-    async fn give_up_leadership(self: &Arc<Self>) -> Result<(), ChangeError> {
+    async fn give_up_leadership(self: &Arc<Self>) -> Result<(), GroupChangeError> {
         // An election may be finishing right now, so wait for two consecutive checks at which this node leads nothing.
         let mut led_nothing = false;
         loop {
@@ -252,7 +252,9 @@ impl NodeInner {
                 self.groups[*partition as usize].placement().is_some_and(|placement| placement.voters.len() == 1)
             };
             if !led_nothing && still_led.iter().all(is_only_voter) && self.not_all_members_vote_everywhere() {
-                return Err(ChangeError::Refused(format!("this node is the only voter of partitions {still_led:?}")));
+                return Err(GroupChangeError::Refused(format!(
+                    "this node is the only voter of partitions {still_led:?}"
+                )));
             }
             tokio::time::sleep(self.config.timing.heartbeat).await;
         }
@@ -270,7 +272,7 @@ impl NodeInner {
     }
 
     /// Sends an admin request to the leader of each group in turn.
-    pub(crate) fn send_to_all_leaders(self: &Arc<Self>, action: Action) -> BoxFuture<'_, Result<(), ChangeError>> {
+    pub(crate) fn send_to_all_leaders(self: &Arc<Self>, action: Action) -> BoxFuture<'_, Result<(), GroupChangeError>> {
         async move {
             let mut partitions: Vec<u32> = (0..self.config.partitions).collect();
             if matches!(action, Action::Remove(_)) && self.not_all_members_vote_everywhere() {
@@ -291,7 +293,7 @@ impl NodeInner {
         self: &Arc<Self>,
         partition: u32,
         action: Action,
-    ) -> BoxFuture<'_, Result<(), ChangeError>> {
+    ) -> BoxFuture<'_, Result<(), GroupChangeError>> {
         async move { self.ask_leader(partition, action).await.map(drop) }.boxed()
     }
 
@@ -300,8 +302,8 @@ impl NodeInner {
         self: &Arc<Self>,
         partition: u32,
         action: Action,
-    ) -> Result<AdminReply, ChangeError> {
-        let group = self.group(partition).map_err(ChangeError::Refused)?;
+    ) -> Result<AdminReply, GroupChangeError> {
+        let group = self.group(partition).map_err(GroupChangeError::Refused)?;
         let timing = &self.config.timing;
         let retry_period = timing.election_max * 4;
         // A new replica may need a full snapshot. The leader's own timeouts are shorter than this one.
@@ -316,26 +318,29 @@ impl NodeInner {
             let sent_at = Instant::now();
             let error = match suggested_leader.take().or_else(|| group.leader()) {
                 Some(leader) => {
-                    let reply =
-                        self.send_admin(&Member::from(leader), partition, action.clone(), request_timeout).await;
+                    let reply = self
+                        .send_admin_request(&Member::from(leader), partition, action.clone(), request_timeout)
+                        .await;
                     let reply_copy = reply.as_ref().ok().cloned().unwrap_or_default();
-                    match admin::into_result(reply) {
+                    match admin::reply_to_result(reply) {
                         Ok(()) => return Ok(reply_copy),
                         Err(error) => error,
                     }
                 }
-                None => ChangeError::NotLeader { leader: None },
+                None => GroupChangeError::NotLeader { leader: None },
             };
             match &error {
-                ChangeError::NotLeader { leader } => {
+                GroupChangeError::NotLeader { leader } => {
                     suggested_leader.clone_from(leader);
                     // A leader that worked on the request before it stepped down has made progress.
                     failing_since = failing_since.filter(|_| sent_at.elapsed() < timing.election_max);
                 }
-                ChangeError::Unavailable(_) if retries_unavailable => {}
+                GroupChangeError::Unavailable(_) if retries_unavailable => {}
                 _ => return Err(error),
             }
-            if failing_since.get_or_insert_with(Instant::now).elapsed() >= retry_period || self.stop.is_cancelled() {
+            if failing_since.get_or_insert_with(Instant::now).elapsed() >= retry_period
+                || self.shutdown_token.is_cancelled()
+            {
                 return Err(error);
             }
             tokio::time::sleep(timing.heartbeat).await;
@@ -346,7 +351,7 @@ impl NodeInner {
     pub(crate) fn shutdown(self: &Arc<Self>) -> BoxFuture<'_, ()> {
         async move {
             let node = self;
-            node.stop.cancel();
+            node.shutdown_token.cancel();
             let mut closing = Vec::new();
             for group in &node.groups {
                 let _guard = node.replica_open_close_lock.lock().await;

@@ -83,17 +83,17 @@ fn scrub_progress(node: &NodeInner, partition: u32) -> Result<ScrubProgress, Str
     let files_index = group_dir.files_scrubbed_index(&current);
     // Replica id 0 means that the replica was deleted.
     if current.replica_id == 0 {
-        let abandoned = modified(&group_dir.current_file_path()).filter(|_| files_index.is_none());
-        return Ok(ScrubProgress { abandoned_files_since: abandoned, ..ScrubProgress::default() });
+        let abandoned_since = modified(&group_dir.current_file_path()).filter(|_| files_index.is_none());
+        return Ok(ScrubProgress { abandoned_files_since: abandoned_since, ..ScrubProgress::default() });
     }
     let replica = node.group(partition)?.running_replica()?;
     let rows_index = replica.rows.store().rows_scrubbed_index().map_err(error_text)?;
-    let abandoned = modified(&group_dir.incoming_snapshot_dir())
+    let abandoned_since = modified(&group_dir.incoming_snapshot_dir())
         .filter(|_| !replica.rows.progress.is_receiving_snapshot.load(Ordering::Acquire));
     Ok(ScrubProgress {
         rows_scrubbed_index: rows_index,
         all_files_scrubbed_index: rows_index.min(files_index.unwrap_or(0)),
-        abandoned_files_since: abandoned,
+        abandoned_files_since: abandoned_since,
     })
 }
 
@@ -138,7 +138,7 @@ async fn scrub_log_and_checkpoints(node: Arc<NodeInner>, partitions: Vec<u32>, i
     let mut ready = Vec::new();
     let mut result = Ok(());
     for partition in partitions {
-        match blocking(&node, move |node| FileScrub::begin(node, partition, is_urgent)).await {
+        match run_on_blocking_thread(&node, move |node| FileScrub::begin(node, partition, is_urgent)).await {
             Ok(file_scrub) => waiting.push(file_scrub),
             Err(reason) => result = Err(format!("partition {partition}: {reason}")),
         }
@@ -167,7 +167,7 @@ async fn scrub_log_and_checkpoints(node: Arc<NodeInner>, partitions: Vec<u32>, i
                 })
                 .map_err(error_text)
         };
-        blocking(&node, record).await?;
+        run_on_blocking_thread(&node, record).await?;
     }
     result
 }
@@ -209,7 +209,7 @@ impl FileScrub {
     async fn check_ready(&mut self, node: &Arc<NodeInner>) -> Result<(), String> {
         let partition = self.partition;
         let current = self.current_file.clone();
-        let found = blocking(node, move |node| old_files(node, partition, &current)).await?;
+        let found = run_on_blocking_thread(node, move |node| old_files(node, partition, &current)).await?;
         self.old_files.retain(|file| found.contains(file));
         if let Some(file) = self.old_files.first() {
             return Err(format!("{} is still in use, such as by a backup or a copy to another node", file.display()));
@@ -261,7 +261,7 @@ fn check_disk_space(node: &NodeInner) -> Result<(), String> {
     if node.is_disk_nearly_full.load(Ordering::Relaxed) { Err("the disk is nearly full".into()) } else { Ok(()) }
 }
 
-async fn blocking<T: Send + 'static>(
+async fn run_on_blocking_thread<T: Send + 'static>(
     node: &Arc<NodeInner>,
     work: impl FnOnce(&NodeInner) -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::error::ChangeError;
+use crate::error::GroupChangeError;
 use crate::group::GroupInner;
 use crate::group::placement::KnownLeaderAndMembers;
 use crate::node::admin;
@@ -27,12 +27,12 @@ pub(crate) async fn skip_on_all_members(
     partition: u32,
     entry: EntryName,
     lost_nodes: &[u64],
-) -> Result<Vec<u64>, ChangeError> {
-    let group = node.group(partition).map_err(ChangeError::Refused)?;
+) -> Result<Vec<u64>, GroupChangeError> {
+    let group = node.group(partition).map_err(GroupChangeError::Refused)?;
     let (members, voters) = replica_nodes_and_voters(node, group).await;
     let nodes = self::cluster_members(node, group);
     if let Some(unknown) = lost_nodes.iter().find(|id| !members.contains_key(id) && !nodes.contains_key(id)) {
-        return Err(ChangeError::UnknownNode(*unknown));
+        return Err(GroupChangeError::UnknownNode(*unknown));
     }
     let mut halted = Vec::new();
     let mut not_halted = Vec::new();
@@ -43,7 +43,7 @@ pub(crate) async fn skip_on_all_members(
             Ok(true) => halted.push(member),
             Ok(false) => not_halted.push(member),
             // A member that responds counts, even if the operator listed it as lost.
-            Err(ChangeError::Unavailable(_)) if lost_nodes.contains(&member.node) => {}
+            Err(GroupChangeError::Unavailable(_)) if lost_nodes.contains(&member.node) => {}
             Err(error) => return Err(error),
         }
     }
@@ -54,7 +54,7 @@ pub(crate) async fn skip_on_all_members(
         let all = members.len();
         let index = entry.index;
         let reason = format!("{halted} of {all} members have halted at entry {index}; the others may still apply it");
-        return Err(ChangeError::Refused(reason));
+        return Err(GroupChangeError::Refused(reason));
     }
     // Start with the running members, because only they can still reject the skip.
     let mut skipped = Vec::new();
@@ -90,7 +90,7 @@ pub(crate) fn reopen_when_skipped(node: &Arc<NodeInner>, group: &Arc<GroupInner>
                 tokio::time::sleep(CHECK_INTERVAL).await;
                 is_skipped(&node, &group, entry).await
             };
-            let Some(is_skipped) = node.stop.run_until_cancelled(check).await else { return };
+            let Some(is_skipped) = node.shutdown_token.run_until_cancelled(check).await else { return };
             if is_skipped {
                 // This fails while a reader still holds the old store.
                 let Err(error) = reopen(&node, &group, entry).await else { return };
@@ -114,7 +114,7 @@ async fn is_skipped(node: &Arc<NodeInner>, group: &GroupInner, entry: EntryName)
 
 async fn reopen(node: &Arc<NodeInner>, group: &Arc<GroupInner>, entry: EntryName) -> Result<(), String> {
     let _guard = node.replica_open_close_lock.lock().await;
-    if node.stop.is_cancelled() || !matches!(group.health(), Health::Halted(_)) {
+    if node.shutdown_token.is_cancelled() || !matches!(group.health(), Health::Halted(_)) {
         return Ok(());
     }
     if !group.skipped_entries.contains(entry.index, entry.digest) {
@@ -144,7 +144,8 @@ async fn replica_nodes_and_voters(node: &Arc<NodeInner>, group: &GroupInner) -> 
         // Not every node has a replica. There is no leader to ask, so the newest membership that any node has is used.
         // The value in `Describe` is ignored.
         let all: Vec<Member> = members.values().cloned().collect();
-        let requests = all.iter().map(|to| node.send_admin(to, group.partition, Action::Describe(true), REPLY_TIMEOUT));
+        let requests =
+            all.iter().map(|to| node.send_admin_request(to, group.partition, Action::Describe(true), REPLY_TIMEOUT));
         let replies = futures::future::join_all(requests).await;
         let views = replies.into_iter().filter_map(|reply| KnownLeaderAndMembers::try_from(reply.ok()?.group?).ok());
         if let Some(newest) = views.map(|view| view.membership).max_by_key(|membership| *membership.log_id()) {
@@ -161,13 +162,13 @@ async fn ask_yes_or_no(
     member: &Member,
     partition: u32,
     action: Action,
-) -> Result<bool, ChangeError> {
-    match node.send_admin(member, partition, action, REPLY_TIMEOUT).await {
+) -> Result<bool, GroupChangeError> {
+    match node.send_admin_request(member, partition, action, REPLY_TIMEOUT).await {
         Ok(reply) if reply.has_result(AdminResult::No) => Ok(false),
         Ok(reply) => {
-            let refused = |error| ChangeError::Refused(format!("node {} {error}", member.node));
-            admin::into_result(Ok(reply)).map(|()| true).map_err(refused)
+            let refused = |error| GroupChangeError::Refused(format!("node {} {error}", member.node));
+            admin::reply_to_result(Ok(reply)).map(|()| true).map_err(refused)
         }
-        Err(error) => Err(ChangeError::Unavailable(format!("node {} does not answer ({error})", member.node))),
+        Err(error) => Err(GroupChangeError::Unavailable(format!("node {} does not answer ({error})", member.node))),
     }
 }

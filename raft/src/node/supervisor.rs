@@ -32,7 +32,7 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Runn
     loop {
         tokio::select! {
             () = publish_leadership(&group, &replica) => {}
-            () = node.stop.cancelled() => return,
+            () = node.shutdown_token.cancelled() => return,
         }
         // If the replica was taken out of its group on purpose, the code that took it out stops it.
         if !group.running_replica().is_ok_and(|current| Arc::ptr_eq(&current, &replica)) {
@@ -45,9 +45,9 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Runn
         group.set_replica_and_health(None, Health::Rebuilding);
         tokio::select! {
             () = replica.stop() => {}
-            () = async { node.stop.cancelled().await; tokio::time::sleep(APPLY_TIMEOUT).await } => return,
+            () = async { node.shutdown_token.cancelled().await; tokio::time::sleep(APPLY_TIMEOUT).await } => return,
         }
-        if node.stop.is_cancelled() {
+        if node.shutdown_token.is_cancelled() {
             return;
         }
         // The core ended because applying or storing failed. That is not repaired by a rebuild.
@@ -85,12 +85,12 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Runn
             }
             tokio::select! {
                 () = tokio::time::sleep(REBUILD_RETRY_DELAY) => {}
-                () = node.stop.cancelled() => return,
+                () = node.shutdown_token.cancelled() => return,
             }
         };
         // A shutdown during the rebuild found no replica to stop, so stop it here.
         let guard = node.replica_open_close_lock.lock().await;
-        if node.stop.is_cancelled() {
+        if node.shutdown_token.is_cancelled() {
             drop(guard);
             return replica.stop().await;
         }
@@ -125,12 +125,13 @@ async fn publish_leadership(group: &GroupInner, replica: &RunningReplica) {
         let reported = leadership_from_metrics(&raft_metrics.borrow_and_update());
         // A new replica may not have the membership with its leader's address yet. Then keep the leader that was
         // published from a hint, which is the leader's own announcement.
-        let is_hinted = reported.leader.is_none()
+        let has_only_leader_hint = reported.leader.is_none()
             && group.fresh_leader_hint().is_some_and(|hint| hint.term == reported.term)
-            && !group.has_usable_replica();
+            && !group.has_member_replica_with_data();
         group.leadership.send_if_modified(|published| {
             // A core that just started has not read its vote yet.
-            if reported.term < published.term || *published == reported || (is_hinted && !published.we_lead) {
+            if reported.term < published.term || *published == reported || (has_only_leader_hint && !published.we_lead)
+            {
                 return false;
             }
             if reported.we_lead && !(published.we_lead && published.term == reported.term) {
@@ -212,7 +213,7 @@ mod tests {
         config.partitions = 1;
         config.log.segment_bytes = 1 << 20;
         let node = Node::open(config, listener, machine).await.unwrap();
-        node.init(std::slice::from_ref(&member)).await.unwrap();
+        node.bootstrap(std::slice::from_ref(&member)).await.unwrap();
         (node, member, dir)
     }
 
@@ -227,7 +228,7 @@ mod tests {
             let term = tokio::time::timeout(LIMIT, led).await.unwrap().unwrap().term;
             let entry = Bytes::from(format!("round {round}"));
             group.propose(term, entry.clone()).await.unwrap();
-            assert_eq!(group.store().unwrap().get(b"last").unwrap(), Some(entry));
+            assert_eq!(group.store_if_open().unwrap().get(b"last").unwrap(), Some(entry));
             let replica = group.inner.running_replica().unwrap();
             let _ = replica.raft.external_request(|_| panic!("on purpose")).await;
             drop(replica);
@@ -365,7 +366,7 @@ mod tests {
             assert!(begun.elapsed() < LIMIT, "{:?}", group.status().health);
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        assert!(group.store().is_none() && group.read_barrier().await.is_err());
+        assert!(group.store_if_open().is_none() && group.read_barrier().await.is_err());
         group.halt("again").await;
         assert!(matches!(group.status().health, Health::Halted(reason) if reason.contains("wrong checksum")));
         assert_eq!(group.status().replica_restart_count, 0);
@@ -373,7 +374,7 @@ mod tests {
     }
 
     async fn ask(member: &Member, links: &PeerLinks, action: wire::AdminRequest) -> Option<Body> {
-        let link = links.get(member.node, &member.peer_endpoint, TrafficLane::Control);
+        let link = links.get_or_create(member.node, &member.peer_endpoint, TrafficLane::Control);
         let question = Frame { body: Some(Body::AdminRequest(action)), ..Frame::default() };
         link.send_and_wait(question, LIMIT).await.unwrap().body
     }
@@ -399,10 +400,10 @@ mod tests {
         let create = |term| wire::AdminRequest { action: Some(action.clone()), term, cluster_id };
         let Some(Body::AdminReply(refused)) = ask(&member, &links, create(deposed)).await else { panic!("no reply") };
         assert!(refused.reason.contains("has entries of a later term"), "{refused:?}");
-        assert_eq!(group.store().unwrap().get(b"last").unwrap().unwrap(), "kept");
+        assert_eq!(group.store_if_open().unwrap().get(b"last").unwrap().unwrap(), "kept");
 
         ask(&member, &links, create(term + 1)).await;
-        assert_eq!(group.store().unwrap().get(b"last").unwrap(), None);
+        assert_eq!(group.store_if_open().unwrap().get(b"last").unwrap(), None);
         node.shutdown().await;
     }
 
@@ -411,7 +412,7 @@ mod tests {
     async fn a_request_gets_its_own_reply() {
         let (node, member, _dir) = node().await;
         let links = links();
-        let link = links.get(member.node, &member.peer_endpoint, TrafficLane::Control);
+        let link = links.get_or_create(member.node, &member.peer_endpoint, TrafficLane::Control);
         let question = Frame { body: Some(Body::AdminRequest(Action::Heard(7).into())), ..Frame::default() };
         assert_ne!(link.send_and_wait(question, LIMIT).await.unwrap().seq, 0);
         node.shutdown().await;
@@ -425,7 +426,7 @@ mod tests {
         group.watch_leadership().wait_for(|l| l.we_lead).await.unwrap();
         let replica = group.inner.running_replica().unwrap();
         let links = links();
-        let link = links.get(member.node, &member.peer_endpoint, TrafficLane::Log);
+        let link = links.get_or_create(member.node, &member.peer_endpoint, TrafficLane::Log);
         let from = crate::types::replica_id(2, 1);
         let to = replica.id;
         let mut session = 0;
@@ -465,7 +466,7 @@ mod tests {
             let dialer = Dialer::new(cluster, 2, std::sync::Arc::new(crate::PlainTcp));
             let links = PeerLinks::new(dialer, Default::default());
             let question = Frame { body: Some(Body::AdminRequest(Action::Heard(7).into())), ..Frame::default() };
-            let link = links.get(member.node, &member.peer_endpoint, TrafficLane::Control);
+            let link = links.get_or_create(member.node, &member.peer_endpoint, TrafficLane::Control);
             match link.send_and_wait(question, LIMIT).await {
                 Ok(_) => assert!(answers, "the peer of {cluster} was served"),
                 Err(refused) => {

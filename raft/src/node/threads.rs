@@ -14,7 +14,7 @@ use crate::replica::pool::ApplyPool;
 use crate::types::PARTITIONS_MAX;
 
 pub(crate) struct Threads {
-    handle: Handle,
+    runtime_handle: Handle,
     pub(crate) apply_pool: Arc<ApplyPool>,
     runtimes: Vec<Runtime>,
 }
@@ -30,20 +30,20 @@ impl Threads {
             Builder::new_multi_thread().worker_threads(count).thread_name(RAFT_THREAD_NAME).enable_all().build()?;
         // Only the blocking threads of this runtime are used. A Raft group runs one apply job at a time, so with one
         // thread per partition no job waits for a thread.
-        let appliers =
+        let apply_runtime =
             Builder::new_current_thread().max_blocking_threads(PARTITIONS_MAX as usize).thread_name("apply").build()?;
         let handle = runtime.handle().clone();
-        let pool = ApplyPool::new(appliers.handle().clone());
-        Ok(Threads { handle, apply_pool: pool, runtimes: vec![runtime, appliers] })
+        let pool = ApplyPool::new(apply_runtime.handle().clone());
+        Ok(Threads { runtime_handle: handle, apply_pool: pool, runtimes: vec![runtime, apply_runtime] })
     }
 
     /// Wraps a future so that the tasks and sockets it creates belong to this runtime, wherever it is polled.
     pub(crate) fn on_runtime<F: Future>(&self, future: F) -> TokioContext<F> {
-        TokioContext::new(future, self.handle().clone())
+        TokioContext::new(future, self.runtime_handle().clone())
     }
 
-    pub(crate) fn handle(&self) -> &Handle {
-        &self.handle
+    pub(crate) fn runtime_handle(&self) -> &Handle {
+        &self.runtime_handle
     }
 }
 
@@ -59,7 +59,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_call_that_waits_for_the_disk_stops_no_other_task() {
         let threads = super::Threads::start().unwrap();
-        let waiting = threads.handle().spawn(async {
+        let waiting = threads.runtime_handle().spawn(async {
             let (sender, receiver) = std::sync::mpsc::channel();
             tokio::spawn(async move { sender.send(()) });
             crate::files::run_blocking_io(|| receiver.recv_timeout(std::time::Duration::from_secs(60)))
@@ -69,6 +69,6 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_node_keeps_to_its_share_of_the_machine() {
-        assert_eq!(super::Threads::start().unwrap().handle().metrics().num_workers(), 1);
+        assert_eq!(super::Threads::start().unwrap().runtime_handle().metrics().num_workers(), 1);
     }
 }

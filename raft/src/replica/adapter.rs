@@ -76,10 +76,10 @@ impl ReplicaRows {
     ) -> Result<Arc<ReplicaRows>, Error> {
         let filter = ReplaceableFilter::default();
         filter.set(machine.compaction_filter());
-        let rows = group_dir.rows_dir(&current);
-        let store = Store::open(&rows, &store_resources, filter.get())?;
+        let rows_dir = group_dir.rows_dir(&current);
+        let store = Store::open(&rows_dir, &store_resources, filter.get())?;
         // RocksDB creates the directory and syncs its content, but not its parent.
-        if let Some(parent) = rows.parent() {
+        if let Some(parent) = rows_dir.parent() {
             sync_dir(parent).map_err(|e| Error::io(format!("sync {}", parent.display()), e))?;
         }
         // The store has no write-ahead log, so everything in a freshly opened store is durable.
@@ -119,18 +119,18 @@ impl ReplicaRows {
     fn install_snapshot_files(&self, dir: &std::path::Path, meta: &SnapshotMeta) -> io::Result<Store> {
         let mut current = self.current_file.lock().clone();
         current.rows_dir_number += 1;
-        let rows = self.group_dir.rows_dir(&current);
-        if rows.exists() {
+        let rows_dir = self.group_dir.rows_dir(&current);
+        if rows_dir.exists() {
             // Left by an earlier attempt that failed after the rename.
-            std::fs::remove_dir_all(&rows)?;
+            std::fs::remove_dir_all(&rows_dir)?;
         }
-        std::fs::rename(dir, &rows)?;
+        std::fs::rename(dir, &rows_dir)?;
         crash::point("install-renamed");
-        if let Some(parent) = rows.parent() {
+        if let Some(parent) = rows_dir.parent() {
             sync_dir(parent)?;
         }
         let store =
-            Store::open(&rows, &self.store_resources, self.compaction_filter.get()).map_err(io::Error::other)?;
+            Store::open(&rows_dir, &self.store_resources, self.compaction_filter.get()).map_err(io::Error::other)?;
         let applied_state = store.applied_state().map_err(io::Error::other)?;
         if applied_state.last_applied != meta.last_log_id {
             return Err(io::Error::new(

@@ -34,7 +34,7 @@ impl ReadBarrier {
     pub(crate) async fn wait(
         &self,
         partition: u32,
-        lease: Lease,
+        leader_lease: Lease,
         gate: Arc<CoreShutdownGate>,
         timeout: Duration,
     ) -> Result<u64, ReadError> {
@@ -46,7 +46,7 @@ impl ReadBarrier {
         };
         if starts_check {
             // Spawn a task, because this caller may be cancelled while others still wait.
-            tokio::spawn(run_checks(partition, self.queue.clone(), lease, gate, timeout));
+            tokio::spawn(run_checks(partition, self.queue.clone(), leader_lease, gate, timeout));
         }
         rx.await.unwrap_or(Err(ReadError::ShuttingDown))
     }
@@ -55,7 +55,7 @@ impl ReadBarrier {
 async fn run_checks(
     partition: u32,
     queue: Arc<Mutex<WaitingReaders>>,
-    lease: Lease,
+    leader_lease: Lease,
     gate: Arc<CoreShutdownGate>,
     timeout: Duration,
 ) {
@@ -69,7 +69,7 @@ async fn run_checks(
             std::mem::take(&mut queue.for_next_check)
         };
         // Every call to openraft goes through the gate, which is closed before the replica stops.
-        let confirmed = tokio::time::timeout(timeout, gate.run_unless_closed(lease.read_barrier()));
+        let confirmed = tokio::time::timeout(timeout, gate.run_unless_closed(leader_lease.read_barrier()));
         let outcome = match confirmed.await {
             Err(_) => Err(ReadError::NoQuorum),
             Ok(Ok(index)) => Ok(index),

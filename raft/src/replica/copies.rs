@@ -38,7 +38,7 @@ pub struct CopyStatus {
 
 /// The copies that one leader sends, by `target`: the id of the receiving replica.
 #[derive(Default)]
-pub(crate) struct ReplicasBeingFilled(Mutex<BTreeMap<u64, CopyState>>);
+pub(crate) struct ReplicasFillingFromSnapshot(Mutex<BTreeMap<u64, CopyState>>);
 
 #[derive(Default)]
 struct CopyState {
@@ -81,12 +81,12 @@ struct CopyFailure {
 
 /// One attempt to send a snapshot.
 pub(crate) struct SnapshotAttempt<'a> {
-    copies: &'a ReplicasBeingFilled,
+    copies: &'a ReplicasFillingFromSnapshot,
     target: u64,
     ended: CancellationToken,
 }
 
-impl ReplicasBeingFilled {
+impl ReplicasFillingFromSnapshot {
     /// Begins to send the snapshot that ends at `index`.
     pub(crate) fn begin_attempt(&self, target: u64, index: u64) -> SnapshotAttempt<'_> {
         let ended = CancellationToken::new();
@@ -194,7 +194,7 @@ impl SnapshotAttempt<'_> {
     }
 
     /// Records that the receiver has accepted a snapshot, of which it has `resumed_bytes` already.
-    pub(crate) fn record_accepted(&self, total_bytes: u64, resumed_bytes: u64, now: Instant) {
+    pub(crate) fn record_receiver_accepted(&self, total_bytes: u64, resumed_bytes: u64, now: Instant) {
         self.update(|receiver| {
             if let CopyStage::Sending(sending) = &mut receiver.stage {
                 sending.accepted_at = Some(now);
@@ -253,18 +253,18 @@ mod tests {
 
     use super::*;
 
-    fn progress(copies: &ReplicasBeingFilled, now: Instant) -> Vec<(u64, u64, Option<u64>)> {
+    fn progress(copies: &ReplicasFillingFromSnapshot, now: Instant) -> Vec<(u64, u64, Option<u64>)> {
         let copies = copies.status(now, |_| false).into_iter();
         copies.map(|copy| (copy.sent_bytes, copy.total_bytes, copy.time_left.map(|left| left.as_secs()))).collect()
     }
 
     #[test]
     fn the_time_left_follows_the_rate_of_this_attempt() {
-        let copies = ReplicasBeingFilled::default();
+        let copies = ReplicasFillingFromSnapshot::default();
         let begun = Instant::now();
         let transfer = copies.begin_attempt(2, 40);
         assert_eq!(progress(&copies, begun), [], "the receiver may be down");
-        transfer.record_accepted(1_000, 500, begun);
+        transfer.record_receiver_accepted(1_000, 500, begun);
         transfer.record_sent(100);
         assert_eq!(progress(&copies, begun), [(600, 1_000, None)]);
         assert_eq!(progress(&copies, begun + Duration::from_secs(2)), [(600, 1_000, Some(8))]);
@@ -275,7 +275,7 @@ mod tests {
 
     #[test]
     fn a_copy_needs_the_log_until_it_is_over() {
-        let copies = ReplicasBeingFilled::default();
+        let copies = ReplicasFillingFromSnapshot::default();
         let earlier = copies.begin_attempt(2, 40);
         let later = copies.begin_attempt(2, 50);
         drop(earlier);
@@ -290,7 +290,7 @@ mod tests {
 
     #[test]
     fn failures_stop_the_transfer_and_lengthen_the_pause() {
-        let copies = ReplicasBeingFilled::default();
+        let copies = ReplicasFillingFromSnapshot::default();
         let now = Instant::now();
         let pause =
             || (0..).find(|seconds| !copies.is_replication_paused(2, now + Duration::from_secs(*seconds))).unwrap();

@@ -40,7 +40,7 @@ use crate::log::skipped::SkippedEntries;
 use crate::replica::adapter::{ReplicaRows, SnapshotData, StateMachineAdapter};
 use crate::replica::apply::{Applier, ReplicaFailure, TypeErasedStateMachine};
 use crate::replica::barrier::ReadBarrier;
-use crate::replica::copies::ReplicasBeingFilled;
+use crate::replica::copies::ReplicasFillingFromSnapshot;
 use crate::replica::gate::CoreShutdownGate;
 use crate::replica::lag::ReplicaLag;
 use crate::replica::pool::ApplyPool;
@@ -69,8 +69,8 @@ pub(crate) struct StartParameters<'a, N> {
     pub(crate) raft_config: Arc<RaftConfig>,
     pub(crate) network: N,
     // The replica shares the next four with `network`.
-    pub(crate) acks: Arc<FollowerAcks>,
-    pub(crate) replicas_being_filled: Arc<ReplicasBeingFilled>,
+    pub(crate) follower_acks: Arc<FollowerAcks>,
+    pub(crate) replicas_filling_from_snapshot: Arc<ReplicasFillingFromSnapshot>,
     pub(crate) appends_paused: Arc<AtomicBool>,
     pub(crate) core_shutdown_gate: Arc<CoreShutdownGate>,
     pub(crate) log: &'a Log,
@@ -89,9 +89,9 @@ pub(crate) struct RunningReplica {
     pub(crate) core_shutdown_gate: Arc<CoreShutdownGate>,
     pub(crate) rows: Arc<ReplicaRows>,
     pub(crate) read_barrier: ReadBarrier,
-    pub(crate) acks: Arc<FollowerAcks>,
+    pub(crate) follower_acks: Arc<FollowerAcks>,
     /// While it leads: the replicas that it is filling from a snapshot.
-    pub(crate) replicas_being_filled: Arc<ReplicasBeingFilled>,
+    pub(crate) replicas_filling_from_snapshot: Arc<ReplicasFillingFromSnapshot>,
     /// Whether this leader has paused its appends, so that its followers elect another one. See `elections`.
     pub(crate) appends_paused: Arc<AtomicBool>,
     pub(crate) leader_contact: Arc<LeaderContact>,
@@ -184,8 +184,8 @@ impl RunningReplica {
             core_shutdown_gate: parameters.core_shutdown_gate,
             rows,
             read_barrier: ReadBarrier::default(),
-            acks: parameters.acks,
-            replicas_being_filled: parameters.replicas_being_filled,
+            follower_acks: parameters.follower_acks,
+            replicas_filling_from_snapshot: parameters.replicas_filling_from_snapshot,
             appends_paused: parameters.appends_paused,
             leader_contact: contact,
             lag: Arc::new(ReplicaLag::new(has_voted)),

@@ -28,7 +28,7 @@ type Job = Box<dyn FnOnce() + Send>;
 
 /// A queue of small jobs in front of the blocking threads of a runtime.
 pub(crate) struct ApplyPool {
-    threads: Handle,
+    runtime: Handle,
     state: Mutex<PoolState>,
 }
 
@@ -42,8 +42,8 @@ struct PoolState {
 }
 
 impl ApplyPool {
-    pub(crate) fn new(threads: Handle) -> Arc<ApplyPool> {
-        Arc::new(ApplyPool { threads, state: Mutex::default() })
+    pub(crate) fn new(runtime: Handle) -> Arc<ApplyPool> {
+        Arc::new(ApplyPool { runtime, state: Mutex::default() })
     }
 
     /// Runs `job` on a thread of the pool, and returns its result, or `None` if it panicked. Dropping the future does
@@ -54,7 +54,7 @@ impl ApplyPool {
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
         if size == JobSize::Large {
-            return self.threads.spawn_blocking(job).await.ok();
+            return self.runtime.spawn_blocking(job).await.ok();
         }
         let (done, mut outcome) = oneshot::channel();
         let queued = self.push(Box::new(move || drop(done.send(job()))));
@@ -82,7 +82,7 @@ impl ApplyPool {
         state.working_threads += 1;
         drop(state);
         let pool = self.clone();
-        self.threads.spawn_blocking(move || {
+        self.runtime.spawn_blocking(move || {
             for job in std::iter::once(first).chain(std::iter::from_fn(|| pool.next_job_or_retire())) {
                 // The job's caller sees a panic as a missing result.
                 let _ = catch_unwind(AssertUnwindSafe(job));

@@ -138,7 +138,7 @@ impl ReplicaProgress {
     }
 
     /// Returns the lowest index held.
-    pub(crate) fn lowest_held_index(&self) -> Option<u64> {
+    pub(crate) fn lowest_index_held_by_snapshots(&self) -> Option<u64> {
         let mut inner = self.inner.lock();
         let now = Instant::now();
         inner.holds.retain(|_, (_, until)| until.is_none_or(|until| until > now));
@@ -164,10 +164,10 @@ mod tests {
         let progress = Arc::new(ReplicaProgress::default());
         let hold = progress.hold_log_after(7);
         let other = progress.hold_log_after(9);
-        assert_eq!(progress.lowest_held_index(), Some(7));
+        assert_eq!(progress.lowest_index_held_by_snapshots(), Some(7));
         drop(hold);
         drop(other);
-        assert_eq!(progress.lowest_held_index(), Some(7), "the leader has not heard yet");
+        assert_eq!(progress.lowest_index_held_by_snapshots(), Some(7), "the leader has not heard yet");
     }
 
     #[test]

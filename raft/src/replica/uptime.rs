@@ -11,8 +11,8 @@ impl TypeConfigWithClock for TypeConfig {
     fn uptime() -> Duration {
         let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
         #[expect(unsafe_code, reason = "std has no clock that counts suspension; the call fills what it is given")]
-        let read = unsafe { libc::clock_gettime(libc::CLOCK_BOOTTIME, &raw mut now) };
-        assert_eq!(read, 0, "every kernel since 2.6.39 has this clock");
+        let return_code = unsafe { libc::clock_gettime(libc::CLOCK_BOOTTIME, &raw mut now) };
+        assert_eq!(return_code, 0, "every kernel since 2.6.39 has this clock");
         Duration::new(now.tv_sec.unsigned_abs(), u32::try_from(now.tv_nsec).unwrap_or(0))
     }
 }

@@ -39,7 +39,7 @@ pub struct RestoreTarget {
     store_resources: StoreResources,
     is_finished: bool,
     /// The directory did not exist before.
-    is_new: bool,
+    has_created_dir: bool,
     _lock: File,
 }
 
@@ -75,9 +75,9 @@ impl RestoreTarget {
                 reason: "another restore is writing to it".into(),
             });
         }
-        remove_created(dir).map_err(write_error(dir))?;
+        remove_restored_files(dir).map_err(write_error(dir))?;
         let store_resources = StoreResources::new(&config.store, config.partitions as usize)?;
-        Ok(RestoreTarget { config, store_resources, is_finished: false, is_new, _lock: lock })
+        Ok(RestoreTarget { config, store_resources, is_finished: false, has_created_dir: is_new, _lock: lock })
     }
 
     /// Copies the rows of a partition and opens the copy for writing.
@@ -101,7 +101,7 @@ impl RestoreTarget {
 
     /// Makes this node the only voter of every partition. `stores` holds, for each partition, the rows and the index
     /// after which the new log begins. Blocks until everything is durable, so do not call it from an async task.
-    pub fn finish(self, term: u64, stores: Vec<(Store, u64)>) -> Result<(), Error> {
+    pub fn finish_as_single_node(self, term: u64, stores: Vec<(Store, u64)>) -> Result<(), Error> {
         let layout = RestoredClusterLayout::single_node(self.config.member.clone(), self.config.partitions);
         self.finish_with_layout(term, stores, &layout)
     }
@@ -167,15 +167,15 @@ impl Drop for RestoreTarget {
         let dir = &self.config.dir;
         // If this fails, `RESTORING` stays and the next restore cleans up.
         if !self.is_finished
-            && remove_created(dir).and_then(|()| fs::remove_file(dir.join(RESTORING_MARKER_FILE))).is_ok()
-            && self.is_new
+            && remove_restored_files(dir).and_then(|()| fs::remove_file(dir.join(RESTORING_MARKER_FILE))).is_ok()
+            && self.has_created_dir
         {
             let _ = fs::remove_dir(dir);
         }
     }
 }
 
-fn remove_created(dir: &Path) -> io::Result<()> {
+fn remove_restored_files(dir: &Path) -> io::Result<()> {
     for path in CREATED_NAMES.iter().map(|name| dir.join(name)).filter(|path| path.exists()) {
         if path.is_dir() { fs::remove_dir_all(path)? } else { fs::remove_file(path)? }
     }

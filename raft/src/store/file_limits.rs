@@ -12,7 +12,7 @@ const PER_STORE_MIN: u64 = 32;
 const STORES_DIVISOR: u64 = 4;
 
 /// Raises the process's limit of open files to the hard limit, and returns the limit in effect.
-pub(super) fn raise_limit() -> u64 {
+pub(super) fn raise_and_get_limit() -> u64 {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     #[expect(unsafe_code, reason = "no safe form in std; both calls read and write the one value they are given")]
     unsafe {
@@ -28,13 +28,13 @@ pub(super) fn raise_limit() -> u64 {
 }
 
 /// Returns how many files each store may keep open.
-pub(super) fn per_store(limit: u64, stores: usize) -> i32 {
+pub(super) fn open_files_per_store(limit: u64, stores: usize) -> i32 {
     i32::try_from((limit / STORES_DIVISOR / stores as u64).max(PER_STORE_MIN)).unwrap_or(i32::MAX)
 }
 
 /// Returns how many files this many stores may keep open together: their part of `limit`, or more if that is not enough
 /// for the minimum of each.
-pub(super) fn for_all_stores(limit: u64, stores: usize) -> u64 {
+pub(super) fn open_files_for_all_stores(limit: u64, stores: usize) -> u64 {
     (limit / STORES_DIVISOR).max(PER_STORE_MIN * stores as u64)
 }
 
@@ -57,11 +57,11 @@ mod tests {
 
     #[test]
     fn stores_have_their_share_and_a_low_limit_is_reported() {
-        assert_eq!((per_store(1 << 20, 4), recommended_limit_if_higher(1 << 20, 4)), (65_536, None));
-        assert_eq!((per_store(1_024, 4), recommended_limit_if_higher(1_024, 4)), (64, Some(2_048)));
-        assert_eq!((per_store(256, 16), recommended_limit_if_higher(256, 16)), (32, Some(8_192)));
-        assert_eq!(per_store(u64::MAX, 1), i32::MAX);
-        assert_eq!([0, 8, 16].map(|stores| for_all_stores(1_024, stores)), [256, 256, 512]);
+        assert_eq!((open_files_per_store(1 << 20, 4), recommended_limit_if_higher(1 << 20, 4)), (65_536, None));
+        assert_eq!((open_files_per_store(1_024, 4), recommended_limit_if_higher(1_024, 4)), (64, Some(2_048)));
+        assert_eq!((open_files_per_store(256, 16), recommended_limit_if_higher(256, 16)), (32, Some(8_192)));
+        assert_eq!(open_files_per_store(u64::MAX, 1), i32::MAX);
+        assert_eq!([0, 8, 16].map(|stores| open_files_for_all_stores(1_024, stores)), [256, 256, 512]);
     }
 
     #[test]

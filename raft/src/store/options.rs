@@ -94,12 +94,12 @@ impl StoreResources {
             buffers,
             env,
             store_count: stores,
-            process_file_limit: file_limits::raise_limit(),
+            process_file_limit: file_limits::raise_and_get_limit(),
         })
     }
 
     /// Sets the number of stores, and returns the budget of each. Open stores keep theirs until they are resized.
-    pub(crate) fn set_store_count(&self, stores: usize) -> StoreBudget {
+    pub(crate) fn divide_among_stores(&self, stores: usize) -> StoreBudget {
         self.store_count.store(stores, Ordering::Relaxed);
         self.budget_per_store()
     }
@@ -109,12 +109,15 @@ impl StoreResources {
         let stores = self.store_count.load(Ordering::Relaxed).max(1);
         let memtable_bytes =
             (self.config.write_buffer_bytes / stores / MEMTABLES_MAX).clamp(64 << 10, MEMTABLE_BYTES_MAX);
-        StoreBudget { memtable_bytes, open_files_max: file_limits::per_store(self.process_file_limit, stores) }
+        StoreBudget {
+            memtable_bytes,
+            open_files_max: file_limits::open_files_per_store(self.process_file_limit, stores),
+        }
     }
 
     /// Returns how many files this many stores may keep open together.
     pub(crate) fn files_max_for(&self, stores: usize) -> u64 {
-        file_limits::for_all_stores(self.process_file_limit, stores)
+        file_limits::open_files_for_all_stores(self.process_file_limit, stores)
     }
 
     /// Returns the recommended limit of open files for this many stores, if the process has a lower one.

@@ -100,18 +100,18 @@ impl Store {
 /// Divides a range into parts of about [`BYTES_PER_COMPACTION`]. `tables` has the first key and the size of each table,
 /// in order.
 fn split_into_compaction_ranges(range: &KeyRange, tables: &[(Vec<u8>, usize)]) -> Vec<KeyRange> {
-    let mut steps = Vec::new();
+    let mut parts = Vec::new();
     let mut from = range.start.clone();
     let mut bytes = 0;
     for (first, size) in tables.iter().filter(|(first, _)| range.contains(first)) {
         if bytes >= BYTES_PER_COMPACTION {
-            steps.push(std::mem::replace(&mut from, first.clone())..first.clone());
+            parts.push(std::mem::replace(&mut from, first.clone())..first.clone());
             bytes = 0;
         }
         bytes += size;
     }
-    steps.push(from..range.end.clone());
-    steps
+    parts.push(from..range.end.clone());
+    parts
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ impl Checker<'_> {
     pub(super) fn check_identity(&mut self) {
         let dir = self.dir;
         match offline::read_node_file(dir) {
-            Ok(owner) => self.summary.node_identity = Some((owner.cluster, owner.node, owner.partitions)),
+            Ok(identity) => self.summary.node_identity = Some((identity.cluster, identity.node, identity.partitions)),
             Err(reason) => self.report_damage(&dir.join("NODE"), reason, DamageKind::Identity),
         }
         // `HEARD` lists the replicas from which this node has received a message. The check returns the length of a

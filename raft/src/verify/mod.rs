@@ -47,7 +47,7 @@ pub enum DamageKind {
     /// Rows of one partition cannot be read.
     Rows,
     /// The rows of one partition are older than the first entry in the log.
-    Behind,
+    RowsBehindLog,
     /// A file is missing or unreadable, because of the disk or its permissions.
     Unreadable,
     /// A file of a backup is missing or has changed.
@@ -65,7 +65,7 @@ impl DamageKind {
                 "votes or entries that this node acknowledged may be lost; a node will not start on this directory"
             }
             DamageKind::Rows => "a replica that reads it halts; the other partitions are not affected",
-            DamageKind::Behind => "this node has lost the entries in between; only other replicas have them",
+            DamageKind::RowsBehindLog => "this node has lost the entries in between; only other replicas have them",
             DamageKind::Backup => "this backup cannot be restored",
             DamageKind::Unreadable => "its content could not be checked",
         }
@@ -74,7 +74,7 @@ impl DamageKind {
     /// Describes the remedy for the operator.
     pub fn remedy(self) -> &'static str {
         match self {
-            DamageKind::Identity | DamageKind::Log | DamageKind::Rows | DamageKind::Behind => {
+            DamageKind::Identity | DamageKind::Log | DamageKind::Rows | DamageKind::RowsBehindLog => {
                 "keep the directory, remove the node from the cluster, and add a node with a new id and an empty directory"
             }
             DamageKind::Backup => "use another copy of it, or take a new backup",
@@ -130,7 +130,7 @@ pub fn check_directory(
 ) -> Result<Summary, Error> {
     let unreadable = |source| Error::Io { dir: dir.to_owned(), source };
     fs::read_dir(dir).map_err(unreadable)?;
-    if let Some(reason) = crate::identity::reason_not_to_start(dir) {
+    if let Some(reason) = crate::identity::describe_backup_or_unfinished_restore(dir) {
         return Err(unreadable(io::Error::other(reason)));
     }
     // A data directory has at least one of these. `state` holds the partitions' rows.
@@ -219,12 +219,12 @@ impl Checker<'_> {
             self.report_damage(&partition_dir.join(skipped::FILE), error.to_string(), DamageKind::Identity);
         }
         let dir = group_dir.rows_dir(&current);
-        let has_other_rows = self.report_leftovers(group_dir, &current);
+        let has_other_rows_dirs = self.report_leftovers(group_dir, &current);
         if !dir.join("CURRENT").exists() {
             // A replica whose creation was interrupted has neither rows nor log records.
             let empty =
                 log_groups.is_some_and(|groups| !groups.contains_key(&log_group_id(number, current.replicas_created)));
-            if empty && !dir.exists() && !has_other_rows {
+            if empty && !dir.exists() && !has_other_rows_dirs {
                 self.report_harmless(&dir, "there are no rows yet");
             } else {
                 self.report_damage(&dir, "there are no rows, though CURRENT names them", DamageKind::Rows);
@@ -268,7 +268,7 @@ impl Checker<'_> {
                     "has applied entry {applied}, but the log begins after entry {}",
                     group_summary.purged_index
                 );
-                self.report_damage(dir, what, DamageKind::Behind);
+                self.report_damage(dir, what, DamageKind::RowsBehindLog);
             }
             _ => {}
         }

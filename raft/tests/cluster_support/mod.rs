@@ -123,7 +123,7 @@ impl Cluster {
     pub async fn add_restarted(&self, via: usize, member: Member) {
         let begun = Instant::now();
         while let Err(error) = self.node(via).add_node(member.clone()).await {
-            assert!(matches!(error, raft::ChangeError::Unavailable(_)) && begun.elapsed() < LIMIT, "{error}");
+            assert!(matches!(error, raft::GroupChangeError::Unavailable(_)) && begun.elapsed() < LIMIT, "{error}");
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
@@ -135,7 +135,7 @@ impl Cluster {
     /// Opens `nodes` nodes and bootstraps a cluster of them.
     pub async fn with(nodes: usize, partitions: u32, balance: bool, checkpoints: CheckpointConfig) -> Cluster {
         let cluster = Cluster::unfounded(nodes, partitions, balance, checkpoints).await;
-        let founding = cluster.live().into_iter().map(|node| node.init(&cluster.members));
+        let founding = cluster.live().into_iter().map(|node| node.bootstrap(&cluster.members));
         futures::future::try_join_all(founding).await.expect("founded");
         cluster
     }
@@ -149,7 +149,7 @@ impl Cluster {
 
     /// Bootstraps a placed cluster of all nodes.
     pub async fn found(&self, voters: &[Vec<u64>]) {
-        let founding = self.live().into_iter().map(|node| node.init_with_placement(&self.members, voters));
+        let founding = self.live().into_iter().map(|node| node.bootstrap_with_placement(&self.members, voters));
         futures::future::try_join_all(founding).await.expect("founded");
     }
 
@@ -288,7 +288,7 @@ impl Cluster {
             reached
                 .unwrap_or_else(|_| panic!("node {} applied {}", node.id(), *group.watch_applied_index().borrow()))
                 .expect("open");
-            digests.insert(digest(&group.store().expect("open")));
+            digests.insert(digest(&group.store_if_open().expect("open")));
         }
         assert_eq!(digests.len(), 1, "replicas differ at index {index}: {digests:?}");
         index

@@ -136,7 +136,7 @@ impl Queue for Counts {
             self.forget((id, due));
             fired.push(id);
         }
-        assert_eq!(self.wheel.pending(), self.rows.len() as u64);
+        assert_eq!(self.wheel.not_yet_due_count(), self.rows.len() as u64);
         busy
     }
 }

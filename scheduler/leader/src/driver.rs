@@ -29,13 +29,13 @@ pub const LEADER_LEASE_RECHECK: Duration = Duration::from_millis(5);
 
 /// A command that the dispatcher has proposed.
 #[derive(Clone, Copy, Debug)]
-pub struct Proposal {
+pub struct DispatcherProposal {
     ticket: ProposalTicket,
     may_end_triggers: bool,
 }
 
-impl Proposal {
-    pub fn new(ticket: ProposalTicket, command: &CommandKind) -> Proposal {
+impl DispatcherProposal {
+    pub fn new(ticket: ProposalTicket, command: &CommandKind) -> DispatcherProposal {
         // These commands end no trigger, so they must not cause floors to be raised again. `Release` moves a lane's
         // released mark, and `ClearCompleted` removes completed rows above its floor.
         let may_end_triggers = !matches!(
@@ -45,7 +45,7 @@ impl Proposal {
                 | CommandKind::Release(_)
                 | CommandKind::SetShare(_)
         );
-        Proposal { ticket, may_end_triggers }
+        DispatcherProposal { ticket, may_end_triggers }
     }
 }
 
@@ -104,8 +104,8 @@ impl Driver {
         }
         let AppliedEntry { watermark, newly_due_lanes: lanes, effects, .. } = entry;
         let changed_topics = effects.iter().filter_map(|effect| match effect {
-            Effect::LaneChanged { lane } => Some(lane.topic()),
-            Effect::Inserted { lane, .. } if !self.known_topics.contains(&lane.topic()) => Some(lane.topic()),
+            Effect::LaneOrTopicChanged { lane } => Some(lane.topic()),
+            Effect::RowInserted { lane, .. } if !self.known_topics.contains(&lane.topic()) => Some(lane.topic()),
             _ => None,
         });
         // The dispatcher must know a topic before it learns that triggers of that topic are due.
@@ -125,7 +125,7 @@ impl Driver {
         &mut self,
         now: Now,
         elapsed: Duration,
-        proposal: Proposal,
+        proposal: DispatcherProposal,
         decision: ProposalResult,
     ) {
         if proposal.may_end_triggers {
@@ -219,7 +219,7 @@ impl Driver {
     fn set_topic(&mut self, now: Now, topic: record::Topic) {
         let id = topic.id;
         let lanes = topic.lane_marks;
-        let settings = topic.settings_in_force();
+        let settings = topic.settings_with_effective_pause();
         self.known_topics.insert(id);
         self.dispatcher
             .set_topic(now, Topic { id, namespace: topic.namespace.into(), name: topic.name.into(), settings });
@@ -247,7 +247,7 @@ mod tests {
         let mut driver = Driver::new(Config::default(), term, now, Duration::ZERO);
         driver.raise_floors_if_due(FLOORS_QUIET_TIME, 0);
         let mut end_at = |ms: u64| {
-            let proposal = Proposal { ticket: ProposalTicket(1), may_end_triggers: true };
+            let proposal = DispatcherProposal { ticket: ProposalTicket(1), may_end_triggers: true };
             driver.handle_proposal_result(now, Duration::from_millis(ms), proposal, ProposalResult::ProposeAgain);
             driver.raise_floors_at().map(|at| at.as_millis())
         };

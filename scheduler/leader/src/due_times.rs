@@ -34,7 +34,7 @@ impl AppliedEntry {
     /// Returns whether the entry gives the dispatcher nothing to do, because it only stored triggers for later.
     pub fn only_stores_future_triggers(&self) -> bool {
         let is_for_later = |effect: &Effect| match *effect {
-            Effect::Inserted { lane, position } => is_pending(lane, position, self.watermark),
+            Effect::RowInserted { lane, position } => is_pending(lane, position, self.watermark),
             _ => false,
         };
         self.newly_due_lanes.is_empty() && self.effects.iter().all(is_for_later)
@@ -84,7 +84,7 @@ impl DueTracker {
         let meta = read::meta(rows)?;
         let mut wheel = Wheel::new(meta.watermark());
         for row in read::minute_counts(rows)? {
-            wheel.load_minute(row.lane, row.minute, signed(row.count));
+            wheel.load_minute_count(row.lane, row.minute, signed(row.count));
         }
         // `stored_follow_ups_end` is 0 if no follow-ups are queued.
         *self = DueTracker {
@@ -110,7 +110,7 @@ impl DueTracker {
         self.has_unfinished_work = applied.has_unfinished_work;
         let lanes = self.advance(applied.watermark);
         let for_dispatcher = |effect: Effect| match effect {
-            Effect::Inserted { lane, position } => {
+            Effect::RowInserted { lane, position } => {
                 if is_pending(lane, position, applied.watermark) {
                     self.wheel.insert(lane, position.due);
                 }
@@ -118,7 +118,7 @@ impl DueTracker {
                 // inserted.
                 (lane.class() != Class::Blocked).then_some(effect)
             }
-            Effect::Removed { lane, position } => {
+            Effect::UnfiredRowRemoved { lane, position } => {
                 if is_pending(lane, position, applied.watermark) {
                     self.wheel.remove(lane, position.due);
                 }
@@ -171,7 +171,7 @@ impl DueTracker {
         for inspected_slots in 0.. {
             let Some(next) = self.wheel.next_due(self.wheel.now()).filter(|next| next.at <= watermark) else { break };
             if !next.is_exact || inspected_slots == INSPECTED_SLOTS_MAX {
-                lanes.extend(self.wheel.pending_by_lane().iter().map(|(lane, _)| lane));
+                lanes.extend(self.wheel.not_yet_due_by_lane().iter().map(|(lane, _)| lane));
                 break;
             }
             lanes.extend(next.lanes.iter().map(|(lane, _)| lane));
@@ -187,14 +187,14 @@ impl DueTracker {
 
 impl SplitTask {
     /// Counts the slot. `rows` must be the snapshot that was taken when the split began.
-    pub fn count_due_triggers(&self, rows: &dyn Read) -> Result<DueCounts, StoreError> {
+    pub fn count_triggers_in_slot(&self, rows: &dyn Read) -> Result<DueCounts, StoreError> {
         let SlotRange { level, from, to, .. } = self.slot;
         Ok(if level == Level::Hour {
             // Apply maintains a counter per minute, so no scan of triggers is needed.
             let minutes = read::minute_counts_between(rows, from, to)?.into_iter();
             minutes.map(|row| (row.lane, row.minute, signed(row.count))).collect()
         } else {
-            let dues = read::count_pending_by_due_time(rows, from, to)?.into_iter();
+            let dues = read::count_future_by_due_time(rows, from, to)?.into_iter();
             dues.map(|(due, lane, count)| (lane, due, signed(count))).collect()
         })
     }
@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn inserts_are_passed_to_the_dispatcher() {
         let position = Position { due: DUE, ..Position::default() };
-        let inserted = Effect::Inserted { lane: LaneId::new(TopicId(2), Class::Normal), position };
+        let inserted = Effect::RowInserted { lane: LaneId::new(TopicId(2), Class::Normal), position };
         let fed = DueTracker::default()
             .handle_entry(ApplyOutput { effects: vec![inserted.clone()], ..ApplyOutput::default() }, |_, _| ());
         assert_eq!(fed.effects, [inserted]);
@@ -260,7 +260,7 @@ mod tests {
         assert!(dues.finish_split(before, Vec::new()).is_none());
         assert!(dues.begin_splits().is_empty(), "the count is still under way");
         assert!(dues.finish_split(now, vec![(lane, DUE, 2)]).is_some_and(|drift| drift.0.is_empty()));
-        assert_eq!(dues.wheel().pending(), 2);
+        assert_eq!(dues.wheel().not_yet_due_count(), 2);
         assert!(matches!(dues.next_entry_needed(), NextEntry::At(at) if at <= DUE), "{:?}", dues.next_entry_needed());
     }
 }

@@ -50,7 +50,7 @@ pub struct EncodedCommands {
 
 impl EncodedCommands {
     /// Encodes a single command.
-    pub fn of(kind: CommandKind) -> EncodedCommands {
+    pub fn from_command(kind: CommandKind) -> EncodedCommands {
         let mut commands = EncodedCommands::default();
         // The size limit does not apply to the first command.
         commands.try_push(&Command { kind: Some(kind) }, 0);
@@ -150,13 +150,14 @@ mod tests {
         let all = vec![Command { kind: Some(cancel.clone()) }, schedule(When::At(1)), schedule(When::At(2))];
         let mut two = EncodedCommands::default();
         assert!(all[1..].iter().all(|command| two.try_push(command, 1_024)));
-        let written = encode(Timestamp::from_millis(5), [&EncodedCommands::of(cancel), &two].into_iter(), 3);
+        let written = encode(Timestamp::from_millis(5), [&EncodedCommands::from_command(cancel), &two].into_iter(), 3);
         assert_eq!(written, Entry { time: 5, commands: all, feature_level: 3 }.encode_to_vec());
     }
 
     #[test]
     fn reserved_room_is_not_given_to_other_commands() {
-        let mut commands = EncodedCommands::of(schedule(When::At(1)).kind.unwrap()).with_reserved_generations(400);
+        let mut commands =
+            EncodedCommands::from_command(schedule(When::At(1)).kind.unwrap()).with_reserved_generations(400);
         while commands.try_push(&schedule(When::At(1)), usize::MAX) {}
         assert_eq!(commands.count(), Generation::GENERATIONS_PER_ENTRY_MAX - 400);
     }

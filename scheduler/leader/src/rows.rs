@@ -29,7 +29,7 @@ impl RowSource for StoreAsRowSource<'_> {
         count_max: usize,
     ) -> Result<Option<(Position, usize)>, StoreError> {
         // The range excludes its lower bound, so start just before `from`.
-        let positions = read::positions_in_range(self.0, lane, from.previous(), to, count_max)?;
+        let positions = read::positions_in_range(self.0, lane, from.previous_possible(), to, count_max)?;
         Ok(positions.last().map(|last| (*last, positions.len())))
     }
 
@@ -45,7 +45,7 @@ impl RowSource for StoreAsRowSource<'_> {
                 position: row.position,
                 shard: shard(row),
                 attempt: row.failed_attempts + 1,
-                last_ended_lease_token: row.trigger.attempt_history.as_ref().and_then(|progress| progress.token),
+                last_ended_lease_token: row.trigger.attempt_history.as_ref().and_then(|history| history.fencing_token),
                 firing_entry: row.firing_entry,
             });
         })?;

@@ -99,8 +99,8 @@ pub struct TimeRules {
     /// The reading from which elapsed time is counted.
     base: ClockReading,
     last_entry_time: Timestamp,
-    voters: usize,
-    samples: BTreeMap<u64, ClockSample>,
+    voter_count: usize,
+    samples_by_node: BTreeMap<u64, ClockSample>,
 }
 
 impl TimeRules {
@@ -110,18 +110,18 @@ impl TimeRules {
         TimeRules {
             base: ClockReading { wall: watermark, monotonic },
             last_entry_time: watermark,
-            voters,
-            samples: BTreeMap::new(),
+            voter_count: voters,
+            samples_by_node: BTreeMap::new(),
         }
     }
 
     pub fn set_voter_count(&mut self, voters: usize) {
-        self.voters = voters;
+        self.voter_count = voters;
     }
 
     /// Records another voter's clock, replacing its previous sample.
     pub fn record_sample(&mut self, node: u64, sample: ClockSample) {
-        self.samples.insert(node, sample);
+        self.samples_by_node.insert(node, sample);
     }
 
     /// Accepts this node's clock as correct, on an operator's request. Returns the new time.
@@ -135,10 +135,11 @@ impl TimeRules {
     pub fn choose_entry_time(&mut self, now: ClockReading) -> EntryTime {
         let elapsed = Delay::from_millis(millis(now.monotonic.saturating_sub(self.base.monotonic)));
         let monotonic_time = self.base.wall.after(elapsed);
-        let limit = monotonic_time.after(Delay::from_millis(elapsed.as_millis() / 10)).after(CLOCK_AHEAD_SLACK);
-        let behind = monotonic_time.since(now.wall);
-        let is_plausible = now.wall <= limit && behind <= CLOCK_AGREEMENT_TOLERANCE;
-        let majority_time = if self.voters <= 1 { Some(now.wall) } else { self.majority_time(now) };
+        let latest_plausible_time =
+            monotonic_time.after(Delay::from_millis(elapsed.as_millis() / 10)).after(CLOCK_AHEAD_SLACK);
+        let behind = monotonic_time.saturating_since(now.wall);
+        let is_plausible = now.wall <= latest_plausible_time && behind <= CLOCK_AGREEMENT_TOLERANCE;
+        let majority_time = if self.voter_count <= 1 { Some(now.wall) } else { self.majority_time(now) };
         let previous_entry_time = self.last_entry_time;
 
         let (time, mut alarm) = match majority_time {
@@ -148,31 +149,31 @@ impl TimeRules {
                 (time, is_outvoted.then_some(ClockAlarm::Outvoted { wall: now.wall, majority: time }))
             }
             None if is_plausible => (now.wall, None),
-            None if now.wall > limit => {
-                (monotonic_time, Some(ClockAlarm::JumpedAhead { ahead: now.wall.since(monotonic_time) }))
+            None if now.wall > latest_plausible_time => {
+                (monotonic_time, Some(ClockAlarm::JumpedAhead { ahead: now.wall.saturating_since(monotonic_time) }))
             }
             None => (monotonic_time, Some(ClockAlarm::SetBack { behind })),
         };
-        if alarm.is_none() && self.last_entry_time.since(time) > CLOCK_AGREEMENT_TOLERANCE {
-            alarm = Some(ClockAlarm::StandingStill { until_caught_up: self.last_entry_time.since(time) });
+        if alarm.is_none() && self.last_entry_time.saturating_since(time) > CLOCK_AGREEMENT_TOLERANCE {
+            alarm = Some(ClockAlarm::StandingStill { until_caught_up: self.last_entry_time.saturating_since(time) });
         }
         self.last_entry_time = self.last_entry_time.max(time);
         EntryTime {
             time: self.last_entry_time,
             alarm,
-            jumped_from: (self.last_entry_time > limit).then_some(previous_entry_time),
+            jumped_from: (self.last_entry_time > latest_plausible_time).then_some(previous_entry_time),
         }
     }
 
     /// Returns the time that a majority of voters agrees on, preferring this node's own clock.
     fn majority_time(&self, now: ClockReading) -> Option<Timestamp> {
         let clocks: Vec<Timestamp> = std::iter::once(now.wall)
-            .chain(self.samples.values().filter_map(|sample| {
+            .chain(self.samples_by_node.values().filter_map(|sample| {
                 let age = now.monotonic.saturating_sub(sample.monotonic);
                 (age < SAMPLE_AGE_MAX).then(|| sample.wall.after(Delay::from_millis(millis(age))))
             }))
             .collect();
-        let majority = self.voters / 2 + 1;
+        let majority = self.voter_count / 2 + 1;
         clocks.iter().copied().find(|time| {
             clocks.iter().filter(|clock| distance(**clock, *time) <= CLOCK_AGREEMENT_TOLERANCE).count() >= majority
         })
@@ -180,7 +181,7 @@ impl TimeRules {
 }
 
 fn distance(a: Timestamp, b: Timestamp) -> Delay {
-    a.since(b).max(b.since(a))
+    a.saturating_since(b).max(b.saturating_since(a))
 }
 
 fn millis(duration: Duration) -> u64 {

@@ -16,7 +16,7 @@ pub struct Links {
     pub parent: String,
     /// Set for a parent.
     #[prost(message, optional, tag = "4")]
-    pub children: Option<ParentOptions>,
+    pub options_as_parent: Option<ParentOptions>,
     #[prost(message, optional, tag = "5")]
     pub concurrency: Option<Concurrency>,
 }

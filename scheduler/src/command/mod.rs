@@ -20,11 +20,11 @@ pub use lane::{ClearCompleted, RaiseFloor, Release};
 pub use links::{CloseChildren, Concurrency, Links, ParentOptions};
 pub use outcome::{Complete, CompleteRun, DeliveryRef, Fail, FencingToken, Retry, SkipLate};
 pub use pause::SetPause;
-pub use settings::{DeleteTopic, NamespaceSettings, Pause, RetryPolicy, SetNamespace, SetTopic, TopicSettings};
+pub use settings::{DeleteTopic, NamespaceSettings, PauseDetails, RetryPolicy, SetNamespace, SetTopic, TopicSettings};
 pub use share::{AssignmentId, SetShare, Share, ShareOfLimit};
 pub use trigger::{
-    Abort, Cancel, Drop, IfExists, Label, LocalTime, Operation, Requeue, Reschedule, RetryNow, RunNow, Schedule, Skip,
-    Transact, TransactChange, When,
+    Abort, Cancel, Drop, IfExists, Label, LocalTime, Operation, Requeue, Reschedule, RetryNow, RunNow, Schedule,
+    SkipToDeadLetters, Transact, TransactChange, When,
 };
 
 /// One log entry.
@@ -82,7 +82,7 @@ pub enum CommandKind {
     /// Lets a rate-limited lane fire up to a position.
     #[prost(message, tag = "9")]
     Release(Release),
-    /// Dead-letters a trigger whose first delivery would be later than [`Schedule::skip_when_later_ms`] allows.
+    /// Dead-letters a trigger whose first delivery would be later than [`Schedule::dead_letter_lateness_ms`] allows.
     #[prost(message, tag = "10")]
     SkipLate(SkipLate),
     /// Creates or replaces the settings of a topic.
@@ -108,7 +108,7 @@ pub enum CommandKind {
     SetNamespace(SetNamespace),
     /// Dead-letters a due trigger of a paused topic, on an operator's request. Since feature level 2.
     #[prost(message, tag = "18")]
-    Skip(Skip),
+    Skip(SkipToDeadLetters),
     /// Changes several triggers, all or none. Since feature level 2.
     #[prost(message, tag = "19")]
     Transact(Transact),

@@ -26,7 +26,7 @@ pub struct DeliveryRef {
     #[prost(uint64, tag = "3")]
     pub generation: u64,
     #[prost(message, optional, tag = "4")]
-    pub token: Option<FencingToken>,
+    pub fencing_token: Option<FencingToken>,
     /// The attempt number of the delivery, counted from 1.
     #[prost(uint32, tag = "5")]
     pub attempt: u32,
@@ -68,7 +68,7 @@ pub struct CompleteRun {
     pub executor_counts: Vec<u32>,
     /// The fencing token of the first position.
     #[prost(message, optional, tag = "6")]
-    pub token: Option<FencingToken>,
+    pub first_fencing_token: Option<FencingToken>,
     /// For each further position, the difference between its token counter and the previous one.
     #[prost(sint64, repeated, tag = "7")]
     pub token_counter_deltas: Vec<i64>,

@@ -2,7 +2,7 @@
 
 use crate::time::Timestamp;
 
-use super::{Pause, TopicSettings};
+use super::{PauseDetails, TopicSettings};
 
 /// Pauses or resumes a topic or a namespace, and keeps its other settings and their version.
 ///
@@ -22,7 +22,7 @@ pub struct SetPause {
     pub stamp: u64,
     /// Absent for a resume.
     #[prost(message, optional, tag = "4")]
-    pub pause: Option<Pause>,
+    pub pause: Option<PauseDetails>,
 }
 
 impl SetPause {
@@ -33,7 +33,7 @@ impl SetPause {
     }
 
     /// Returns the pause or resume that the settings of a topic contain.
-    pub fn of_topic(namespace: &str, topic: &str, settings: &TopicSettings) -> SetPause {
+    pub fn from_topic_settings(namespace: &str, topic: &str, settings: &TopicSettings) -> SetPause {
         let pause = settings.paused.then(|| settings.pause.clone().unwrap_or_default());
         SetPause { namespace: namespace.to_owned(), topic: topic.to_owned(), stamp: settings.pause_stamp, pause }
     }

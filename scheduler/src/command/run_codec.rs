@@ -66,7 +66,7 @@ pub fn encode<'a>(
         generation_deltas: Vec::with_capacity(count),
         executors: Vec::new(),
         executor_counts: Vec::new(),
-        token: None,
+        first_fencing_token: None,
         token_counter_deltas: Vec::with_capacity(count.saturating_sub(1)),
         ids: Bytes::new(),
     };
@@ -74,14 +74,14 @@ pub fn encode<'a>(
     for success in successes {
         let last = previous.map_or(Position::MIN, |previous| previous.position);
         assert!(previous.is_none() || last < success.position, "{:?} after {last:?} in a run", success.position);
-        run.due_deltas.push(success.position.due.since(last.due).as_millis());
+        run.due_deltas.push(success.position.due.saturating_since(last.due).as_millis());
         let delta = success.position.generation.number().wrapping_sub(last.generation.number());
         run.generation_deltas.push(delta as i64);
         match previous {
             Some(previous) => {
                 run.token_counter_deltas.push(success.token_counter.wrapping_sub(previous.token_counter) as i64)
             }
-            None => run.token = Some(FencingToken { epoch, term, counter: success.token_counter }),
+            None => run.first_fencing_token = Some(FencingToken { epoch, term, counter: success.token_counter }),
         }
         // Each of `executor_counts` is the number of consecutive successes of the executor at the same index.
         match run.executor_counts.last_mut() {
@@ -135,7 +135,7 @@ pub fn decode(run: &CompleteRun) -> Result<DecodedSuccesses<'_>, MalformedRun> {
             return Err(MalformedRun::Length { field, found, expected });
         }
     }
-    let token = match run.token {
+    let token = match run.first_fencing_token {
         Some(token) => token,
         None if count == 0 => FencingToken::default(),
         None => return Err(MalformedRun::Token),
@@ -168,7 +168,7 @@ fn lane_of(run: &CompleteRun) -> Result<LaneId, MalformedRun> {
 fn position_at(run: &CompleteRun, index: usize, last: Position) -> Option<Position> {
     let due = last.due.as_millis().checked_add(run.due_deltas[index])?;
     let generation = last.generation.number().wrapping_add(run.generation_deltas[index] as u64);
-    Some(Position::from_numbers(due, generation))
+    Some(Position::from_due_ms_and_generation(due, generation))
 }
 
 /// The items of a validated run, in order of position.
@@ -280,7 +280,7 @@ mod tests {
             let executors = executor_counts.iter().map(u32::to_string).collect();
             let token = token.then(FencingToken::default);
             let run = CompleteRun {
-                lane: lane % 8, due_deltas, generation_deltas, executors, executor_counts, token, token_counter_deltas: counter_deltas,
+                lane: lane % 8, due_deltas, generation_deltas, executors, executor_counts, first_fencing_token: token, token_counter_deltas: counter_deltas,
                 ids: Bytes::new(),
             };
             if let Ok(items) = decode(&run) {

@@ -63,7 +63,7 @@ pub struct TopicSettings {
     pub concurrency_total: u32,
     /// The details of the pause, if there is one. Since feature level 2.
     #[prost(message, optional, tag = "9")]
-    pub pause: Option<Pause>,
+    pub pause: Option<PauseDetails>,
     /// How late a delivery may be and still count as on time. 0 means the server's default. Since feature level 2.
     #[prost(uint64, tag = "10")]
     pub lateness_target_ms: u64,
@@ -96,7 +96,7 @@ pub struct RetryPolicy {
 
 /// The details of a pause: its reason, time and operator.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Pause {
+pub struct PauseDetails {
     /// The operator's reason.
     #[prost(string, tag = "1")]
     pub reason: String,
@@ -119,7 +119,7 @@ pub struct SetNamespace {
     pub version: u64,
     /// Set while the namespace is paused.
     #[prost(message, optional, tag = "3")]
-    pub pause: Option<Pause>,
+    pub pause: Option<PauseDetails>,
     /// Absent if the namespace has no quota and no payload encryption.
     #[prost(message, optional, tag = "4")]
     pub settings: Option<NamespaceSettings>,

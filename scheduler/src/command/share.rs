@@ -38,7 +38,7 @@ pub struct Share {
     pub has_unlisted_executors: bool,
     /// After the topic's lease duration was shortened, the time until which an older, longer lease may last.
     #[prost(uint64, tag = "8")]
-    pub long_leases_until_ms: u64,
+    pub old_longer_leases_until_ms: u64,
 }
 
 /// A partition's part of one limit.

@@ -33,7 +33,7 @@ pub struct Schedule {
     pub retry: Option<RetryPolicy>,
     /// If the first delivery would be more than this late, the trigger is dead-lettered instead. 0 means no limit.
     #[prost(uint64, tag = "9")]
-    pub skip_when_later_ms: u64,
+    pub dead_letter_lateness_ms: u64,
     /// Hash of the request as it was sent. It distinguishes a retry from a different request with the same id.
     #[prost(fixed64, tag = "10")]
     pub fingerprint: u64,
@@ -260,7 +260,7 @@ pub struct Drop {
 
 /// Dead-letters a trigger that is due in a paused topic.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Skip {
+pub struct SkipToDeadLetters {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, tag = "2")]

@@ -3,22 +3,22 @@
 
 use super::Dispatcher;
 use super::leases::Lease;
-use super::types::{ExecutorLeaseRef, OutcomeSender, RowLocation, RowSource};
+use super::types::{ExecutorLeaseRef, OutcomeReporterId, RowLocation, RowSource};
 use crate::command::{Abort, CommandKind};
 use crate::lane::{Generation, LaneId, Position};
 use crate::record::Meta;
 use crate::store::StoreError;
 
 impl Dispatcher {
-    /// Proposes an abort. Its result is returned to `caller` in [`super::Action::Results`], like that of a reported
-    /// outcome with sequence number 0.
+    /// Proposes an abort. Its result is returned to `caller` in [`super::Action::SendVerdicts`], like that of a
+    /// reported outcome with sequence number 0.
     ///
     /// `generation` is the trigger's generation as the caller last read it. If no leader has delivered that generation,
     /// the dispatcher withholds it until the log has decided, and the receipt then states that it was never delivered.
     /// If the source cannot be read, nothing is proposed.
     pub fn abort(
         &mut self,
-        from: OutcomeSender,
+        caller: OutcomeReporterId,
         mut command: Abort,
         generation: Generation,
         source: &dyn RowSource,
@@ -30,10 +30,10 @@ impl Dispatcher {
         }
         // With 0, the reply does not promise that the work never started.
         command.undelivered_generation = withheld.map_or(0, |_| generation.number());
-        self.proposals.propose_unmerged_outcome(
+        self.proposals.propose_single_command(
             CommandKind::Abort(command),
             withheld.and_then(|_| self.leases.get(generation)),
-            Some((from, 0)),
+            Some((caller, 0)),
         );
         Ok(())
     }
@@ -41,18 +41,18 @@ impl Dispatcher {
     /// Returns true only if neither this leader nor an earlier one can have delivered the row.
     pub(super) fn was_never_delivered(&self, row: &RowLocation) -> bool {
         // The cluster that a backup came from may have delivered a trigger that fires only now in the restored one.
-        let is_restored = self.term.epoch > Meta::initial().epoch;
+        let is_restored_from_backup = self.term.epoch > Meta::initial().epoch;
         let deliverable_since_index =
-            if is_restored { row.position.generation.log_index() } else { row.firing_entry.index };
+            if is_restored_from_backup { row.position.generation.log_index() } else { row.firing_entry.index };
         deliverable_since_index >= self.term.first_index
             && self.leases.get(row.position.generation).is_none()
-            && self.topics.lane(row.lane).is_some_and(|lane| lane.is_first_delivery(row.position))
+            && self.topics.lane(row.lane).is_some_and(|lane| lane.is_first_attempt_never_taken_back(row.position))
     }
 
     /// Keeps a row from being dispatched, with a lease whose executor name is empty.
     pub(super) fn withhold_from_delivery(&mut self, id: &str, row: RowLocation) {
         self.exclude_row_from_dispatch(row.lane, row.position);
-        self.leases.insert(Lease::new(row, id.into(), "".into()));
+        self.leases.insert(Lease::without_session(row, id.into(), "".into()));
     }
 
     /// Notifies the executor of a row that it has lost the lease. An executor that polls, and so has no stream, finds

@@ -35,8 +35,8 @@ pub struct MinuteActivity {
     pub backlog_samples: Vec<u64>,
     /// Attempts that ended and whose run time is known. The remaining fields describe these.
     #[prost(uint64, tag = "6")]
-    pub timed_attempts: u64,
-    /// The part of `timed_attempts` that ended while other triggers waited for a free executor.
+    pub attempts_with_run_time: u64,
+    /// The part of `attempts_with_run_time` that ended while other triggers waited for a free executor.
     #[prost(uint64, tag = "7")]
     pub saturated_attempts: u64,
     /// The sum of the times from dispatch to outcome.
@@ -66,7 +66,7 @@ pub struct ErrorCount {
     #[prost(uint64, tag = "3")]
     pub first_ms: u64,
     #[prost(uint64, tag = "4")]
-    pub last_ms: u64,
+    pub last_seen_at_ms: u64,
     /// The id of the trigger that failed last.
     #[prost(string, tag = "5")]
     pub example_id: String,
@@ -87,17 +87,17 @@ impl MinuteActivity {
     pub fn add(&mut self, other: MinuteActivity) {
         self.completed += other.completed;
         self.failed += other.failed;
-        other.errors.into_iter().for_each(|error| error.add_to(&mut self.errors, ERRORS_MAX));
+        other.errors.into_iter().for_each(|error| error.merge_into_bounded_list(&mut self.errors, ERRORS_MAX));
         self.backlog_samples.resize(self.backlog_samples.len().max(other.backlog_samples.len()), 0);
         self.backlog_samples.iter_mut().zip(other.backlog_samples).for_each(|(sum, count)| *sum += count);
-        if other.timed_attempts > 0 {
-            self.first_dispatch_ms = if self.timed_attempts == 0 {
+        if other.attempts_with_run_time > 0 {
+            self.first_dispatch_ms = if self.attempts_with_run_time == 0 {
                 other.first_dispatch_ms
             } else {
                 self.first_dispatch_ms.min(other.first_dispatch_ms)
             };
         }
-        self.timed_attempts += other.timed_attempts;
+        self.attempts_with_run_time += other.attempts_with_run_time;
         self.saturated_attempts += other.saturated_attempts;
         self.total_run_ms += other.total_run_ms;
         self.last_outcome_ms = self.last_outcome_ms.max(other.last_outcome_ms);
@@ -110,10 +110,10 @@ impl MinuteActivity {
         let second = |ms: u64| ms.saturating_sub(self.start_ms) / 1_000;
         self.busy_second_bits |= (2 << second(outcome_ms)) - (1 << second(dispatch_ms));
         self.first_dispatch_ms =
-            if self.timed_attempts == 0 { dispatch_ms } else { self.first_dispatch_ms.min(dispatch_ms) };
+            if self.attempts_with_run_time == 0 { dispatch_ms } else { self.first_dispatch_ms.min(dispatch_ms) };
         self.last_outcome_ms = self.last_outcome_ms.max(outcome_ms);
         self.total_run_ms += outcome_ms - dispatch_ms;
-        self.timed_attempts += 1;
+        self.attempts_with_run_time += 1;
         self.saturated_attempts += u64::from(is_saturated);
     }
 }
@@ -121,12 +121,12 @@ impl MinuteActivity {
 impl ErrorCount {
     /// Adds these failures to a list of at most `max` errors. In a full list, a new error replaces the rarest and
     /// oldest one, so that errors that are all different cannot hide a frequent one.
-    pub fn add_to(self, errors: &mut Vec<ErrorCount>, max: usize) {
+    pub fn merge_into_bounded_list(self, errors: &mut Vec<ErrorCount>, max: usize) {
         if let Some(known) = errors.iter_mut().find(|known| known.error == self.error) {
             known.count += self.count;
             known.first_ms = known.first_ms.min(self.first_ms);
-            if self.last_ms >= known.last_ms {
-                known.last_ms = self.last_ms;
+            if self.last_seen_at_ms >= known.last_seen_at_ms {
+                known.last_seen_at_ms = self.last_seen_at_ms;
                 known.example_id = self.example_id;
             }
             return;
@@ -165,10 +165,11 @@ impl Dispatcher {
 
     /// Returns the topics that have leased rows, or rows that have become due since the last call, each with its number
     /// of leased rows. The first call returns all topics.
-    pub fn take_due_topics(&mut self) -> BTreeMap<TopicId, u64> {
+    pub fn take_due_or_leased_topics(&mut self) -> BTreeMap<TopicId, u64> {
         let take_if_due = |topic: &mut TopicState| {
             let leased_count = topic.lanes.iter().map(|lane| lane.leased_positions.len() as u64).sum();
-            (std::mem::take(&mut topic.became_due) || leased_count > 0).then_some((topic.info.id, leased_count))
+            (std::mem::take(&mut topic.may_have_newly_due_rows) || leased_count > 0)
+                .then_some((topic.info.id, leased_count))
         };
         self.topics.values_mut().filter_map(take_if_due).collect()
     }
@@ -178,9 +179,9 @@ impl Dispatcher {
         let mut holders = BTreeMap::new();
         let Some(topic) = self.topics.find_by_name(&namespace.into(), &topic.into()) else { return holders };
         let working =
-            self.leases.generations_where(|held| held.is_awaiting_outcome() && held.lane.topic() == topic.info.id);
-        for held in working.into_iter().filter_map(|generation| self.leases.get(generation)) {
-            *holders.entry(held.executor.clone()).or_default() += 1;
+            self.leases.generations_where(|lease| lease.is_awaiting_outcome() && lease.lane.topic() == topic.info.id);
+        for lease in working.into_iter().filter_map(|generation| self.leases.get(generation)) {
+            *holders.entry(lease.executor.clone()).or_default() += 1;
         }
         holders
     }
@@ -194,7 +195,7 @@ impl Dispatcher {
         let outcome_ms = now.time.as_millis();
         let minute = topic.activity_minute_mut(now.time);
         minute.count_attempt(
-            outcome_ms.saturating_sub(now.uptime.since(started).as_millis()),
+            outcome_ms.saturating_sub(now.uptime.saturating_since(started).as_millis()),
             outcome_ms,
             is_saturated,
         );
@@ -202,7 +203,13 @@ impl Dispatcher {
     }
 
     /// Counts the outcome of a single command. `topic` is `None` if its trigger had no current lease.
-    pub(super) fn count_outcome(&mut self, now: Now, topic: Option<TopicId>, command: &CommandKind, reply: &Reply) {
+    pub(super) fn count_outcome_in_topic_activity(
+        &mut self,
+        now: Now,
+        topic: Option<TopicId>,
+        command: &CommandKind,
+        reply: &Reply,
+    ) {
         let Some(delivery) = delivery_ref_of(command) else { return };
         let topic = topic
             .or_else(|| self.proposals.take_topic_of_unleased_outcome(Generation::from_number(delivery.generation)));
@@ -223,7 +230,8 @@ impl Dispatcher {
         minute.failed += 1;
         let error = error_group(error);
         let example_id = delivery.id.clone();
-        ErrorCount { error, count: 1, first_ms: ms, last_ms: ms, example_id }.add_to(&mut minute.errors, ERRORS_MAX);
+        ErrorCount { error, count: 1, first_ms: ms, last_seen_at_ms: ms, example_id }
+            .merge_into_bounded_list(&mut minute.errors, ERRORS_MAX);
     }
 }
 

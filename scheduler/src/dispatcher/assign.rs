@@ -40,7 +40,7 @@ pub(super) struct Member {
 }
 
 impl Member {
-    fn weight(&self, shard: u16) -> u64 {
+    fn rendezvous_weight(&self, shard: u16) -> u64 {
         mix(self.name_hash ^ mix(u64::from(shard) + 1))
     }
 }
@@ -68,7 +68,8 @@ impl ShardAssignment {
         let Some(turn) = turn.checked_sub(1) else { return Some(owner) };
         // The other members take their turns in descending order of their weight for this shard.
         let others = (0..self.members.len()).filter(|&index| index != owner);
-        let mut others: Vec<_> = others.map(|index| (Reverse(self.members[index].weight(shard)), index)).collect();
+        let mut others: Vec<_> =
+            others.map(|index| (Reverse(self.members[index].rendezvous_weight(shard)), index)).collect();
         Some(others.select_nth_unstable(turn).1.1)
     }
 
@@ -77,7 +78,7 @@ impl ShardAssignment {
         for member in &mut self.members {
             let Member { session, shard_count: owned, .. } = *member;
             if member.announced_count.replace(owned) != Some(owned) {
-                actions.push(Action::Assigned {
+                actions.push(Action::SendShardAssignment {
                     session,
                     topic: topic.clone(),
                     owned_shards: owned,
@@ -124,7 +125,7 @@ impl ShardAssignment {
             let mut best = 0;
             let mut best_weight = 0;
             for (index, member) in self.members.iter().enumerate() {
-                let weight = member.weight(shard);
+                let weight = member.rendezvous_weight(shard);
                 if weight > best_weight {
                     best = index;
                     best_weight = weight;

@@ -92,9 +92,11 @@ impl LaneState {
         if !supports_clear_completed || !self.id.class().is_first_attempt() {
             return Ok(None);
         }
-        let from = self.cleared_to.max(floor);
+        let from = self.ended_rows_cleared_to.max(floor);
         let unfinished_limit = self.leased_positions.range(from..).nth(UNFINISHED_ROWS_MAX).copied();
-        let dispatched_until = self.first_waiting().map_or(self.read_cursor, |waiting| waiting.min(self.read_cursor));
+        let dispatched_until = self
+            .first_position_awaiting_dispatch()
+            .map_or(self.first_unread_position, |waiting| waiting.min(self.first_unread_position));
         let to = unfinished_limit.map_or(dispatched_until, |unfinished_limit| unfinished_limit.min(dispatched_until));
         if to <= from {
             return Ok(None);
@@ -105,7 +107,7 @@ impl LaneState {
         }
         if unfinished_limit.is_some() {
             // Too few ended rows lie between the slow attempts, so continue after them.
-            self.cleared_to = to;
+            self.ended_rows_cleared_to = to;
         }
         Ok(None)
     }
@@ -121,7 +123,7 @@ fn count_first_rows(
     rows_max: usize,
 ) -> Result<(Position, usize, bool), StoreError> {
     match source.last_position_and_count(lane, from, to, rows_max)? {
-        Some((last, rows)) if rows >= rows_max && last.next() < to => Ok((last.next(), rows, true)),
+        Some((last, rows)) if rows >= rows_max && last.next_possible() < to => Ok((last.next_possible(), rows, true)),
         found => Ok((to, found.map_or(0, |(_, rows)| rows), false)),
     }
 }
@@ -144,7 +146,7 @@ impl Dispatcher {
 pub(super) struct FloorRaiser {
     /// Lanes in which rows have ended.
     lanes_with_ended_rows: BTreeSet<LaneId>,
-    /// Whether the next call of `propose_removals` tries every lane, however few of its rows have ended.
+    /// Whether the next call of `propose_removal_of_ended_rows` tries every lane, however few of its rows have ended.
     raise_all: bool,
 }
 
@@ -157,7 +159,7 @@ impl FloorRaiser {
         self.lanes_with_ended_rows.retain(|lane| lane.topic() != id);
     }
 
-    pub fn propose_removals(
+    pub fn propose_removal_of_ended_rows(
         &mut self,
         watermark: Timestamp,
         feature_level: u32,
@@ -217,10 +219,10 @@ impl FloorRaiser {
         }
         match removal.from {
             None => lane.marks.floor = lane.marks.floor.max(removal.to),
-            Some(_) => lane.cleared_to = removal.to,
+            Some(_) => lane.ended_rows_cleared_to = removal.to,
         }
         if removal.has_more {
-            // Make the lane reach its threshold, so that the next call of `propose_removals` continues.
+            // Make the lane reach its threshold, so that the next call of `propose_removal_of_ended_rows` continues.
             lane.ended_since_floor_check =
                 lane.ended_since_floor_check.max(rows_per_removal.saturating_mul(POSTPONE_FACTOR));
             self.lanes_with_ended_rows.insert(lane_id);

@@ -13,13 +13,13 @@ use crate::time::Uptime;
 
 impl Dispatcher {
     /// Panics if an invariant is broken. Call it directly after a successful [`poll`](Self::poll), with its results.
-    pub fn check_invariants(&self, now: Uptime, actions: &[Action], has_more: bool) {
+    pub fn check_invariants(&self, now: Uptime, actions: &[Action], poll_hit_row_limit: bool) {
         self.check_deliveries(actions);
         self.check_leases();
         self.check_memory();
         for topic in self.topics.values() {
             topic.lanes.iter().for_each(|lane| self.check_ready_rows(topic, lane));
-            if !has_more && !self.may_hold_back(now, topic) {
+            if !poll_hit_row_limit && !self.may_hold_back(now, topic) {
                 self.check_no_executor_starves(topic);
             }
         }
@@ -40,14 +40,14 @@ impl Dispatcher {
 
     /// Lanes, topics and sessions agree with the leases. A second dispatch of a leased row would be counted twice.
     fn check_leases(&self) {
-        let mut held_rows = 0;
+        let mut leased_rows = 0;
         let mut holders = Vec::with_capacity(self.leases.len());
         for topic in self.topics.values() {
             let id = topic.info.id;
             let mut working_count = 0;
             let mut first_attempts = 0;
             for lane in &topic.lanes {
-                held_rows += lane.leased_positions.len();
+                leased_rows += lane.leased_positions.len();
                 for &position in &lane.leased_positions {
                     let Some(lease) = self.leases.get_by_position(lane.id, position) else {
                         panic!("{position:?} is held in {:?} without a lease", lane.id)
@@ -66,7 +66,7 @@ impl Dispatcher {
                 "first attempts in flight of {id:?}"
             );
         }
-        assert_eq!(self.leases.len(), held_rows, "leases and held rows");
+        assert_eq!(self.leases.len(), leased_rows, "leases and held rows");
         for (id, session) in self.sessions.iter() {
             let lease_count = holders.iter().filter(|holder| *holder == id).count();
             assert_eq!(session.in_flight as usize, lease_count, "deliveries in flight of {session:?}");
@@ -90,7 +90,7 @@ impl Dispatcher {
                 assert!(is_at_owner || lane.id.class().is_retry(), "{row:?} is not queued for the owner of its shard");
                 previous = Some(row.position);
                 rows += 1;
-                bytes += row.value.len();
+                bytes += row.encoded_trigger.len();
             }
         }
         assert_eq!((lane.ready_count, lane.ready_bytes), (rows, bytes), "ready rows and bytes of {:?}", lane.id);
@@ -102,11 +102,11 @@ impl Dispatcher {
     fn may_hold_back(&self, now: Uptime, topic: &TopicState) -> bool {
         let is_limited =
             topic.partition_rate_limit_milli().is_some() || topic.usable_concurrency_slots(&self.sessions) == Some(0);
-        let is_log_slow = self.proposals.undecided_outcomes() >= self.config.undecided_outcomes_max;
-        let polls_again = self.delivery.next_wake(self.grace_end).is_some_and(|at| at <= now);
+        let is_log_slow = self.proposals.undecided_outcome_count() >= self.config.undecided_outcomes_max;
+        let polls_again = self.delivery.next_wake(self.failover_grace_end).is_some_and(|at| at <= now);
         // Shards that moved during this poll are served by the next one.
         let has_moved_shards = self.topics_with_unannounced_shards.contains(&topic.info.id);
-        now < self.grace_end
+        now < self.failover_grace_end
             || topic.info.settings.paused
             || is_limited
             || is_log_slow
@@ -140,14 +140,14 @@ impl Dispatcher {
         for proposal in self.proposals.iter() {
             outcomes += match proposal {
                 Proposal::Run { successes, .. } => successes.len(),
-                Proposal::Single { .. } => 1,
+                Proposal::SingleCommand { .. } => 1,
                 Proposal::ReleasedMarkMove { .. }
                 | Proposal::ShareChange { .. }
                 | Proposal::EndedRowsRemoval { .. } => 0,
             };
         }
         assert_eq!(self.total_ready_bytes, ready_bytes, "bytes of ready rows");
-        assert_eq!(self.proposals.undecided_outcomes(), outcomes, "undecided outcomes");
+        assert_eq!(self.proposals.undecided_outcome_count(), outcomes, "undecided outcomes");
     }
 }
 
@@ -188,7 +188,7 @@ mod tests {
                 delay_by_links: Delay::ZERO,
                 has_links: false,
                 has_concurrency_key: false,
-                value: "value".into(),
+                encoded_trigger: "value".into(),
             }));
             Ok(ScanProgress { last_scanned_position: rows.last().map(|row| row.position), has_more: false })
         }
@@ -212,7 +212,7 @@ mod tests {
     fn check_after(damage: impl FnOnce(&mut Dispatcher, SessionId)) {
         let now = Now::default();
         let term = TermStart { epoch: 1, term: 1, first_index: 1, watermark_at_start: Timestamp::MIN };
-        let mut dispatcher = Dispatcher::new(Config { grace: Delay::ZERO, ..Config::default() }, term, now);
+        let mut dispatcher = Dispatcher::new(Config { failover_grace: Delay::ZERO, ..Config::default() }, term, now);
         dispatcher.set_topic(
             now,
             Topic { id: TopicId(0), namespace: "".into(), name: "t".into(), settings: Default::default() },

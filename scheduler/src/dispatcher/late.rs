@@ -82,7 +82,7 @@ pub struct LatenessEvents {
     /// The latest late triggers, oldest first, at most 1,000.
     pub late: VecDeque<LateTrigger>,
     /// Number of late triggers, indexed by [`LateCause`].
-    pub late_counts: [u64; LateCause::ALL.len()],
+    pub late_counts_by_cause: [u64; LateCause::ALL.len()],
     /// Number of leases that expired or were lost.
     pub leases_expired: u64,
 }
@@ -111,7 +111,7 @@ pub fn cause_of_late_delivery(timeline: &FirstDelivery) -> (LateCause, &'static 
         delivered,
         leaderless_period,
         firing_wait_cause: firing_wait,
-        delivery_wait_cause: waited,
+        delivery_wait_cause: delivery_wait,
     } = *timeline;
     let fired = fired.clamp(due, delivered.max(due));
     // Time without a leader does not count during a pause, because the trigger would not have fired anyway.
@@ -121,14 +121,14 @@ pub fn cause_of_late_delivery(timeline: &FirstDelivery) -> (LateCause, &'static 
         leaderless_period
     };
     let ms_with_leader = |from: Timestamp, to: Timestamp| {
-        to.since(from).as_millis() - overlap((from, to), leaderless_period).as_millis()
+        to.saturating_since(from).as_millis() - overlap((from, to), leaderless_period).as_millis()
     };
     let firing = match firing_wait {
         Some(WaitCause::Paused) => (LateCause::RateLimit, "paused"),
         Some(WaitCause::RateLimit) => (LateCause::RateLimit, "rate"),
         _ => (LateCause::Consensus, "decided late"),
     };
-    let waiting = match waited {
+    let waiting = match delivery_wait {
         Some(WaitCause::NoExecutor) => (LateCause::NoCredit, "no executor"),
         Some(WaitCause::NoCredit) => (LateCause::NoCredit, "busy"),
         Some(WaitCause::Paused) => (LateCause::RateLimit, "paused"),
@@ -137,7 +137,7 @@ pub fn cause_of_late_delivery(timeline: &FirstDelivery) -> (LateCause, &'static 
         // In its grace period, a new leader waits for executors to report their leases, and is not serving yet.
         Some(WaitCause::Grace) => (LateCause::NoLeader, "grace"),
         // Too many reported outcomes were waiting for the log.
-        Some(WaitCause::Undecided) => (LateCause::DispatchQueue, "undecided outcomes"),
+        Some(WaitCause::TooManyUndecidedOutcomes) => (LateCause::DispatchQueue, "undecided outcomes"),
         Some(WaitCause::Queued) | None => (LateCause::DispatchQueue, "queued"),
     };
     let periods = [
@@ -161,7 +161,7 @@ pub fn cause_of_late_completion(
 ) -> (LateCause, &'static str) {
     // Outcomes cannot be reported while there is no leader.
     let leaderless_time = overlap((due, completed), leaderless_period);
-    if leaderless_time.as_millis() > completed.since(due).as_millis() / 2 {
+    if leaderless_time.as_millis() > completed.saturating_since(due).as_millis() / 2 {
         (LateCause::NoLeader, "no leader")
     } else {
         (LateCause::Executor, detail)
@@ -169,14 +169,14 @@ pub fn cause_of_late_completion(
 }
 
 fn overlap(one: (Timestamp, Timestamp), other: (Timestamp, Timestamp)) -> Delay {
-    one.1.min(other.1).since(one.0.max(other.0))
+    one.1.min(other.1).saturating_since(one.0.max(other.0))
 }
 
 /// The dispatcher's records of lateness.
 #[derive(Debug)]
 pub(super) struct LatenessRecorder {
     /// The delay after which a trigger counts as late.
-    late_bound: Delay,
+    lateness_threshold: Delay,
     /// A namespace whose triggers are not recorded.
     excluded_namespace: Option<Arc<str>>,
     leaderless_period: (Timestamp, Timestamp),
@@ -194,17 +194,17 @@ pub(super) struct LatenessRecorder {
 #[derive(Clone, Copy, Debug, Default)]
 struct FailureHistory {
     /// Whether it was dispatched late, and so has already been counted.
-    is_counted: bool,
+    was_counted_as_late: bool,
     /// Whether one of its leases expired.
     has_expired_lease: bool,
 }
 
 impl LatenessRecorder {
-    pub fn new(config: &super::Config, term: super::TermStart, began: Timestamp) -> Self {
+    pub fn new(config: &super::Config, term: super::TermStart, term_started_at: Timestamp) -> Self {
         LatenessRecorder {
-            late_bound: config.late_bound,
+            lateness_threshold: config.lateness_threshold,
             excluded_namespace: config.lateness_excluded_namespace.clone(),
-            leaderless_period: (term.watermark_at_start, began),
+            leaderless_period: (term.watermark_at_start, term_started_at),
             first_index: term.first_index,
             slow_commits: VecDeque::new(),
             failures: BTreeMap::new(),
@@ -213,12 +213,12 @@ impl LatenessRecorder {
     }
 
     pub fn is_late(&self, overdue: Delay) -> bool {
-        overdue > self.late_bound
+        overdue > self.lateness_threshold
     }
 
     fn record_commit_time(&mut self, now: Timestamp, index: u64, watermark: Timestamp) {
         // A shorter delay cannot be the main cause of lateness.
-        if now.since(watermark).as_millis() <= self.late_bound.as_millis() / 4 {
+        if now.saturating_since(watermark).as_millis() <= self.lateness_threshold.as_millis() / 4 {
             return;
         }
         if self.slow_commits.len() == SLOW_COMMITS_MAX {
@@ -268,18 +268,18 @@ impl LatenessRecorder {
         topic: &Arc<Topic>,
         id: Arc<str>,
         due: Timestamp,
-        until: Timestamp,
+        completed_at: Timestamp,
         detail: &'static str,
     ) {
-        let (cause, detail) = cause_of_late_completion(due, until, self.leaderless_period, detail);
-        self.record(LateTrigger { topic: topic.clone(), id, due, lateness_ended_at: until, cause, detail });
+        let (cause, detail) = cause_of_late_completion(due, completed_at, self.leaderless_period, detail);
+        self.record(LateTrigger { topic: topic.clone(), id, due, lateness_ended_at: completed_at, cause, detail });
     }
 
     /// Updates the lateness records from the outcome of an attempt.
     pub fn record_outcome(
         &mut self,
         topics: &Topics,
-        attempt_info: AttemptInfo,
+        attempt_info: AttemptLaneAndLateness,
         command: &CommandKind,
         receipt: &Receipt,
     ) {
@@ -289,7 +289,7 @@ impl LatenessRecorder {
                 self.record_single_completion(topics, attempt_info, &report.id, receipt);
             }
             (reply::TriggerStatus::Retrying, CommandKind::Retry(retry)) => {
-                self.record_failed_attempt(generation, attempt_info.first_was_late, retry.lease_expired);
+                self.record_failed_attempt(generation, attempt_info.first_attempt_was_late, retry.lease_expired);
             }
             // The trigger has ended without a completion.
             _ => _ = self.failures.remove(&generation),
@@ -304,14 +304,23 @@ impl LatenessRecorder {
     }
 
     /// Records the lateness of a trigger that was completed individually, not in a run.
-    fn record_single_completion(&mut self, topics: &Topics, attempt_info: AttemptInfo, id: &str, receipt: &Receipt) {
+    fn record_single_completion(
+        &mut self,
+        topics: &Topics,
+        attempt_info: AttemptLaneAndLateness,
+        id: &str,
+        receipt: &Receipt,
+    ) {
         let Receipt { generation, due, decided_at: time, .. } = *receipt;
         let failures = self.failures.remove(&generation);
-        let is_counted = attempt_info.first_was_late.or(failures.map(|failures| failures.is_counted)).unwrap_or(false);
-        if is_counted || !self.is_late(time.since(due)) {
+        let is_counted = attempt_info
+            .first_attempt_was_late
+            .or(failures.map(|failures| failures.was_counted_as_late))
+            .unwrap_or(false);
+        if is_counted || !self.is_late(time.saturating_since(due)) {
             return;
         }
-        let detail = match (attempt_info.first_was_late, failures) {
+        let detail = match (attempt_info.first_attempt_was_late, failures) {
             (Some(_), _) => "slow",
             (None, Some(FailureHistory { has_expired_lease: true, .. })) => "lease expired",
             (None, _) => "retried",
@@ -322,9 +331,14 @@ impl LatenessRecorder {
     }
 
     /// Records a failed attempt that will be retried.
-    fn record_failed_attempt(&mut self, generation: Generation, first_was_late: Option<bool>, lease_expired: bool) {
+    fn record_failed_attempt(
+        &mut self,
+        generation: Generation,
+        first_attempt_was_late: Option<bool>,
+        lease_expired: bool,
+    ) {
         let failures = self.failures.entry(generation).or_default();
-        failures.is_counted |= first_was_late.unwrap_or(false);
+        failures.was_counted_as_late |= first_attempt_was_late.unwrap_or(false);
         failures.has_expired_lease |= lease_expired;
         if self.failures.len() > FAILED_TRIGGERS_MAX {
             self.failures.pop_first();
@@ -335,7 +349,7 @@ impl LatenessRecorder {
         if self.excluded_namespace.as_ref() == Some(&late.topic.namespace) {
             return;
         }
-        self.events.late_counts[late.cause as usize] += 1;
+        self.events.late_counts_by_cause[late.cause as usize] += 1;
         if self.events.late.len() == RECENT_LATE_TRIGGERS_MAX {
             self.events.late.pop_front();
         }
@@ -345,16 +359,19 @@ impl LatenessRecorder {
 
 /// Facts about an attempt that are still needed when its outcome is decided. Its lease is gone by then.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct AttemptInfo {
+pub(super) struct AttemptLaneAndLateness {
     pub lane: LaneId,
     /// For a first attempt, whether it was dispatched late. `None` for other attempts.
-    first_was_late: Option<bool>,
+    first_attempt_was_late: Option<bool>,
 }
 
-impl AttemptInfo {
+impl AttemptLaneAndLateness {
     pub fn of(lease: &Lease) -> Self {
         let is_first_attempt = lease.attempt == 1 && !lease.lane.class().is_retry();
-        AttemptInfo { lane: lease.lane, first_was_late: is_first_attempt.then_some(lease.is_late) }
+        AttemptLaneAndLateness {
+            lane: lease.lane,
+            first_attempt_was_late: is_first_attempt.then_some(lease.was_counted_as_late),
+        }
     }
 }
 
@@ -443,7 +460,7 @@ mod tests {
             cause(FirstDelivery { delivery_wait_cause: Some(WaitCause::Queued), ..facts }),
             ("dispatch_queue", "queued")
         );
-        let facts = FirstDelivery { delivery_wait_cause: Some(WaitCause::Undecided), ..facts };
+        let facts = FirstDelivery { delivery_wait_cause: Some(WaitCause::TooManyUndecidedOutcomes), ..facts };
         assert_eq!(cause(facts), ("dispatch_queue", "undecided outcomes"));
     }
 
@@ -504,7 +521,7 @@ mod tests {
             (lateness.slow_commits.len(), lateness.failures.len(), events.late.len()),
             (SLOW_COMMITS_MAX, FAILED_TRIGGERS_MAX, RECENT_LATE_TRIGGERS_MAX)
         );
-        assert_eq!(events.late_counts, [0, 0, 0, 0, 0, 100_000]);
+        assert_eq!(events.late_counts_by_cause, [0, 0, 0, 0, 0, 100_000]);
         assert_eq!(events.late.back().map(|late| late.due), Some(at(99_999)), "the newest are kept");
     }
 }

@@ -73,7 +73,7 @@ pub use late::{
 pub use readiness::Readiness;
 pub use status::{LaneStatus, SessionStatus, SessionlessWork, Status};
 pub use types::{
-    Action, Config, Delivery, ExecutorLeaseRef, ExtendResult, FiredRow, Hello, Marks, OutcomeResult, OutcomeSender,
+    Action, Config, Delivery, ExecutorLeaseRef, ExtendResult, FiredRow, Hello, Marks, OutcomeReporterId, OutcomeResult,
     OutcomeVerdict, ProposalResult, ProposalTicket, ReportedOutcome, RetryHints, RowLocation, RowSource, ScanProgress,
     SessionId, TermStart, Topic, WaitCause, Welcome, WorkProgress, WorkResult,
 };
@@ -103,7 +103,7 @@ pub struct Dispatcher {
     config: Config,
     term: TermStart,
     /// The end of the grace period, in which a new leader waits for executors to report their leases.
-    grace_end: Uptime,
+    failover_grace_end: Uptime,
     /// The end of the separate grace period for rows with a concurrency key. `None` once it has passed.
     concurrency_key_grace_end: Option<Uptime>,
     watermark: Timestamp,
@@ -158,8 +158,8 @@ struct TopicState {
     snoozes_suspects_until: Timestamp,
     /// Its work since the last call of [`Dispatcher::take_activity`].
     activity_minutes: Vec<MinuteActivity>,
-    /// Whether rows may have become due since the last call of [`Dispatcher::take_due_topics`].
-    became_due: bool,
+    /// Whether rows may have become due since the last call of [`Dispatcher::take_due_or_leased_topics`].
+    may_have_newly_due_rows: bool,
 }
 
 impl TopicState {
@@ -181,18 +181,18 @@ impl TopicState {
     }
 
     /// Counts a delivery as in flight.
-    fn add_to_in_flight(&mut self, held: &Lease) {
+    fn add_to_in_flight(&mut self, lease: &Lease) {
         self.in_flight += 1;
-        if !held.lane.class().is_retry() {
-            *self.in_flight_by_shard.entry(held.shard).or_default() += 1;
+        if !lease.lane.class().is_retry() {
+            *self.in_flight_by_shard.entry(lease.shard).or_default() += 1;
         }
     }
 
     /// Stops counting a delivery as in flight.
-    fn remove_from_in_flight(&mut self, held: &Lease) {
+    fn remove_from_in_flight(&mut self, lease: &Lease) {
         self.in_flight -= 1;
-        if !held.lane.class().is_retry()
-            && let Entry::Occupied(mut count) = self.in_flight_by_shard.entry(held.shard)
+        if !lease.lane.class().is_retry()
+            && let Entry::Occupied(mut count) = self.in_flight_by_shard.entry(lease.shard)
         {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
@@ -202,7 +202,7 @@ impl TopicState {
     }
 
     /// Records why a lane still has waiting rows, or clears the cause if it has none.
-    fn update_wait_cause(&mut self, lane_index: usize, cause: WaitCause) {
+    fn set_or_clear_wait_cause(&mut self, lane_index: usize, cause: WaitCause) {
         let paused = self.info.settings.paused;
         let lane = &mut self.lanes[lane_index];
         // `Queued` only means that other topics were served first, or that the rows were not read yet. If missing or
@@ -212,7 +212,7 @@ impl TopicState {
             _ => cause,
         });
         lane.were_executors_full = cause == WaitCause::NoCredit && lane.ready_count > 0;
-        let waits_to_fire = paused || lane.marks.released.is_some() && lane.may_have_unreleased;
+        let waits_to_fire = paused || lane.marks.released.is_some() && lane.may_have_unreleased_due_rows;
         if lane.delivery_wait_cause.is_none() && !waits_to_fire {
             lane.firing_wait_cause = None;
         }
@@ -224,7 +224,7 @@ impl Dispatcher {
     /// sessions.
     pub fn new(config: Config, term: TermStart, now: Now) -> Self {
         Dispatcher {
-            grace_end: now.uptime.after(config.grace),
+            failover_grace_end: now.uptime.after(config.failover_grace),
             concurrency_key_grace_end: Some(now.uptime.after(config.concurrency_key_grace)),
             lateness: late::LatenessRecorder::new(&config, term, now.time),
             config,
@@ -263,7 +263,9 @@ impl Dispatcher {
             if existing.info.settings.paused && !settings.paused {
                 existing.resumed_at = now.time;
                 // Keep the partitions from all delivering at the same instant after the resume.
-                if let Some(rate) = even_rate_share_milli(&settings).filter(|_| existing.rate_share().is_none()) {
+                if let Some(rate) =
+                    even_rate_share_milli(&settings).filter(|_| existing.assigned_rate_share().is_none())
+                {
                     existing.delivery_bucket.stagger(now.uptime, rate, self.config.partition);
                 }
             }
@@ -272,7 +274,7 @@ impl Dispatcher {
                 if settings.paused {
                     lane.firing_wait_cause = Some(WaitCause::Paused);
                 }
-                lane.may_have_unreleased = true;
+                lane.may_have_unreleased_due_rows = true;
             }
             existing.info = Arc::new(Topic { id, namespace, name, settings });
         } else {
@@ -291,7 +293,7 @@ impl Dispatcher {
         };
         for session in self.sessions.values_mut() {
             if session.namespace == topic.namespace && session.topic_names.contains(&topic.name) {
-                session.topics.push(id);
+                session.existing_topic_ids.push(id);
             }
         }
         let firing_wait = topic.settings.paused.then_some(WaitCause::Paused);
@@ -316,7 +318,7 @@ impl Dispatcher {
             resumed_at: Timestamp::MIN,
             snoozes_suspects_until: Timestamp::MIN,
             activity_minutes: Vec::new(),
-            became_due: true,
+            may_have_newly_due_rows: true,
         };
         self.topics.insert(state);
         self.reassign_shards(id);
@@ -337,7 +339,7 @@ impl Dispatcher {
         };
         self.round_robin_by_namespace[topic.namespace_index].topics.retain(|other| *other != id);
         for session in self.sessions.values_mut() {
-            session.topics.retain(|other| *other != id);
+            session.existing_topic_ids.retain(|other| *other != id);
         }
         self.total_ready_bytes -= topic.lanes.iter().map(|lane| lane.ready_bytes).sum::<usize>();
         self.lanes_with_successes.retain(|lane| lane.topic() != id);
@@ -368,18 +370,18 @@ impl Dispatcher {
     /// Processes the effects of an entry. Call it after [`Self::advance_watermark`] to the entry's time, and before
     /// [`Self::handle_proposal_result`] for its commands.
     ///
-    /// The caller must translate [`Effect::LaneChanged`] into [`Self::set_topic`] and [`Self::set_lane_marks`]. The
-    /// positions of a run need not be listed as ended.
+    /// The caller must translate [`Effect::LaneOrTopicChanged`] into [`Self::set_topic`] and [`Self::set_lane_marks`].
+    /// The positions of a run need not be listed as ended.
     pub fn handle_effects(&mut self, now: Now, effects: &[Effect]) {
         for effect in effects {
             match *effect {
-                Effect::Inserted { lane, position } if position.due <= self.watermark => {
+                Effect::RowInserted { lane, position } if position.due <= self.watermark => {
                     self.topics.mark_newly_due(lane);
                     if let Some(lane) = self.topics.lane_mut(lane) {
                         lane.move_cursor_back(position);
                     }
                 }
-                Effect::Ended { lane: id, position } => {
+                Effect::FiredRowEndedOrMoved { lane: id, position } => {
                     // Outcomes are counted by topic. For an outcome without a lease, only the row's lane shows the
                     // topic.
                     self.proposals.record_topic_of_unleased_outcome(id, position.generation);
@@ -388,18 +390,18 @@ impl Dispatcher {
                     }
                     if let Some(lane) = self.topics.lane_mut(id) {
                         self.total_ready_bytes -= lane.remove_ready(position);
-                        lane.record_end(position);
+                        lane.record_ended_row(position);
                         lane.cached_due_row_count = None;
                     }
                     self.floors.record_ended_rows(id);
                 }
                 Effect::Aborted { lane, position } => self.queue_lease_revocation(lane, position),
                 // This row was removed before it fired.
-                Effect::Removed { lane, position } => {
+                Effect::UnfiredRowRemoved { lane, position } => {
                     self.proposals.record_topic_of_unleased_outcome(lane, position.generation)
                 }
-                Effect::Inserted { .. }
-                | Effect::LaneChanged { .. }
+                Effect::RowInserted { .. }
+                | Effect::LaneOrTopicChanged { .. }
                 | Effect::NamespaceChanged(_)
                 | Effect::NotifyWatchers { .. } => {}
             }
@@ -433,10 +435,10 @@ impl Dispatcher {
             proposals,
             source,
         );
-        let floors_result = floors.propose_removals(
+        let floors_result = floors.propose_removal_of_ended_rows(
             self.watermark,
             self.feature_level,
-            self.config.rows_per_floor_raise,
+            self.config.rows_per_removal,
             topics,
             proposals,
             source,
@@ -470,7 +472,7 @@ impl Dispatcher {
         let wake_times = [
             self.leases.next_deadline(),
             key_grace,
-            self.delivery.next_wake(self.grace_end),
+            self.delivery.next_wake(self.failover_grace_end),
             self.next_proposal_retry(),
             self.rate_limiter.next_release_time(self.watermark, &self.topics, &self.sessions),
             self.next_share_change(),

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Dispatcher;
-use super::lanes::{DeliveryEffect, LaneState};
+use super::lanes::{DeliverySideEffect, LaneState};
 use super::leases::{Lease, LeasePhase};
 use super::proposals::{PendingSuccess, Proposal};
 use super::types::{
-    OutcomeSender, OutcomeVerdict, ProposalResult, ProposalTicket, ReportedOutcome, RetryHints, RowSource, WorkResult,
+    OutcomeReporterId, OutcomeVerdict, ProposalResult, ProposalTicket, ReportedOutcome, RetryHints, RowSource,
+    WorkResult,
 };
 use super::withdraw::Withdrawal;
 use crate::command::run_codec::{self, Success};
@@ -31,13 +32,13 @@ const RUN_BYTES_MAX: usize = 224 << 10;
 const SUCCESS_BYTES: usize = 16;
 
 impl Dispatcher {
-    /// Processes the outcomes that an executor reports. Each gets one verdict in [`super::Action::Results`] once it is
-    /// durable. A release, by which the executor returns a delivery without a result, is answered at once. So is an
-    /// outcome other than success for a superseded delivery.
+    /// Processes the outcomes that an executor reports. Each gets one verdict in [`super::Action::SendVerdicts`] once
+    /// it is durable. A release, by which the executor returns a delivery without a result, is answered at once. So is
+    /// an outcome other than success for a superseded delivery.
     pub fn report_outcomes(
         &mut self,
         now: Now,
-        from: OutcomeSender,
+        from: OutcomeReporterId,
         executor: &Arc<str>,
         outcomes: Vec<ReportedOutcome>,
     ) {
@@ -48,14 +49,14 @@ impl Dispatcher {
 
     /// Returns whether the log has yet to decide an outcome.
     pub fn has_undecided_outcomes(&self) -> bool {
-        self.proposals.undecided_outcomes() > 0
+        self.proposals.undecided_outcome_count() > 0
     }
 
     /// Returns whether these outcomes are a lone success whose commit no other job waits for. Call it before
     /// [`report_outcomes`](Self::report_outcomes).
     pub fn may_defer_commit(
         &self,
-        from: OutcomeSender,
+        from: OutcomeReporterId,
         outcomes: &[ReportedOutcome],
         source: &dyn RowSource,
     ) -> Result<bool, StoreError> {
@@ -63,7 +64,7 @@ impl Dispatcher {
         let Some(held) = self.leases.find_in_flight(lease, &self.topics) else { return Ok(false) };
         let Some(topic) = self.topics.get(&held.lane.topic()) else { return Ok(false) };
         let is_executor_full =
-            matches!(from, OutcomeSender::Session(session) if self.sessions.free_credit(session) == 0);
+            matches!(from, OutcomeReporterId::Session(session) if self.sessions.free_credit(session) == 0);
         let has_backlog = topic.lanes.iter().any(LaneState::has_backlog);
         let has_concurrency_limit = topic.free_concurrency_slots().is_some();
         if self.has_undecided_outcomes() || is_executor_full || has_backlog || has_concurrency_limit {
@@ -77,14 +78,14 @@ impl Dispatcher {
         Ok(rows.first().is_some_and(|row| !row.has_links && !row.is_last_attempt(&topic.info)))
     }
 
-    fn report_one(&mut self, now: Now, from: OutcomeSender, executor: &Arc<str>, outcome: ReportedOutcome) {
+    fn report_one(&mut self, now: Now, from: OutcomeReporterId, executor: &Arc<str>, outcome: ReportedOutcome) {
         // `sequence` is the executor's number for this outcome, which the verdict echoes.
         let ReportedOutcome { sequence, lease, result } = outcome;
         let generation = lease.generation;
         if let WorkResult::Release { no_effect } = result {
             let is_current = self.leases.find_in_flight(&lease, &self.topics).is_some();
             if is_current {
-                let effect = if no_effect { DeliveryEffect::NoEffect } else { DeliveryEffect::PossibleEffect };
+                let effect = if no_effect { DeliverySideEffect::NoEffect } else { DeliverySideEffect::PossibleEffect };
                 self.take_back_for_redelivery(now, generation, effect);
             }
             let verdict = if is_current { OutcomeVerdict::Accepted } else { OutcomeVerdict::Superseded };
@@ -105,7 +106,7 @@ impl Dispatcher {
         // have done it. So dispatch it again, and let that handler check.
         if matches!(result, WorkResult::EndedWithoutEffect { .. }) && lease.token.term + 1 < self.term.term {
             if self.leases.find_in_flight(&lease, &self.topics).is_some() {
-                self.take_back_for_redelivery(now, generation, DeliveryEffect::PossibleEffect);
+                self.take_back_for_redelivery(now, generation, DeliverySideEffect::PossibleEffect);
             }
             return self.sessions.queue_verdict(from, sequence, OutcomeVerdict::Superseded, None);
         }
@@ -132,7 +133,7 @@ impl Dispatcher {
                     && known_lease.token.term == self.term.term
                     && known_lease.token.epoch == self.term.epoch
                 {
-                    let Lease { position, firing_entry: fired, is_late, .. } = *known_lease;
+                    let Lease { position, firing_entry: fired, was_counted_as_late: is_late, .. } = *known_lease;
                     let id = known_lease.id.clone();
                     let success =
                         Success { position, executor: executor.clone(), token_counter: known_lease.token.counter };
@@ -145,7 +146,7 @@ impl Dispatcher {
                             success,
                             firing_entry: fired,
                             id,
-                            is_late,
+                            was_counted_as_late: is_late,
                             reply_to: from,
                             sequence,
                         });
@@ -162,12 +163,12 @@ impl Dispatcher {
             namespace: lease.namespace.to_string(),
             id: lease.id.to_string(),
             generation: generation.number(),
-            token: Some(lease.token),
+            fencing_token: Some(lease.token),
             attempt,
             executor: executor.to_string(),
         });
         let command = command_for(result, delivery, leased_generation.is_some());
-        self.proposals.propose_unmerged_outcome(
+        self.proposals.propose_single_command(
             command,
             leased_generation.and_then(|generation| self.leases.get(generation)),
             Some((from, sequence)),
@@ -185,13 +186,18 @@ impl Dispatcher {
         };
         match proposal {
             Proposal::Run { lane, successes } => self.finish_run(now, lane, successes, index, time, &reply),
-            Proposal::Single { command, lease: held, attempt_info, reply_to: to } => {
+            Proposal::SingleCommand {
+                command,
+                lease_generation_and_token: held,
+                lane_and_lateness: attempt_info,
+                reply_to: to,
+            } => {
                 self.proposals.count_decided_outcomes(1);
-                self.count_outcome(now, attempt_info.map(|info| info.lane.topic()), &command, &reply);
+                self.count_outcome_in_topic_activity(now, attempt_info.map(|info| info.lane.topic()), &command, &reply);
                 if let (Some(attempt_info), Reply::OutcomeDecided(receipt)) = (attempt_info, &reply) {
                     self.lateness.record_outcome(&self.topics, attempt_info, &command, receipt);
                 }
-                self.settle_lease(now, held, &command, &reply);
+                self.end_or_resume_lease(now, held, &command, &reply);
                 if let Some((to, sequence)) = to {
                     let (verdict, receipt) = verdict_of_reply(reply);
                     self.sessions.queue_verdict(to, sequence, verdict, receipt);
@@ -199,7 +205,7 @@ impl Dispatcher {
             }
             Proposal::ReleasedMarkMove { lane, count, .. } => {
                 if let Some(topic) = self.topics.get_mut(&lane.topic()) {
-                    topic.finish_release(lane, count, &reply);
+                    topic.finish_released_mark_move(lane, count, &reply);
                 }
             }
             Proposal::ShareChange { topic } => {
@@ -208,13 +214,13 @@ impl Dispatcher {
                 }
             }
             Proposal::EndedRowsRemoval { lane, removal } => {
-                self.floors.finish_removal(lane, removal, &reply, self.config.rows_per_floor_raise, &mut self.topics);
+                self.floors.finish_removal(lane, removal, &reply, self.config.rows_per_removal, &mut self.topics);
             }
         }
     }
 
     /// Ends or resumes the lease of a command that the log has decided.
-    fn settle_lease(
+    fn end_or_resume_lease(
         &mut self,
         now: Now,
         held: Option<(Generation, FencingToken)>,
@@ -243,7 +249,7 @@ impl Dispatcher {
             } else if has_ended {
                 self.remove_lease(now, generation);
             } else {
-                self.take_back_for_redelivery(now, generation, DeliveryEffect::PossibleEffect);
+                self.take_back_for_redelivery(now, generation, DeliverySideEffect::PossibleEffect);
             }
         }
     }
@@ -267,14 +273,20 @@ impl Dispatcher {
             let info = topic.info.clone();
             if let Some(lane) = topic.lane_mut(lane_id) {
                 lane.runs_in_flight -= 1;
-                for PendingSuccess { success: Success { position, .. }, id: trigger_id, is_late, .. } in &successes {
+                for PendingSuccess {
+                    success: Success { position, .. },
+                    id: trigger_id,
+                    was_counted_as_late: is_late,
+                    ..
+                } in &successes
+                {
                     // Positions listed in the entry's effects were already removed and counted.
                     if self.leases.remove_at(lane_id, *position).is_some() {
                         lane.leased_positions.remove(position);
-                        lane.record_end(*position);
+                        lane.record_ended_row(*position);
                     }
                     if !is_late
-                        && self.lateness.is_late(time.since(position.due))
+                        && self.lateness.is_late(time.saturating_since(position.due))
                         && rejected.binary_search(position).is_err()
                     {
                         // It was dispatched on time. "slow" describes what happened at the executor.
@@ -300,7 +312,7 @@ impl Dispatcher {
                 decided_at: time,
                 executor: executor.to_string(),
                 attempt: 1,
-                token: Some(FencingToken { epoch, term, counter }),
+                fencing_token: Some(FencingToken { epoch, term, counter }),
             };
             self.sessions.queue_verdict(to, sequence, OutcomeVerdict::Accepted, Some(receipt));
         }
@@ -318,7 +330,7 @@ impl Dispatcher {
         };
         for PendingSuccess { success, reply_to: to, sequence, .. } in successes {
             if self.leases.get_by_position(lane_id, success.position).is_some() {
-                self.take_back_for_redelivery(now, success.position.generation, DeliveryEffect::PossibleEffect);
+                self.take_back_for_redelivery(now, success.position.generation, DeliverySideEffect::PossibleEffect);
             }
             self.sessions.queue_verdict(to, sequence, OutcomeVerdict::Refused(refusal.clone()), None);
         }
@@ -343,7 +355,9 @@ impl Dispatcher {
             }
             // The move of a rate-limited lane's released mark may have been applied anyway. Repeat the same one, so
             // that its rate tokens are taken only once.
-            proposal @ (Proposal::Single { .. } | Proposal::ReleasedMarkMove { .. } | Proposal::ShareChange { .. }) => {
+            proposal @ (Proposal::SingleCommand { .. }
+            | Proposal::ReleasedMarkMove { .. }
+            | Proposal::ShareChange { .. }) => {
                 self.proposals.schedule_retry_at(after, proposal);
             }
         }

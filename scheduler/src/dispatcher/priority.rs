@@ -35,12 +35,12 @@ pub(super) struct RetryDebt {
 }
 
 impl RetryDebt {
-    pub fn add(&mut self, retries: usize) {
+    pub fn record_retries(&mut self, retries: usize) {
         let retries = u32::try_from(retries).unwrap_or(u32::MAX);
         self.retries = self.retries.saturating_add(retries).min(RETRIES_PER_YIELD * YIELDS_MAX);
     }
 
-    pub fn is_due(&self) -> bool {
+    pub fn owes_delivery(&self) -> bool {
         self.retries >= RETRIES_PER_YIELD
     }
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use super::Topics;
 use super::activity::delivery_ref_of;
 use super::floors::RowRemoval;
-use super::late::AttemptInfo;
+use super::late::AttemptLaneAndLateness;
 use super::leases::Lease;
-use super::types::{Action, ExecutorLeaseRef, OutcomeSender, ProposalTicket, SessionId};
+use super::types::{Action, ExecutorLeaseRef, OutcomeReporterId, ProposalTicket, SessionId};
 use crate::command::run_codec::Success;
 use crate::command::{CommandKind, FencingToken, Release};
 use crate::lane::{Generation, LaneId, Position, TopicId};
@@ -23,8 +23,8 @@ pub(super) struct PendingSuccess {
     /// The trigger's id. It is kept here because the lease is gone when the run is decided.
     pub id: Arc<str>,
     /// Whether it was already counted as late at dispatch.
-    pub is_late: bool,
-    pub reply_to: OutcomeSender,
+    pub was_counted_as_late: bool,
+    pub reply_to: OutcomeReporterId,
     /// The number that the executor gave the outcome. The result echoes it.
     pub sequence: u64,
 }
@@ -35,11 +35,11 @@ pub(super) enum Proposal {
     /// Merged successes of a lane, in order.
     Run { lane: LaneId, successes: Vec<PendingSuccess> },
     /// One outcome or abort. `reply_to` is the caller that waits for the decision, with the outcome's sequence number.
-    Single {
+    SingleCommand {
         command: Box<CommandKind>,
-        lease: Option<(Generation, FencingToken)>,
-        attempt_info: Option<AttemptInfo>,
-        reply_to: Option<(OutcomeSender, u64)>,
+        lease_generation_and_token: Option<(Generation, FencingToken)>,
+        lane_and_lateness: Option<AttemptLaneAndLateness>,
+        reply_to: Option<(OutcomeReporterId, u64)>,
     },
     /// A move of a rate-limited lane's released mark to `to`, which lets `count` rows fire.
     ReleasedMarkMove { lane: LaneId, to: Position, count: u64 },
@@ -57,7 +57,7 @@ pub(super) struct Proposals {
     actions: Vec<Action>,
     /// Proposals that failed, each with the time to try again.
     failed: VecDeque<(Uptime, Proposal)>,
-    undecided_outcomes: usize,
+    undecided_outcome_count: usize,
     /// Triggers with an undecided outcome and no lease, each with its topic once its row has left its lane.
     unleased_outcomes: BTreeMap<Generation, Option<TopicId>>,
 }
@@ -72,14 +72,14 @@ impl Proposals {
 
     /// Proposes one command that is not merged into a run, such as a failure or an abort. It counts as an outcome.
     /// `reply_to` is the caller that waits for the decision, with the outcome's sequence number.
-    pub fn propose_unmerged_outcome(
+    pub fn propose_single_command(
         &mut self,
         command: CommandKind,
         lease: Option<&Lease>,
-        reply_to: Option<(OutcomeSender, u64)>,
+        reply_to: Option<(OutcomeReporterId, u64)>,
     ) {
         self.count_undecided_outcome();
-        let attempt_info = lease.map(AttemptInfo::of);
+        let lane_and_lateness = lease.map(AttemptLaneAndLateness::of);
         let generation_and_token = lease.map(|lease| (lease.position.generation, lease.token));
         if lease.is_none()
             && let Some(delivery) = delivery_ref_of(&command)
@@ -89,7 +89,12 @@ impl Proposals {
         }
         self.propose(
             command.clone(),
-            Proposal::Single { command: Box::new(command), lease: generation_and_token, attempt_info, reply_to },
+            Proposal::SingleCommand {
+                command: Box::new(command),
+                lease_generation_and_token: generation_and_token,
+                lane_and_lateness,
+                reply_to,
+            },
         );
     }
 
@@ -105,7 +110,7 @@ impl Proposals {
     }
 
     /// Proposes to let a lane fire up to a position. The command is idempotent.
-    pub fn propose_release(&mut self, lane: LaneId, to: Position, count: u64) {
+    pub fn propose_released_mark_move(&mut self, lane: LaneId, to: Position, count: u64) {
         let command = Release { lane: lane.number(), due: to.due.as_millis(), generation: to.generation.number() };
         self.propose(CommandKind::Release(command), Proposal::ReleasedMarkMove { lane, to, count });
     }
@@ -134,13 +139,13 @@ impl Proposals {
     pub fn retry_due_proposals(&mut self, now: Uptime, topics: &Topics) {
         while let Some(proposal) = self.pop_due_retry(now) {
             match proposal {
-                Proposal::ReleasedMarkMove { lane, to, count } => self.propose_release(lane, to, count),
+                Proposal::ReleasedMarkMove { lane, to, count } => self.propose_released_mark_move(lane, to, count),
                 Proposal::ShareChange { topic } => {
                     if let Some(topic) = topics.get(&topic) {
                         topic.propose_share(self);
                     }
                 }
-                Proposal::Single { ref command, .. } => {
+                Proposal::SingleCommand { ref command, .. } => {
                     let command = (**command).clone();
                     self.propose(command, proposal);
                 }
@@ -156,16 +161,16 @@ impl Proposals {
     }
 
     /// Returns the number of outcomes that the log has not decided, including successes that wait for a run.
-    pub fn undecided_outcomes(&self) -> usize {
-        self.undecided_outcomes
+    pub fn undecided_outcome_count(&self) -> usize {
+        self.undecided_outcome_count
     }
 
     pub fn count_undecided_outcome(&mut self) {
-        self.undecided_outcomes += 1;
+        self.undecided_outcome_count += 1;
     }
 
     pub fn count_decided_outcomes(&mut self, count: usize) {
-        self.undecided_outcomes -= count;
+        self.undecided_outcome_count -= count;
     }
 
     #[cfg(any(test, feature = "invariant-checks"))]

@@ -54,7 +54,7 @@ impl TokenBucket {
 
     /// Fills the bucket up to `now`, and returns how many triggers it holds.
     pub fn refill_and_count_tokens(&mut self, now: Uptime, rate: u64) -> u64 {
-        let gained = rate.saturating_mul(now.since(self.filled_at).as_millis());
+        let gained = rate.saturating_mul(now.saturating_since(self.filled_at).as_millis());
         self.filled_at = self.filled_at.max(now);
         let full = Self::capacity(rate).saturating_mul(LEVEL_PER_TRIGGER);
         self.level = if injected_bugs::is_enabled(Bug::IgnoresRate) {
@@ -74,7 +74,7 @@ impl TokenBucket {
     }
 
     /// Returns unused tokens to the bucket. The level may exceed the capacity until the next `refill_and_count_tokens`.
-    pub fn put_back(&mut self, triggers: u64) {
+    pub fn add_tokens(&mut self, triggers: u64) {
         self.level = self.level.saturating_add(triggers.saturating_mul(LEVEL_PER_TRIGGER));
     }
 
@@ -99,9 +99,10 @@ impl LaneState {
     /// Returns where the next release starts, or `None` if there is nothing to release or a release is in flight.
     fn next_release_start(&self, watermark: Timestamp) -> Option<Position> {
         let released = self.marks.released?;
-        let needs_release =
-            self.may_have_unreleased && !self.is_release_in_flight && released < Position::last_possible_at(watermark);
-        needs_release.then(|| released.next().max(self.marks.floor))
+        let needs_release = self.may_have_unreleased_due_rows
+            && !self.is_release_in_flight
+            && released < Position::last_possible_at(watermark);
+        needs_release.then(|| released.next_possible().max(self.marks.floor))
     }
 
     /// Returns the number of rows released but not delivered, or `None` if the unread ones must be counted first. While
@@ -111,9 +112,11 @@ impl LaneState {
     /// changes of settings.
     fn released_undelivered(&self, has_idle_member: bool) -> Option<u64> {
         let unread = match (self.marks.released, self.cached_released_unread_count) {
-            (Some(released), _) if released < self.read_cursor => 0,
+            (Some(released), _) if released < self.first_unread_position => 0,
             // The cached count is valid while the first unread position and the released mark have not moved.
-            (Some(released), Some((cursor, to, count))) if (cursor, to) == (self.read_cursor, released) => count,
+            (Some(released), Some((cursor, to, count))) if (cursor, to) == (self.first_unread_position, released) => {
+                count
+            }
             (Some(_), _) => return None,
             (None, _) => 0,
         };
@@ -128,9 +131,10 @@ impl LaneState {
         source: &dyn RowSource,
     ) -> Result<u64, StoreError> {
         if let (None, Some(released)) = (self.released_undelivered(has_idle_member), self.marks.released) {
-            let counted = source.last_position_and_count(self.id, self.read_cursor, released, to_usize(count_max))?;
+            let counted =
+                source.last_position_and_count(self.id, self.first_unread_position, released, to_usize(count_max))?;
             let count = counted.map_or(0, |(_, count)| count as u64);
-            self.cached_released_unread_count = Some((self.read_cursor, released, count));
+            self.cached_released_unread_count = Some((self.first_unread_position, released, count));
         }
         Ok(self.released_undelivered(has_idle_member).unwrap_or(0))
     }
@@ -141,14 +145,18 @@ impl TopicState {
     /// is empty.
     pub(super) fn partition_rate_limit_milli(&self) -> Option<u64> {
         let even_rate = even_rate_share_milli(&self.info.settings)?;
-        Some(self.rate_share().and(self.limit_share.as_ref()).map_or(even_rate, |limit_share| limit_share.rate_milli))
+        Some(
+            self.assigned_rate_share()
+                .and(self.limit_share.as_ref())
+                .map_or(even_rate, |limit_share| limit_share.rate_milli_per_second),
+        )
     }
 
     /// Handles the reply to a Release. The new mark arrives separately, through `set_lane_marks`.
-    pub(super) fn finish_release(&mut self, id: LaneId, count: u64, reply: &Reply) {
+    pub(super) fn finish_released_mark_move(&mut self, id: LaneId, count: u64, reply: &Reply) {
         if *reply != Reply::Done {
             // The topic was paused meanwhile, or its limit was removed.
-            self.firing_bucket.put_back(count);
+            self.firing_bucket.add_tokens(count);
         }
         if let Some(lane) = self.lane_mut(id) {
             lane.is_release_in_flight = injected_bugs::is_enabled(Bug::ForgetsRelease);
@@ -236,12 +244,12 @@ impl RateLimiter {
                         tokens_left -= (count as u64).min(tokens_left);
                         lane.is_release_in_flight = true;
                         if let Some(debt) = debt {
-                            debt.add(count);
+                            debt.record_retries(count);
                         }
                         releases.push((lane.id, to, count as u64));
                     }
                     _ => {
-                        lane.may_have_unreleased = false;
+                        lane.may_have_unreleased_due_rows = false;
                         // The cached count may still include rows that were cancelled, so discard it.
                         lane.cached_due_row_count = None;
                         if !lane.has_backlog() {
@@ -251,7 +259,7 @@ impl RateLimiter {
                 }
             }
             for (lane, to, count) in releases {
-                proposals.propose_release(lane, to, count);
+                proposals.propose_released_mark_move(lane, to, count);
             }
         }
         Ok(())

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::deliver::earlier;
 use super::priority::LANES_BY_PRIORITY;
-use super::shares::EXECUTOR_PRESENT_FOR;
+use super::shares::EXECUTOR_PRESENCE_TTL;
 use super::types::{Hello, WaitCause};
 use super::{Dispatcher, TopicState};
 use crate::lane::TopicId;
@@ -34,19 +34,19 @@ impl Dispatcher {
         topics: &[Arc<str>],
     ) -> (Readiness, Option<Uptime>) {
         // In its grace period, a new leader waits for executors to report the leases that they hold.
-        let grace = (now < self.grace_end).then_some(WaitCause::Grace);
+        let grace = (now < self.failover_grace_end).then_some(WaitCause::Grace);
         let mut readiness = Readiness::Empty;
         let mut changes_at = None;
         for name in topics {
             let Some(topic) = self.topics.find_by_name_mut(namespace, name) else { continue };
             if let Some(limit_share) = &mut topic.limit_share {
-                limit_share.has_executor_until = now.after(EXECUTOR_PRESENT_FOR);
+                limit_share.has_executor_until = now.after(EXECUTOR_PRESENCE_TTL);
             }
-            let Some(priority) = topic.waiting_priority() else { continue };
+            let Some(priority) = topic.highest_priority_with_backlog() else { continue };
             let (limit, until) = topic.reached_limit(now).unzip();
             // Record why the work waits, so that a late delivery is counted under that cause.
             if let Some(cause) = limit.or(grace) {
-                (0..topic.lanes.len()).for_each(|index| topic.update_wait_cause(index, cause));
+                (0..topic.lanes.len()).for_each(|index| topic.set_or_clear_wait_cause(index, cause));
             }
             readiness = readiness.min(limit.map_or(Readiness::Ready(priority as u8), |_| Readiness::Limited));
             changes_at = earlier(changes_at, until.flatten());
@@ -67,8 +67,9 @@ impl Dispatcher {
     pub fn remove_topics_without_work(&self, hello: &mut Hello) {
         hello.topics.retain(|name| {
             let topic = self.topics.find_by_name(&hello.namespace, name);
-            !hello.lost_polls.is_empty()
-                || topic.is_some_and(|topic| topic.waiting_priority().is_some() || topic.limit_share.is_some())
+            !hello.lost_poll_ids.is_empty()
+                || topic
+                    .is_some_and(|topic| topic.highest_priority_with_backlog().is_some() || topic.limit_share.is_some())
         });
     }
 
@@ -80,7 +81,7 @@ impl Dispatcher {
 
 impl TopicState {
     /// Returns the highest priority that may have work, unless the topic is paused.
-    fn waiting_priority(&self) -> Option<usize> {
+    fn highest_priority_with_backlog(&self) -> Option<usize> {
         let priority =
             LANES_BY_PRIORITY.iter().position(|lanes| lanes.iter().any(|&lane| self.lanes[lane].has_backlog()));
         priority.filter(|_| !self.info.settings.paused)
@@ -90,13 +91,13 @@ impl TopicState {
         if self.free_concurrency_slots() == Some(0) {
             return Some((WaitCause::Concurrency, None));
         }
-        let rate = self.partition_rate_limit_milli()?;
+        let millitokens_per_second = self.partition_rate_limit_milli()?;
         // The partition has no share of the rate, or is about to give some of it away.
         if self.is_rate_share_unusable() {
             return Some((WaitCause::RateLimit, None));
         }
         let mut bucket = self.delivery_bucket;
-        (bucket.refill_and_count_tokens(now, rate) == 0)
-            .then(|| (WaitCause::RateLimit, Some(bucket.next_token_at(rate))))
+        (bucket.refill_and_count_tokens(now, millitokens_per_second) == 0)
+            .then(|| (WaitCause::RateLimit, Some(bucket.next_token_at(millitokens_per_second))))
     }
 }

@@ -20,19 +20,19 @@ pub struct Status {
     /// Lanes with rows that are waiting or in flight, in order.
     pub lanes: Vec<LaneStatus>,
     /// Number of reported outcomes that the log has not decided.
-    pub undecided_outcomes: usize,
+    pub undecided_outcome_count: usize,
     /// Number of rows that were dispatched and have not ended, whether or not their outcome was reported.
-    pub dispatched_unfinished: usize,
+    pub unfinished_delivery_count: usize,
     /// The part of `unfinished_delivery_count` whose executors have lost their stream. They may reconnect soon, or
     /// never.
-    pub disconnected_work: SessionlessWork,
+    pub work_of_disconnected_executors: SessionlessWork,
     /// The part of `unfinished_delivery_count` that went to unary polls. The dispatcher cannot see whether it is being
     /// worked on.
     pub polled_work: SessionlessWork,
     /// Size of all ready rows: those that were read into memory but not dispatched.
     pub ready_bytes: usize,
     /// Number of deliveries in this term.
-    pub delivered: u64,
+    pub delivery_count: u64,
     /// The part of `delivery_count` that went to unary polls.
     pub poll_deliveries: u64,
     /// Number of leases that expired or were lost in this term.
@@ -67,7 +67,7 @@ pub struct SessionStatus {
     /// Whether its shards were moved to other executors until it responds again.
     pub stalled: bool,
     /// Number of deliveries to this session.
-    pub delivered: u64,
+    pub delivery_count: u64,
     /// Number of its leases that expired or were lost.
     pub lost_lease_count: u64,
 }
@@ -82,9 +82,9 @@ pub struct LaneStatus {
     /// Whether there may be more waiting rows that were not read.
     pub may_have_unread_rows: bool,
     /// Number of rows that were dispatched and have not ended.
-    pub dispatched_unfinished: usize,
+    pub unfinished_delivery_count: usize,
     /// The oldest row that is ready or dispatched. In a retry lane, its time is the retry time.
-    pub oldest: Option<Position>,
+    pub oldest_ready_or_dispatched: Option<Position>,
     /// The oldest ready row.
     pub oldest_ready: Option<Position>,
     /// Why rows are waiting, if any are.
@@ -96,7 +96,7 @@ pub struct LaneStatus {
 impl LaneStatus {
     /// Returns how long the oldest row has been due.
     pub fn oldest_overdue_age(&self, now: Timestamp) -> Option<crate::time::Delay> {
-        self.oldest.map(|oldest| now.since(oldest.due))
+        self.oldest_ready_or_dispatched.map(|oldest| now.saturating_since(oldest.due))
     }
 }
 
@@ -120,7 +120,7 @@ impl Dispatcher {
             executor: state.executor.clone(),
             namespace: state.namespace.clone(),
             existing_topics: state
-                .topics
+                .existing_topic_ids
                 .iter()
                 .filter_map(|id| Some(self.topics.get(id)?.info.name.clone()))
                 .collect(),
@@ -131,22 +131,22 @@ impl Dispatcher {
             credit: state.credit,
             draining: state.draining,
             stalled: state.stalled,
-            delivered: state.delivery_count,
+            delivery_count: state.delivery_count,
             lost_lease_count: state.lost_lease_count,
         });
         let lanes = self.topics.values().flat_map(|topic| (0..topic.lanes.len()).map(move |index| (topic, index)));
         Status {
-            in_failover_grace: now.uptime < self.grace_end,
+            in_failover_grace: now.uptime < self.failover_grace_end,
             sessions: sessions.collect(),
             lanes: lanes.filter_map(|(topic, index)| topic.lane_status(index)).collect(),
-            undecided_outcomes: self.proposals.undecided_outcomes(),
-            dispatched_unfinished: self.leases.len(),
-            disconnected_work: self.sessionless_work(now, false),
+            undecided_outcome_count: self.proposals.undecided_outcome_count(),
+            unfinished_delivery_count: self.leases.len(),
+            work_of_disconnected_executors: self.sessionless_work(now, false),
             polled_work: self.sessionless_work(now, true),
             ready_bytes: self.total_ready_bytes,
-            delivered: self.leases.granted_count(),
+            delivery_count: self.leases.granted_count(),
             poll_deliveries: self.sessions.poll_deliveries(),
-            lost_lease_count: self.leases.unreported_attempt_count(),
+            lost_lease_count: self.leases.lost_lease_count(),
         }
     }
 
@@ -164,7 +164,7 @@ impl Dispatcher {
         let deadline = generations.iter().filter_map(|generation| Some(self.leases.get(*generation)?.deadline)).min();
         SessionlessWork {
             count: generations.len(),
-            first_lease_expiry: deadline.map(|deadline| now.time.after(deadline.since(now.uptime))),
+            first_lease_expiry: deadline.map(|deadline| now.time.after(deadline.saturating_since(now.uptime))),
         }
     }
 }
@@ -172,7 +172,7 @@ impl Dispatcher {
 impl TopicState {
     fn lane_status(&self, index: usize) -> Option<LaneStatus> {
         let lane = &self.lanes[index];
-        let has_unreleased = lane.marks.released.is_some() && lane.may_have_unreleased;
+        let has_unreleased = lane.marks.released.is_some() && lane.may_have_unreleased_due_rows;
         let firing_wait = match () {
             () if self.info.settings.paused => Some(WaitCause::Paused),
             // The topic has a rate limit.
@@ -195,9 +195,12 @@ impl TopicState {
             ready_rows_in_memory: lane.ready_count,
             // A *hot* shard has so many waiting rows that only its first ones have been read.
             may_have_unread_rows: lane.may_have_unread_rows || !lane.hot_shards.is_empty(),
-            dispatched_unfinished: lane.leased_positions.len(),
-            oldest: [lane.leased_positions.first().copied(), lane.first_ready()].into_iter().flatten().min(),
-            oldest_ready: lane.first_ready(),
+            unfinished_delivery_count: lane.leased_positions.len(),
+            oldest_ready_or_dispatched: [lane.leased_positions.first().copied(), lane.first_ready_position()]
+                .into_iter()
+                .flatten()
+                .min(),
+            oldest_ready: lane.first_ready_position(),
             wait_cause: delivery_wait.or(firing_wait),
             floor: lane.marks.floor,
         })

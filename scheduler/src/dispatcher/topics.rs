@@ -76,13 +76,13 @@ impl Topics {
         let Some(topic) = self.get_mut(&id.topic()) else {
             return;
         };
-        topic.became_due = true;
+        topic.may_have_newly_due_rows = true;
         // The members are the executors among which the topic's shards are divided.
         let has_no_executor = topic.shards.members().is_empty();
         if let Some(lane) = topic.lane_mut(id) {
             // Due rows may now exist that the dispatcher has not read, or that are after the lane's released mark.
             lane.may_have_unread_rows = true;
-            lane.may_have_unreleased = true;
+            lane.may_have_unreleased_due_rows = true;
             lane.cached_due_row_count = None;
             if has_no_executor {
                 lane.delivery_wait_cause = Some(WaitCause::NoExecutor);
@@ -94,7 +94,7 @@ impl Topics {
     pub fn set_all_wait_causes(&mut self, cause: WaitCause) {
         for topic in self.values_mut() {
             for lane_index in 0..topic.lanes.len() {
-                topic.update_wait_cause(lane_index, cause);
+                topic.set_or_clear_wait_cause(lane_index, cause);
             }
         }
     }
@@ -112,7 +112,7 @@ impl Topics {
             namespace: self.namespace_of(lease.lane).map(ToString::to_string).unwrap_or_default(),
             id: lease.id.to_string(),
             generation: lease.position.generation.number(),
-            token: Some(lease.token),
+            fencing_token: Some(lease.token),
             attempt: lease.attempt,
             executor: lease.executor.to_string(),
         }

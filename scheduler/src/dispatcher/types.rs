@@ -20,7 +20,7 @@ use crate::time::{Delay, Timestamp};
 pub struct Config {
     /// The grace period: for this long after the start of a term, rows that an earlier leader may have delivered are
     /// held back, so that executors can list their leases. Default 500 ms.
-    pub grace: Delay,
+    pub failover_grace: Delay,
     /// The grace period of rows with a concurrency key. A second delivery would break the key's limit, so it should
     /// outlast an executor's search for the new leader. Default 1 s.
     pub concurrency_key_grace: Delay,
@@ -52,13 +52,13 @@ pub struct Config {
     pub undecided_outcomes_max: usize,
     /// Number of rows that must end in a lane before its floor is raised automatically, and the most that one command
     /// removes. Unless a slow attempt holds its floor back, a lane waits for eight times as many. Default 4,096.
-    pub rows_per_floor_raise: u64,
+    pub rows_per_removal: u64,
     /// How long rows wait for an executor without credit before their shards move to one that has credit. Default 1 s.
-    pub stall_timeout: Delay,
+    pub wait_before_moving_shards: Delay,
     /// Delay before a failed proposal is repeated. Default 100 ms.
     pub proposal_retry_delay: Delay,
     /// A trigger is late if it is first dispatched, or completed, more than this after its due time. Default 1 s.
-    pub late_bound: Delay,
+    pub lateness_threshold: Delay,
     /// A namespace that is excluded from the lateness records. Default none.
     pub lateness_excluded_namespace: Option<Arc<str>>,
     /// The number of the partition. It names the partition in reports on shares, and staggers the deliveries under
@@ -69,7 +69,7 @@ pub struct Config {
 impl Default for Config {
     fn default() -> Self {
         Config {
-            grace: Delay::from_millis(500),
+            failover_grace: Delay::from_millis(500),
             concurrency_key_grace: Delay::from_secs(1),
             lease_slack: Delay::from_millis(500),
             lookahead_rows_max: 4_096,
@@ -82,10 +82,10 @@ impl Default for Config {
             namespace_quantum: 256,
             run_rows_max: 4_096,
             undecided_outcomes_max: 65_536,
-            rows_per_floor_raise: 4_096,
-            stall_timeout: Delay::from_secs(1),
+            rows_per_removal: 4_096,
+            wait_before_moving_shards: Delay::from_secs(1),
             proposal_retry_delay: Delay::from_millis(100),
-            late_bound: Delay::from_secs(1),
+            lateness_threshold: Delay::from_secs(1),
             lateness_excluded_namespace: None,
             partition: 0,
         }
@@ -145,11 +145,11 @@ pub struct FiredRow {
     pub skip_when_later: Delay,
     /// How far its links have moved it past its own due time. Only `skip_when_later` counts this as lateness.
     pub delay_by_links: Delay,
-    /// Whether `value` has links, which may hold the outputs of dependencies.
+    /// Whether `encoded_trigger` has links, which may hold the outputs of dependencies.
     pub has_links: bool,
     pub has_concurrency_key: bool,
     /// The encoded trigger, which the dispatcher passes through unchanged.
-    pub value: Bytes,
+    pub encoded_trigger: Bytes,
 }
 
 impl FiredRow {
@@ -177,7 +177,7 @@ impl FiredRow {
 
     /// Returns whether `skip_when_later` forbids a first delivery this long after its position's time. Apply checks the
     /// same condition for SkipLate.
-    pub(super) fn exceeds_skip_when_later(&self, overdue: Delay) -> bool {
+    pub(super) fn is_too_late_to_deliver(&self, overdue: Delay) -> bool {
         let allowed_ms = self.skip_when_later.as_millis();
         allowed_ms > 0 && overdue.as_millis().saturating_add(self.delay_by_links.as_millis()) > allowed_ms
     }
@@ -265,7 +265,7 @@ pub struct Hello {
     /// Identifies the executor process, or the poll; 0 if the executor gives none.
     pub process_or_poll_id: u64,
     /// The `process_or_poll_id` of each earlier poll whose response never arrived.
-    pub lost_polls: Vec<u64>,
+    pub lost_poll_ids: Vec<u64>,
     /// Whether the executor claims [offers](Delivery::is_offer). The leases that such a poll lists are offers too.
     pub accepts_offers: bool,
     /// The number of jobs that it can run at once, or 0 if that is unknown.
@@ -325,7 +325,7 @@ pub struct ExtendResult {
 
 /// Identifies the stream or call that reported an outcome, and that receives the verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum OutcomeSender {
+pub enum OutcomeReporterId {
     /// A stream.
     Session(SessionId),
     /// A unary call, numbered by the caller.
@@ -459,7 +459,8 @@ impl Delivery {
             return !self.is_certainly_first && !self.in_doubt;
         }
         let is_of_this_term = |token: FencingToken| (token.epoch, token.term) == (self.token.epoch, self.token.term);
-        let is_reported = |history: &AttemptHistory| history.no_effect && history.token.is_some_and(is_of_this_term);
+        let is_reported =
+            |history: &AttemptHistory| history.no_effect && history.fencing_token.is_some_and(is_of_this_term);
         !self.in_doubt && history.is_some_and(is_reported)
     }
 
@@ -488,7 +489,7 @@ pub enum WaitCause {
     /// The term is in its grace period.
     Grace,
     /// Too many outcomes are undecided, because the log is slow.
-    Undecided,
+    TooManyUndecidedOutcomes,
     /// It was another topic's turn, or the rows were not read yet.
     Queued,
 }
@@ -507,7 +508,7 @@ pub enum Action {
     /// ticket.
     Propose { ticket: ProposalTicket, command: CommandKind },
     /// Send verdicts. Drop them if that stream or call has ended.
-    Results { to: OutcomeSender, results: Vec<OutcomeResult> },
+    SendVerdicts { to: OutcomeReporterId, results: Vec<OutcomeResult> },
     /// Notify an executor that its work was aborted.
     Revoke {
         session: SessionId,
@@ -515,7 +516,7 @@ pub enum Action {
         lease: ExecutorLeaseRef,
     },
     /// Notify an executor of how many of a topic's shards it owns.
-    Assigned {
+    SendShardAssignment {
         session: SessionId,
         topic: Arc<str>,
         owned_shards: u32,

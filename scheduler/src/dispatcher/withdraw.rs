@@ -9,7 +9,7 @@ use crate::lane::Generation;
 use crate::store::StoreError;
 
 /// The executor name that the completion of a withdrawn trigger carries, because no real executor completed it.
-const EXECUTOR: &str = "bosingak.withdrawn";
+const WITHDRAWAL_EXECUTOR_NAME: &str = "bosingak.withdrawn";
 
 /// A request to withdraw a trigger. The trigger must never have been requeued, because the dispatcher knows nothing
 /// about the deliveries of earlier generations.
@@ -26,7 +26,7 @@ impl Withdrawal {
     /// Returns whether a proposal is a withdrawal. It must not enter the log in a later term than its dispatcher's.
     pub fn is_withdrawal_command(command: &CommandKind) -> bool {
         let CommandKind::Complete(Complete { delivery: Some(report), .. }) = command else { return false };
-        report.token.is_none() && report.executor == EXECUTOR
+        report.fencing_token.is_none() && report.executor == WITHDRAWAL_EXECUTOR_NAME
     }
 }
 
@@ -44,12 +44,18 @@ impl Dispatcher {
         let Some(row) = located.filter(|row| self.was_never_delivered(row)) else { return Ok(false) };
         self.withhold_from_delivery(&id, row);
         let attempt = row.attempt;
-        let executor = EXECUTOR.to_owned();
-        let report =
-            Some(DeliveryRef { namespace, id, generation: generation.number(), token: None, attempt, executor });
+        let executor = WITHDRAWAL_EXECUTOR_NAME.to_owned();
+        let report = Some(DeliveryRef {
+            namespace,
+            id,
+            generation: generation.number(),
+            fencing_token: None,
+            attempt,
+            executor,
+        });
         let command = Complete { delivery: report, business_command: business, output: Bytes::new() };
         // `None`: no caller waits for the reply to this proposal.
-        self.proposals.propose_unmerged_outcome(CommandKind::Complete(command), self.leases.get(generation), None);
+        self.proposals.propose_single_command(CommandKind::Complete(command), self.leases.get(generation), None);
         Ok(true)
     }
 }

@@ -55,7 +55,7 @@ pub(super) fn run(input: &[u8]) -> bool {
                     view.id
                 );
             }
-            after = page.next;
+            after = page.next_cursor;
             if after.is_none() {
                 break;
             }

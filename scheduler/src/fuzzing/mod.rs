@@ -61,8 +61,11 @@ fn fuzz_values(bytes: &[u8]) -> bool {
     is_decoded |= round_trips(topic(bytes), Topic::encode, |encoded| topic(&encoded));
     is_decoded |= round_trips(IdRecord::decode(bytes), IdRecord::encode, |encoded| IdRecord::decode(&encoded));
     is_decoded |= round_trips(Run::decode(bytes), Run::encode, |encoded| Run::decode(&encoded));
-    is_decoded |=
-        round_trips(decode_trigger(&shared), |row| encode_trigger(&row.0, &row.1), |encoded| decode_trigger(&encoded));
+    is_decoded |= round_trips(
+        decode_id_and_trigger(&shared),
+        |row| encode_trigger(&row.0, &row.1),
+        |encoded| decode_id_and_trigger(&encoded),
+    );
     is_decoded |= round_trips(
         decode_fire_record_index(bytes),
         |index| encode_fire_record(*index),
@@ -80,7 +83,7 @@ fn fuzz_values(bytes: &[u8]) -> bool {
         |encoded| decode_ended_details(&encoded),
     );
     is_decoded |=
-        link_row_round_trips::<links::ParentRow>(bytes) | link_row_round_trips::<links::ConcurrencyKey>(bytes);
+        link_row_round_trips::<links::ParentRow>(bytes) | link_row_round_trips::<links::ConcurrencyKeyRow>(bytes);
     is_decoded |= link_row_round_trips::<links::QueuedTrigger>(bytes) | link_row_round_trips::<links::FollowUp>(bytes);
     is_decoded |= round_trips(campaign::Campaign::from_value(bytes), campaign::Campaign::to_value, |encoded| {
         campaign::Campaign::from_value(&encoded)
@@ -101,7 +104,7 @@ fn fuzz_values(bytes: &[u8]) -> bool {
             let _ = (group.executor(item), group.fencing_token(item), group.firing_entry());
         }
     }
-    if let Ok((id, trigger)) = decode_trigger(&shared) {
+    if let Ok((id, trigger)) = decode_id_and_trigger(&shared) {
         assert_eq!(decode_links(bytes).expect("part of a row that was read"), trigger.links);
         assert_eq!(decode_trigger_id(bytes).expect("part of a row that was read"), id);
     }
@@ -125,15 +128,18 @@ fn fuzz_keys(bytes: &[u8]) -> bool {
         is_decoded = true;
         assert_eq!(keys::fire_record_time(&keys::fire_record(time)), Some(time));
     }
-    if let Some((visible_until, hash)) = keys::expiry_fields(bytes) {
+    if let Some((visible_until, hash)) = keys::decode_expiry_key(bytes) {
         is_decoded = true;
-        assert_eq!(keys::expiry_fields(&keys::expiry(visible_until, hash)), Some((visible_until, hash)));
+        assert_eq!(
+            keys::decode_expiry_key(&keys::ended_trigger_expiry(visible_until, hash)),
+            Some((visible_until, hash))
+        );
     }
     if let (Some(lane), Some(position)) = (keys::lane_of(bytes), keys::position_of(bytes)) {
         is_decoded = true;
         let key = keys::trigger(lane, position);
         assert_eq!((keys::lane_of(&key), keys::position_of(&key)), (Some(lane), Some(position)));
-        assert!(keys::trigger(lane, position.next()) > key || position.next() < position);
+        assert!(keys::trigger(lane, position.next_possible()) > key || position.next_possible() < position);
     }
     if let Some(cursor) = Cursor::from_bytes(bytes) {
         is_decoded = true;
@@ -158,9 +164,9 @@ fn fuzz_entries(bytes: &[u8]) -> bool {
             token_counter: item.token.counter,
         };
         let successes: Vec<Success> = decoded_items.iter().map(success).collect();
-        let decoded_again = run_codec::encode(lane, first.token.epoch, first.token.term, successes.iter());
+        let encoded_again = run_codec::encode(lane, first.token.epoch, first.token.term, successes.iter());
         let decoded_again: Vec<Success> =
-            run_codec::decode(&decoded_again).expect("what was written is read").map(|item| success(&item)).collect();
+            run_codec::decode(&encoded_again).expect("what was written is read").map(|item| success(&item)).collect();
         assert_eq!(decoded_again, successes);
     }
     round_trips(entry, Entry::encode_to_vec, Entry::decode)

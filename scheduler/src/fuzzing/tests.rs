@@ -54,7 +54,14 @@ fn entry_at_level(level: u32, time: u64, kinds: Vec<CommandKind>) -> Bytes {
 
 fn report(id: &str, generation: u64, attempt: u32) -> Option<DeliveryRef> {
     let token = Some(FencingToken { epoch: 1, term: 1, counter: 7 });
-    Some(DeliveryRef { namespace: "shop".into(), id: id.into(), generation, token, attempt, executor: "e-1".into() })
+    Some(DeliveryRef {
+        namespace: "shop".into(),
+        id: id.into(),
+        generation,
+        fencing_token: token,
+        attempt,
+        executor: "e-1".into(),
+    })
 }
 
 /// Returns a log that uses each basic command, in a topic with these settings.
@@ -170,7 +177,7 @@ fn linked_log() -> Vec<u8> {
         })
     };
     let all = [
-        Links { children: Some(ParentOptions { wait_for_dead_letters: true }), ..Links::default() },
+        Links { options_as_parent: Some(ParentOptions { wait_for_dead_letters: true }), ..Links::default() },
         Links { parent: name(0), ..keyed(1, true) },
         Links { parent: name(0), ..keyed(2, false) },
         Links { parent: name(0), ..after(1, false) },

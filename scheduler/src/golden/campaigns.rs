@@ -20,8 +20,8 @@ pub(super) fn rows(golden: &mut Golden) {
     };
     golden.value("campaign", counts, Campaign::to_value, |kept| Campaign::from_value(&kept).unwrap());
     let labels = vec![Label { key: "campaign".into(), value: "봄".into() }];
-    let row = encode_trigger("c", &Trigger { labels, in_campaign: true, ..Trigger::default() });
+    let row = encode_trigger("c", &Trigger { labels, is_counted_in_campaign: true, ..Trigger::default() });
     let kept = Bytes::from(golden.assert_matches_and_read("trigger-in-campaign", &row));
     assert_eq!(decode_campaign_name(&kept), Ok(Some("봄")));
-    assert_eq!(decode_trigger(&kept).unwrap().1.campaign(), Some("봄"));
+    assert_eq!(decode_id_and_trigger(&kept).unwrap().1.campaign(), Some("봄"));
 }

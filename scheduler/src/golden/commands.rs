@@ -8,7 +8,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
         namespace: namespace.clone(),
         id: id.clone(),
         generation: 4_097,
-        token: token(),
+        fencing_token: token(),
         attempt: 2,
         executor: "e-1".into(),
     });
@@ -23,7 +23,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
         labels: vec![Label { key: "kind".into(), value: "gift".into() }],
         priority: 2,
         retry: policy(),
-        skip_when_later_ms: 700,
+        dead_letter_lateness_ms: 700,
         fingerprint: 0x0123_4567_89ab_cdef,
         local_time: local(),
         ..Schedule::default()
@@ -87,7 +87,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
                 generation_deltas: vec![4_096, 1, -2],
                 executors: vec!["e-1".into(), "e-2".into()],
                 executor_counts: vec![2, 1],
-                token: token(),
+                first_fencing_token: token(),
                 token_counter_deltas: vec![1, -9],
                 ids: Bytes::new(),
             }),

@@ -4,8 +4,8 @@ use std::fmt::Debug;
 
 use super::*;
 use crate::record::links::{
-    self, ConcurrencyKey, ConcurrencyKeyMember, Dependency, DependencyEnding, Dependent, FollowUp, FollowUpMoves,
-    ParentRow, QueuedTrigger,
+    self, ConcurrencyKeyMember, ConcurrencyKeyRow, Dependency, Dependent, FollowUp, FollowUpMoves, ParentRow,
+    QueuedTrigger, ResultForDependents,
 };
 use crate::reply::{ChildCounts, TriggerStatus};
 
@@ -36,7 +36,7 @@ pub(super) fn entries(golden: &mut Golden) {
         depends_on: vec!["a".into(), "b".into()],
         ignore_failed_dependencies: true,
         parent: "p".into(),
-        children: CHILDREN,
+        options_as_parent: CHILDREN,
         concurrency: concurrency(),
     };
     let (namespace, id, request) = ("shop".into(), "p".into(), Bytes::from_static(&[7; 16]));
@@ -77,7 +77,7 @@ pub(super) fn new_tables(golden: &mut Golden) {
         ParentRow { namespace: namespace(), id, first_generation, wait_for_dead_letters: true, counts: COUNTS };
     row(golden, "children", parent);
     let (name, holders, head) = ("shop-3".into(), vec![member("a", true)], Some(member("b", false)));
-    let key = ConcurrencyKey {
+    let key = ConcurrencyKeyRow {
         namespace: namespace(),
         name,
         limit: 5,
@@ -87,8 +87,8 @@ pub(super) fn new_tables(golden: &mut Golden) {
         queue_head: head,
     };
     row(golden, "concurrency", key);
-    row(golden, "queue", QueuedTrigger { namespace: namespace(), member: member("b", false) });
-    let ending = DependencyEnding { dependency: dependency(), may_be_requeued: true, dependents: dependents() };
+    row(golden, "queue", QueuedTrigger { namespace: namespace(), trigger: member("b", false) });
+    let ending = ResultForDependents { dependency: dependency(), may_be_requeued: true, dependents: dependents() };
     for (name, moves) in [
         ("follow-up-dependents", FollowUpMoves::PassResultToDependents(Box::new(ending))),
         ("follow-up-parent", FollowUpMoves::FinalizeChildCounts("p".into())),
@@ -107,8 +107,8 @@ pub(super) fn old_tables(golden: &mut Golden) {
         dependencies: vec![dependency(), Dependency::awaited("b".into())],
         ignore_failed_dependencies: true,
         dependents: dependents(),
-        parent: "p".into(),
-        parent_options: CHILDREN,
+        parent_id: "p".into(),
+        options_as_parent: CHILDREN,
         final_child_counts: Some(COUNTS),
         concurrency: concurrency(),
         queue_due_ms: 5_000,
@@ -116,7 +116,12 @@ pub(super) fn old_tables(golden: &mut Golden) {
         relinked_generation: 0,
     };
     let linked = ("c".to_owned(), Trigger { links: Some(Box::new(links)), blocked_ms: 700, ..Trigger::default() });
-    golden.value("trigger-linked", linked, |row| encode_trigger(&row.0, &row.1), |kept| decode_trigger(&kept).unwrap());
+    golden.value(
+        "trigger-linked",
+        linked,
+        |row| encode_trigger(&row.0, &row.1),
+        |kept| decode_id_and_trigger(&kept).unwrap(),
+    );
     let history = EndedTriggerDetails {
         output: Bytes::from_static(b"\x00\xff42"),
         error: "the dependency a was dropped".into(),
@@ -143,14 +148,14 @@ pub(super) fn old_tables(golden: &mut Golden) {
         |kept| decode_ended_details(&kept).unwrap(),
     );
     let mut relinked = links::TriggerLinks { relinked_generation: 4_100, ..Default::default() };
-    relinked.dependents.push(relinked.as_dependent("d"));
+    relinked.dependents.push(relinked.to_dependent_entry("d"));
     row(golden, "links-relinked", relinked);
     let record = IdRecord {
         stage: Stage::Blocked,
         lane: LaneId::new(TopicId(7), Class::Blocked),
         position: position(),
         fingerprint: 8,
-        created: at(1_000),
+        first_scheduled_at: at(1_000),
         visible_until: Timestamp::MIN,
         extras: IdExtras::default(),
     };

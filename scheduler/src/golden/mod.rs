@@ -84,7 +84,7 @@ fn receipt(outcome: u32) -> StoredReceipt {
         decided_ms: 6_000,
         executor: "e-1".into(),
         attempt: 2,
-        token: token(),
+        fencing_token: token(),
     }
 }
 
@@ -94,15 +94,15 @@ fn keys_of_every_table(golden: &mut Golden) {
         ("meta", keys::meta().to_vec()),
         ("topic-name", keys::topic_number_by_name("shop", "mail")),
         ("topic", keys::topic(TopicId(0x0102)).to_vec()),
-        ("lane", keys::lane(lane()).to_vec()),
+        ("lane", keys::lane_marks(lane()).to_vec()),
         ("due", keys::trigger(lane(), position()).to_vec()),
-        ("id", keys::id(hash).to_vec()),
+        ("id", keys::id_record(hash).to_vec()),
         ("run", keys::run(lane(), position().due, 0x0a_bcde, 0x0a_bcdf).to_vec()),
         ("fired", keys::fire_record(position().due).to_vec()),
         ("release", keys::released_range(lane(), position()).to_vec()),
         ("count", keys::due_in_minute_counter(keys::start_of_minute(position().due), lane()).to_vec()),
         ("live", keys::unfinished_counter(lane()).to_vec()),
-        ("ended", keys::expiry(position().due, hash).to_vec()),
+        ("ended", keys::ended_trigger_expiry(position().due, hash).to_vec()),
         ("history", keys::individually_ended_index(lane(), position()).to_vec()),
         ("done", keys::completions_counter(lane()).to_vec()),
     ];
@@ -117,7 +117,7 @@ fn keys_of_every_table(golden: &mut Golden) {
             "count" => {
                 assert_eq!(keys::minute_counter_fields(&kept), Some((keys::start_of_minute(position().due), lane())))
             }
-            "ended" => assert_eq!(keys::expiry_fields(&kept), Some((position().due, hash))),
+            "ended" => assert_eq!(keys::decode_expiry_key(&kept), Some((position().due, hash))),
             "lane" | "live" | "done" => assert_eq!(keys::lane_of(&kept), Some(lane())),
             _ => {}
         }
@@ -125,8 +125,15 @@ fn keys_of_every_table(golden: &mut Golden) {
 }
 
 fn values_of_every_table(golden: &mut Golden) {
-    let sweep = Some(SweepProgress { next_lane_number: 9, oldest_due_ms: 4_000 });
-    let meta = Meta { watermark_ms: 5_000, applied_index: 99, feature_level: 1, epoch: 2, sweep, ..Meta::default() };
+    let sweep = Some(SweepProgress { next_lane_number: 9, oldest_due_seen_ms: 4_000 });
+    let meta = Meta {
+        watermark_ms: 5_000,
+        applied_index: 99,
+        feature_level: 1,
+        epoch: 2,
+        sweep_in_progress: sweep,
+        ..Meta::default()
+    };
     golden.value("meta", meta, Meta::to_value, |kept| Meta::from_value(&kept).unwrap());
     golden.value("topic-name", TopicId(7), |id| encode_topic_id(*id), |kept| decode_topic_id(&kept).unwrap());
     let lanes = Default::default();
@@ -158,9 +165,9 @@ fn values_of_every_table(golden: &mut Golden) {
         failed_attempts: 3,
         error: "no answer".into(),
         executor: "e-1".into(),
-        token: token(),
-        decided_ms: 6_000,
-        log_index: 99,
+        fencing_token: token(),
+        failure_recorded_ms: 6_000,
+        failure_log_index: 99,
         ..AttemptHistory::default()
     };
     let trigger = Trigger {
@@ -168,7 +175,7 @@ fn values_of_every_table(golden: &mut Golden) {
         payload: Bytes::from_static(b"\x00\xffhello"),
         labels: vec![Label { key: "kind".into(), value: "gift".into() }],
         retry: policy(),
-        skip_when_later_ms: 700,
+        dead_letter_lateness_ms: 700,
         local_time: local(),
         requested_due_plus_one: 4_001,
         created_ms: 1_000,
@@ -177,7 +184,7 @@ fn values_of_every_table(golden: &mut Golden) {
         ..Trigger::default()
     };
     let encode = |row: &(String, Trigger)| encode_trigger(&row.0, &row.1);
-    golden.value("trigger", ("order-1".to_owned(), trigger), encode, |kept| decode_trigger(&kept).unwrap());
+    golden.value("trigger", ("order-1".to_owned(), trigger), encode, |kept| decode_id_and_trigger(&kept).unwrap());
     golden.value(
         "history",
         "order-1".to_owned(),
@@ -185,11 +192,11 @@ fn values_of_every_table(golden: &mut Golden) {
         |kept| decode_trigger_id(&kept).unwrap().to_owned(),
     );
 
-    let remembered = PastRequest {
+    let remembered = PastRequestAndReply {
         request_id: Bytes::from_static(&[7; 16]),
         kind: 3,
         receipt: Some(receipt(0)),
-        ..PastRequest::default()
+        ..PastRequestAndReply::default()
     };
     let extras = IdExtras {
         first_version: Some(FirstVersion { generation: 4_096, due: 4_000 }),
@@ -212,7 +219,7 @@ fn values_of_every_table(golden: &mut Golden) {
             lane: LaneId::new(TopicId(7), class),
             position: position(),
             fingerprint: 0x0123_4567_89ab_cdef,
-            created: at(1_000),
+            first_scheduled_at: at(1_000),
             visible_until: if stage == Stage::Ended { at(9_000) } else { Timestamp::MIN },
             extras: if stage == Stage::Live { IdExtras::default() } else { extras.clone() },
         };
@@ -245,9 +252,9 @@ fn values_of_every_table(golden: &mut Golden) {
 }
 
 fn pauses(golden: &mut Golden) {
-    use crate::command::{Pause, SetNamespace, Skip};
+    use crate::command::{PauseDetails, SetNamespace, SkipToDeadLetters};
     use crate::record::Namespace;
-    let pause = Some(Pause { reason: "wrong product".into(), since: 5_000, api_key_id: "kim".into() });
+    let pause = Some(PauseDetails { reason: "wrong product".into(), since: 5_000, api_key_id: "kim".into() });
     let row = Namespace { namespace: "shop".into(), version: 3, pause: pause.clone(), settings: None, pause_stamp: 0 };
     golden.value("namespace", row, Namespace::to_value, |kept: Bytes| Namespace::from_value(&kept).unwrap());
     let settings = TopicSettings { pause: pause.clone(), lateness_target_ms: 60_000, ..settings() };
@@ -274,7 +281,7 @@ fn pauses(golden: &mut Golden) {
             settings: None,
             pause_stamp: 0,
         }),
-        CommandKind::Skip(Skip { namespace: "shop".into(), id: "a".into(), generation: 4_097 }),
+        CommandKind::Skip(SkipToDeadLetters { namespace: "shop".into(), id: "a".into(), generation: 4_097 }),
     ];
     let entry =
         Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), feature_level: 2 };
@@ -306,8 +313,13 @@ fn conditions(golden: &mut Golden) {
     golden.value("entry-replace-and-transact", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
 
     let traced = ("a".to_owned(), Trigger { traceparent, ..Trigger::default() });
-    golden.value("trigger-traced", traced, |row| encode_trigger(&row.0, &row.1), |kept| decode_trigger(&kept).unwrap());
-    let remembered = PastRequest {
+    golden.value(
+        "trigger-traced",
+        traced,
+        |row| encode_trigger(&row.0, &row.1),
+        |kept| decode_id_and_trigger(&kept).unwrap(),
+    );
+    let remembered = PastRequestAndReply {
         request_id: request,
         kind: 19,
         receipt: Some(receipt(0)),
@@ -325,7 +337,7 @@ fn conditions(golden: &mut Golden) {
         lane: LaneId::new(TopicId(7), Class::Low),
         position: position(),
         fingerprint: 8,
-        created: at(1_000),
+        first_scheduled_at: at(1_000),
         visible_until: Timestamp::MIN,
         extras,
     };
@@ -378,13 +390,18 @@ fn control(golden: &mut Golden) {
 
     let progress = Some(AttemptHistory { snoozes: 3, expired_leases: 2, ..AttemptHistory::default() });
     let row = (id, Trigger { idempotency_generation: 4_096, attempt_history: progress, ..Trigger::default() });
-    golden.value("trigger-snoozed", row, |row| encode_trigger(&row.0, &row.1), |kept| decode_trigger(&kept).unwrap());
+    golden.value(
+        "trigger-snoozed",
+        row,
+        |row| encode_trigger(&row.0, &row.1),
+        |kept| decode_id_and_trigger(&kept).unwrap(),
+    );
     let record = IdRecord {
         stage: Stage::Ended,
         lane: LaneId::new(TopicId(7), Class::Low),
         position: position(),
         fingerprint: 8,
-        created: at(1_000),
+        first_scheduled_at: at(1_000),
         visible_until: at(9_000),
         extras: IdExtras { final_receipt: Some(receipt(6)), is_id_reused: true, ..IdExtras::default() },
     };
@@ -407,7 +424,7 @@ fn shares(golden: &mut Golden) {
         rate,
         executors,
         has_unlisted_executors: true,
-        long_leases_until_ms: 9_000,
+        old_longer_leases_until_ms: 9_000,
     };
     let commands = vec![Command { kind: Some(CommandKind::SetShare(SetShare { topic_id: 7, share: share.clone() })) }];
     let entry = Entry { time: 5_000, commands, feature_level: 3 };
@@ -435,15 +452,15 @@ fn shares(golden: &mut Golden) {
     let state = ShareState {
         settings_version: 4,
         committed_assignment: assignment,
-        slots,
-        rate,
+        concurrency_slots: slots,
+        rate_units: rate,
         has_delivered_since_grant: true,
         has_executor: true,
     };
     let report =
         ShareReport { namespace: namespace.clone(), topic: name.clone(), partition: 2, term: 3, sequence: 9, state };
     golden.value("share-report", report, ShareReport::encode_to_vec, |kept: Bytes| ShareReport::decode(kept).unwrap());
-    let grants = Some(Grants { slots: 1, rate: 3 });
+    let grants = Some(Grants { concurrency_slots: 1, rate_units: 3 });
     let assignment =
         ShareAssignment { namespace, topic: name, partition: 2, settings_version: 4, id: assignment, grants };
     golden.value("share-order", assignment, ShareAssignment::encode_to_vec, |kept: Bytes| {
@@ -452,9 +469,9 @@ fn shares(golden: &mut Golden) {
 }
 
 fn stamps(golden: &mut Golden) {
-    use crate::command::{Pause, SetPause};
+    use crate::command::{PauseDetails, SetPause};
     use crate::record::Namespace;
-    let pause = Some(Pause { reason: "wrong product".into(), since: 5_000, api_key_id: "kim".into() });
+    let pause = Some(PauseDetails { reason: "wrong product".into(), since: 5_000, api_key_id: "kim".into() });
     let row = Namespace { namespace: "shop".into(), version: 4, pause_stamp: 10_002, ..Namespace::default() };
     let settings = Some(TopicSettings { pause_stamp: 10_004, ..settings() });
     let kinds = [
@@ -479,11 +496,11 @@ fn retries(golden: &mut Golden) {
     golden.value("entry-retry-at-once", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
     let progress = Some(AttemptHistory { no_effect: true, ..AttemptHistory::default() });
     let row = (String::from("a"), Trigger { attempt_history: progress, ..Trigger::default() });
-    let decode = |kept: Bytes| decode_trigger(&kept).unwrap();
+    let decode = |kept: Bytes| decode_id_and_trigger(&kept).unwrap();
     golden.value("trigger-without-effect", row, |row| encode_trigger(&row.0, &row.1), decode);
     for (name, class) in [("key-high-retries", Class::HighRetry), ("key-low-retries", Class::LowRetry)] {
         let lane = LaneId::new(TopicId(7), class);
-        golden.value(name, lane, |lane| keys::lane(*lane).to_vec(), |kept: Bytes| keys::lane_of(&kept).unwrap());
+        golden.value(name, lane, |lane| keys::lane_marks(*lane).to_vec(), |kept: Bytes| keys::lane_of(&kept).unwrap());
     }
 }
 
@@ -510,7 +527,7 @@ fn deletions(golden: &mut Golden) {
         lane_marks: Default::default(),
     };
     let mut lowered = Topic { deleted: false, ..topic.clone() };
-    lowered.former_lease_durations.record_change(60_000, 30_000, Timestamp::from_millis(5_000));
+    lowered.former_lease_durations.record_if_shortened(60_000, 30_000, Timestamp::from_millis(5_000));
     golden.value("topic-with-former-lease", lowered, Topic::encode, |kept| Topic::decode(id, &kept).unwrap());
     golden.value("topic-deleted", topic, Topic::encode, |kept| Topic::decode(id, &kept).unwrap());
     golden.assert_matches_and_read("key-deleted-version", &keys::highest_deleted_topic_version());

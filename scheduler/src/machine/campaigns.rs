@@ -3,9 +3,9 @@
 //! One entry often changes many triggers of one campaign. So commands only collect their changes, and the entry writes
 //! each campaign's row once, at its end.
 //!
-//! Only triggers with [`in_campaign`](Trigger::in_campaign) are counted, which feature levels below 4 never set.
-//! Finding the campaign costs a read of the trigger row, which a completion does not otherwise need. A counter for each
-//! topic lets topics without campaigns skip that read.
+//! Only triggers with [`is_counted_in_campaign`](Trigger::is_counted_in_campaign) are counted, which feature levels
+//! below 4 never set. Finding the campaign costs a read of the trigger row, which a completion does not otherwise need.
+//! A counter for each topic lets topics without campaigns skip that read.
 
 use std::rc::Rc;
 
@@ -25,9 +25,9 @@ use super::PartitionWriter;
 
 /// One of the counts of a [`Campaign`].
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum CampaignCount {
+pub(super) enum CampaignCounterKind {
     /// Neither ended nor a dead letter.
-    Unfinished,
+    Waiting,
     /// A dead letter, which can still be requeued.
     Dead,
     Completed,
@@ -36,23 +36,23 @@ pub(super) enum CampaignCount {
     Cancelled,
 }
 
-impl CampaignCount {
+impl CampaignCounterKind {
     /// Returns the count to which a trigger belongs after it has ended with this outcome.
-    pub fn after_outcome(outcome: TriggerStatus) -> CampaignCount {
+    pub fn after_outcome(outcome: TriggerStatus) -> CampaignCounterKind {
         match outcome {
-            TriggerStatus::Completed => CampaignCount::Completed,
-            TriggerStatus::DeadLettered => CampaignCount::Dropped,
-            _ => CampaignCount::Cancelled,
+            TriggerStatus::Completed => CampaignCounterKind::Completed,
+            TriggerStatus::DeadLettered => CampaignCounterKind::Dropped,
+            _ => CampaignCounterKind::Cancelled,
         }
     }
 
     fn field_in(self, campaign: &mut Campaign) -> &mut u64 {
         match self {
-            CampaignCount::Unfinished => &mut campaign.waiting,
-            CampaignCount::Dead => &mut campaign.dead,
-            CampaignCount::Completed => &mut campaign.completed,
-            CampaignCount::Dropped => &mut campaign.dropped_dead_letters,
-            CampaignCount::Cancelled => &mut campaign.cancelled,
+            CampaignCounterKind::Waiting => &mut campaign.waiting,
+            CampaignCounterKind::Dead => &mut campaign.dead,
+            CampaignCounterKind::Completed => &mut campaign.completed,
+            CampaignCounterKind::Dropped => &mut campaign.dropped_dead_letters,
+            CampaignCounterKind::Cancelled => &mut campaign.cancelled,
         }
     }
 }
@@ -60,8 +60,8 @@ impl CampaignCount {
 /// The move of one trigger between counts. `None` means outside the campaign.
 struct CountChange {
     campaign: CampaignId,
-    from: Option<CampaignCount>,
-    to: Option<CampaignCount>,
+    from: Option<CampaignCounterKind>,
+    to: Option<CampaignCounterKind>,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -85,35 +85,36 @@ impl CampaignChanges {
 
     /// Moves a trigger between the counts of its campaign, if it has one. `from` is `None` if it is not counted yet.
     #[inline]
-    pub fn recount_trigger(
+    pub fn move_between_counts(
         &mut self,
         cache: &mut ApplyCache,
         lane: LaneId,
         trigger: &Trigger,
-        from: Option<CampaignCount>,
-        to: CampaignCount,
+        from: Option<CampaignCounterKind>,
+        to: CampaignCounterKind,
     ) {
         if let Some(name) = trigger.campaign() {
-            self.recount_in_campaign(cache, lane.topic(), name, from, Some(to));
+            self.move_between_counts_by_name(cache, lane.topic(), name, from, Some(to));
         }
     }
 
     /// Like [`move_between_counts`](Self::move_between_counts), but reads the campaign from the trigger's row. Call it
     /// before that row is removed. `to` is `None` if the trigger leaves the campaign.
     #[inline]
-    pub fn recount_stored_trigger(
+    pub fn move_stored_between_counts(
         &mut self,
         partition: &mut PartitionWriter<'_, '_>,
         record: &IdRecord,
-        to: Option<CampaignCount>,
+        to: Option<CampaignCounterKind>,
     ) -> Result<(), StoreError> {
         if !partition.cache.may_have_campaigns(record.lane.topic()) {
             return Ok(());
         }
         let row = trigger_state::read_encoded_row(partition.buffered_store, record.lane, record.position)?;
         if let Some(name) = decode_campaign_name(&row)? {
-            let from = if record.stage == Stage::Dead { CampaignCount::Dead } else { CampaignCount::Unfinished };
-            self.recount_in_campaign(partition.cache, record.lane.topic(), name, Some(from), to);
+            let from =
+                if record.stage == Stage::Dead { CampaignCounterKind::Dead } else { CampaignCounterKind::Waiting };
+            self.move_between_counts_by_name(partition.cache, record.lane.topic(), name, Some(from), to);
         }
         Ok(())
     }
@@ -127,26 +128,26 @@ impl CampaignChanges {
     ) -> Result<(), StoreError> {
         sparse::visit_triggers_at_positions(store, lane, positions, |_, _, row| {
             if let Some(name) = decode_campaign_name(row)? {
-                self.push(lane.topic(), name, Some(CampaignCount::Unfinished), Some(CampaignCount::Completed));
+                self.push(lane.topic(), name, Some(CampaignCounterKind::Waiting), Some(CampaignCounterKind::Completed));
             }
             Ok(())
         })
     }
 
     /// Moves one trigger between the counts of the campaign with this name.
-    pub fn recount_in_campaign(
+    pub fn move_between_counts_by_name(
         &mut self,
         cache: &mut ApplyCache,
         topic: TopicId,
         name: &str,
-        from: Option<CampaignCount>,
-        to: Option<CampaignCount>,
+        from: Option<CampaignCounterKind>,
+        to: Option<CampaignCounterKind>,
     ) {
         cache.mark_may_have_campaigns(topic);
         self.push(topic, name, from, to);
     }
 
-    fn push(&mut self, topic: TopicId, name: &str, from: Option<CampaignCount>, to: Option<CampaignCount>) {
+    fn push(&mut self, topic: TopicId, name: &str, from: Option<CampaignCounterKind>, to: Option<CampaignCounterKind>) {
         // Consecutive changes usually have the same campaign, so they share one allocation of its name.
         let same_name = self.0.last().map(|last| &last.campaign.name).filter(|last| ***last == *name);
         let name = same_name.map_or_else(|| name.into(), Rc::clone);
@@ -174,7 +175,7 @@ fn store_campaign(partition: &mut PartitionWriter<'_, '_>, changes: &[CountChang
     }
     let new_campaign = Campaign { created_ms: partition.now.as_millis(), ..Campaign::default() };
     let mut campaign = stored.filter(|stored| stored.is_within_retention(partition.now)).unwrap_or(new_campaign);
-    let unfinished_before = campaign.unfinished();
+    let unfinished_before = campaign.waiting_or_dead();
     for change in changes {
         for (count, delta) in [(change.from, -1), (change.to, 1)] {
             if let Some(count) = count.map(|count| count.field_in(&mut campaign)) {
@@ -182,10 +183,10 @@ fn store_campaign(partition: &mut PartitionWriter<'_, '_>, changes: &[CountChang
             }
         }
     }
-    if campaign.unfinished() != unfinished_before {
+    if campaign.waiting_or_dead() != unfinished_before {
         partition.buffered_store.add_to_counter(
             &keys::unfinished_campaign_triggers_counter(*topic_id),
-            campaign.unfinished().wrapping_sub(unfinished_before) as i64,
+            campaign.waiting_or_dead().wrapping_sub(unfinished_before) as i64,
         );
     }
     if campaign.is_empty() {
@@ -193,7 +194,7 @@ fn store_campaign(partition: &mut PartitionWriter<'_, '_>, changes: &[CountChang
         return Ok(());
     }
     campaign.visible_until = None;
-    if campaign.unfinished() == 0 {
+    if campaign.waiting_or_dead() == 0 {
         let until = trigger_state::visible_until(partition.now, topic.settings.retention_ms);
         campaign.visible_until = Some(until.as_millis());
         partition.buffered_store.put(&keys::campaign_expiry(until, &key), Vec::new());

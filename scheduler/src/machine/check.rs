@@ -37,7 +37,7 @@ pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), 
         // `true`: a trigger may leave fields at 0, to inherit them from its topic.
         retry_policy(policy, true)?;
     }
-    let lateness_max_ms = command.skip_when_later_ms;
+    let lateness_max_ms = command.dead_letter_lateness_ms;
     require(
         lateness_max_ms == 0 || (1_000..=30 * DAY_MS).contains(&lateness_max_ms),
         "late.skip_when_later_than",
@@ -160,11 +160,11 @@ pub(super) fn topic_settings(settings: &TopicSettings) -> Result<(), Refusal> {
 }
 
 /// Validates the part of an outcome that identifies its delivery and its executor.
-pub(super) fn delivery_ref(report: Option<DeliveryRef>) -> Result<DeliveryRef, Refusal> {
-    let report = report.ok_or(Refusal::Invalid { field: "report", expected: "present" })?;
-    require(report.attempt >= 1, "attempt", "counted from 1")?;
-    executor_name(&report.executor)?;
-    Ok(report)
+pub(super) fn delivery_ref(delivery: Option<DeliveryRef>) -> Result<DeliveryRef, Refusal> {
+    let delivery = delivery.ok_or(Refusal::Invalid { field: "report", expected: "present" })?;
+    require(delivery.attempt >= 1, "attempt", "counted from 1")?;
+    executor_name(&delivery.executor)?;
+    Ok(delivery)
 }
 
 pub(super) fn executor_name(name: &str) -> Result<(), Refusal> {

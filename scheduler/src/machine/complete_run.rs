@@ -23,7 +23,7 @@ use crate::lane::{Generation, LaneId, Position};
 use crate::read::sparse;
 use crate::record::{Run, RunGroup, decode_trigger_id};
 use crate::reply::{Effect, FiringEntry, Reply};
-use crate::state::trigger_state::{self, FireRecordReader};
+use crate::state::trigger_state::{self, FiringEntryFinder};
 use crate::store::StoreError;
 use crate::time::Timestamp;
 use crate::upgrade::{LEVEL_0_3, LEVEL_0_5};
@@ -95,7 +95,7 @@ impl RunBuilder {
         for RunGroup { places_in_entry: places, ids, .. } in run.groups_by_firing_entry.drain(groups_before..) {
             for (place, id) in places.into_iter().zip(ids) {
                 let position = Position { due, generation: Generation::new(scheduling_index, place as usize) };
-                partition.push_effect(Effect::Ended { lane, position });
+                partition.push_effect(Effect::FiredRowEndedOrMoved { lane, position });
                 partition.push_effect(Effect::NotifyWatchers { namespace: namespace.clone(), id });
             }
         }
@@ -157,7 +157,7 @@ impl ApplyContext<'_, '_> {
         let namespace: Arc<str> = topic.namespace.as_str().into();
         self.partition.reserve_effects(2 * candidates.len());
 
-        let mut fire_records = FireRecordReader::new(lane);
+        let mut fire_records = FiringEntryFinder::new(lane);
         let mut merged_positions = Vec::with_capacity(candidates.len());
         let mut links_by_position = links_at(self.partition, lane, candidates.iter().map(|success| success.position))?;
         let origins: Vec<_> = candidates.chunk_by(|one, next| origin(one) == origin(next)).collect();
@@ -179,10 +179,10 @@ impl ApplyContext<'_, '_> {
                     continue;
                 };
                 if let Some(links) = links_by_position.remove(&position) {
-                    // A trigger with `parent` is a child, and one with `parent_options` is a parent. Lists find the
-                    // children of a parent by their history rows, which a run does not write. So these triggers end
+                    // A trigger with `parent_id` is a child, and one with `options_as_parent` is a parent. Lists find
+                    // the children of a parent by their history rows, which a run does not write. So these triggers end
                     // individually.
-                    if (!links.parent.is_empty() || links.parent_options.is_some())
+                    if (!links.parent_id.is_empty() || links.options_as_parent.is_some())
                         && self.partition.feature_level >= LEVEL_0_5
                     {
                         // `None`: the hash of the id has not been computed yet.
@@ -214,7 +214,7 @@ fn ids_of_successes<'a>(
     if ids_from_leader.is_empty() {
         return Ok(read_ids(partition, lane, successes)?);
     }
-    let intact_from = partition.cache.no_removals_from(lane);
+    let intact_from = partition.cache.fired_rows_intact_from(lane);
     let reread_count = successes.partition_point(|success| success.position < intact_from);
     let mut ids = read_ids(partition, lane, &successes[..reread_count])?;
     ids.extend(ids_from_leader[reread_count..].iter().map(|id| Some(Cow::Borrowed(*id))));
@@ -271,7 +271,7 @@ fn individual_completion(namespace: &str, id: &str, success: &DecodedSuccess<'_>
         namespace: namespace.to_owned(),
         id: id.to_owned(),
         generation: success.position.generation.number(),
-        token: Some(success.token),
+        fencing_token: Some(success.token),
         attempt: 1,
         executor: success.executor.to_owned(),
     };

@@ -42,7 +42,7 @@ impl<'s, 'o> ApplyContext<'s, 'o> {
     }
 
     /// Runs one command. A rejection undoes its changes, and becomes its reply. An error is the reason for a halt.
-    pub(super) fn atomically(
+    pub(super) fn run_command_atomically(
         &mut self,
         command: impl FnOnce(&mut Self) -> Result<Reply, CommandError>,
     ) -> Result<Reply, String> {

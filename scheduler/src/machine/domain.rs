@@ -188,7 +188,7 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     }
 
     /// Replaces a trigger that has not fired. It never creates one.
-    pub fn replace(&mut self, command: Schedule) -> CommandResult {
+    pub fn replace_unfired_trigger(&mut self, command: Schedule) -> CommandResult {
         self.with_next_generation(|context| context.replace(command))
     }
 
@@ -246,7 +246,7 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
 /// Checks that a key belongs to the domains and not to the scheduler's tables.
 fn require_domain_key(key: &[u8]) -> Result<(), DomainError> {
     match key.first() {
-        Some(&tag) if tag >= keys::FIRST_DOMAIN_TAG => Ok(()),
+        Some(&tag) if tag >= keys::FIRST_DOMAIN_TABLE_TAG => Ok(()),
         tag => Err(DomainError::Halt(format!("a business domain used the reserved table tag {tag:?}"))),
     }
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use crate::command::LocalTime;
 use crate::keys::IdHash;
-use crate::record::{IdExtras, IdRecord, PastRequest, StoredReceipt, corrupt_row_error};
+use crate::record::{IdExtras, IdRecord, PastRequestAndReply, StoredReceipt, corrupt_row_error};
 use crate::reply::{Receipt, Refusal, Reply};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
@@ -55,7 +55,7 @@ pub(crate) struct OriginalReply {
 }
 
 impl OriginalReply {
-    pub fn from_past_request(past_request: &PastRequest) -> Result<OriginalReply, CommandError> {
+    pub fn from_past_request(past_request: &PastRequestAndReply) -> Result<OriginalReply, CommandError> {
         let stored = past_request.receipt.as_ref().ok_or_else(|| corrupt_row_error("id"))?;
         Ok(OriginalReply { receipt: stored.to_receipt()?, trigger_existed: past_request.trigger_existed })
     }
@@ -84,19 +84,19 @@ fn uuid_time(request_id: &[u8]) -> Option<Timestamp> {
 }
 
 /// Returns the time at which a request was applied.
-fn applied_at(past_request: &PastRequest) -> Timestamp {
+fn applied_at(past_request: &PastRequestAndReply) -> Timestamp {
     Timestamp::from_millis(
         past_request.receipt.as_ref().map_or(0, |receipt| receipt.decided_ms).max(past_request.applied_ms),
     )
 }
 
-fn is_past_window(past_request: &PastRequest, now: Timestamp) -> bool {
+fn is_past_window(past_request: &PastRequestAndReply, now: Timestamp) -> bool {
     let window_start = uuid_time(&past_request.request_id).unwrap_or_else(|| applied_at(past_request));
-    now.since(window_start) > REQUEST_ID_RETENTION
+    now.saturating_since(window_start) > REQUEST_ID_RETENTION
 }
 
 /// Returns whether a command with this request id would count as a duplicate for the trigger at `now`.
-pub fn remembers_request(
+pub fn is_duplicate_request_id(
     store: &dyn Read,
     namespace: &str,
     id: &str,
@@ -124,7 +124,7 @@ impl DeduplicationWindow {
     pub(super) fn reject_malformed_or_too_old(&self, request_id: &[u8]) -> Result<(), CommandError> {
         match uuid_time(request_id) {
             _ if request_id.is_empty() => Ok(()),
-            Some(time) if self.now.since(time) > REQUEST_ID_RETENTION => Err(request_too_old()),
+            Some(time) if self.now.saturating_since(time) > REQUEST_ID_RETENTION => Err(request_too_old()),
             Some(_) => Ok(()),
             None if self.feature_level < LEVEL_0_2 => {
                 let expected = "a UUIDv7; others are taken once every node of the cluster runs the newer version";
@@ -173,7 +173,13 @@ impl DeduplicationWindow {
     }
 
     /// Stores the reply to a request, evicting the oldest one if necessary.
-    pub(super) fn remember(&self, extras: &mut IdExtras, request_id: &Bytes, kind: RequestKind, receipt: &Receipt) {
+    pub(super) fn store_reply_for_retries(
+        &self,
+        extras: &mut IdExtras,
+        request_id: &Bytes,
+        kind: RequestKind,
+        receipt: &Receipt,
+    ) {
         if request_id.is_empty() {
             return;
         }
@@ -191,11 +197,16 @@ impl DeduplicationWindow {
         let receipt = Some(StoredReceipt::from(receipt));
         // Copied, because the command's bytes share the memory of the whole entry.
         let request_id = Bytes::copy_from_slice(request_id);
-        extras.recent_requests.push(PastRequest { request_id, kind: kind as u32, receipt, ..PastRequest::default() });
+        extras.recent_requests.push(PastRequestAndReply {
+            request_id,
+            kind: kind as u32,
+            receipt,
+            ..PastRequestAndReply::default()
+        });
     }
 
     /// Returns whether the deduplication window of this request has passed.
-    fn has_expired(&self, past_request: &PastRequest) -> bool {
+    fn has_expired(&self, past_request: &PastRequestAndReply) -> bool {
         self.feature_level >= LEVEL_0_2 && is_past_window(past_request, self.now)
     }
 }
@@ -220,7 +231,7 @@ impl ApplyContext<'_, '_> {
             other => return Err(CommandError::Halt(format!("{other:?} is not a reply about one trigger"))),
         };
         let mut record = IdRecord::load(self.partition.buffered_store, hash)?.ok_or_else(|| corrupt_row_error("id"))?;
-        self.deduplication_window.remember(&mut record.extras, request_id, kind, receipt);
+        self.deduplication_window.store_reply_for_retries(&mut record.extras, request_id, kind, receipt);
         if let Some(newest) = record.extras.recent_requests.last_mut() {
             newest.fingerprint = fingerprint;
             newest.trigger_existed = trigger_existed;

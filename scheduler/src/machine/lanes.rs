@@ -34,12 +34,12 @@ pub(super) fn raise_floor(partition: &mut PartitionWriter<'_, '_>, command: Rais
     if lane.class() == Class::Dead {
         return Err(invalid("lane", "one that is delivered"));
     }
-    let floor = Position::from_numbers(command.due, command.generation);
+    let floor = Position::from_due_ms_and_generation(command.due, command.generation);
     if floor <= marks.floor {
         return Ok(Reply::Done);
     }
     // Later commands must be able to insert rows at or after the floor.
-    if floor > partition.current_position() {
+    if floor > partition.position_if_due_now() {
         return Err(invalid("due", "not after the watermark"));
     }
     let must_check = !injected_bugs::is_enabled(Bug::RaisesFloorTooFar);
@@ -47,7 +47,7 @@ pub(super) fn raise_floor(partition: &mut PartitionWriter<'_, '_>, command: Rais
         return Err(invalid("due", "behind at most 100,000 rows, all of them ended"));
     }
     partition.buffered_store.delete_range(&keys::trigger(lane, marks.floor), &keys::trigger(lane, floor));
-    // Also delete the rows that `record_release` wrote for these positions.
+    // Also delete the rows that `record_firing_of_held_back` wrote for these positions.
     if read::has_key_between(
         partition.buffered_store,
         &keys::released_range(lane, Position::MIN),
@@ -72,22 +72,24 @@ pub(super) fn clear_completed_above_floor(
     if !lane.class().is_first_attempt() {
         return Err(invalid("lane", "of first attempts"));
     }
-    let from = Position::from_numbers(command.from_due, command.from_generation).max(marks.floor);
-    let to = Position::from_numbers(command.due, command.generation);
-    if to > partition.current_position() {
+    let from = Position::from_due_ms_and_generation(command.from_due, command.from_generation).max(marks.floor);
+    let to = Position::from_due_ms_and_generation(command.due, command.generation);
+    if to > partition.position_if_due_now() {
         return Err(invalid("due", "not after the watermark"));
     }
     let positions_if_within_limit = read::positions_between(partition.buffered_store, lane, from, to, FLOOR_ROWS_MAX)?;
     let rows = positions_if_within_limit.ok_or_else(|| invalid("due", "behind at most 100,000 rows"))?;
-    let is_completed = read::completed_in_run_flags(partition.buffered_store, lane, &rows)?;
+    let is_completed = read::which_completed_in_runs(partition.buffered_store, lane, &rows)?;
     let rows: Vec<_> = rows.into_iter().zip(is_completed).collect();
     for stretch in rows.chunk_by(|(_, is_completed), (_, next)| is_completed == next) {
         let (first, is_completed) = stretch[0];
         let (last, _) = stretch[stretch.len() - 1];
         if is_completed && stretch.len() >= command.consecutive_rows_min as usize {
-            partition.buffered_store.delete_range(&keys::trigger(lane, first), &keys::trigger(lane, last.next()));
+            partition
+                .buffered_store
+                .delete_range(&keys::trigger(lane, first), &keys::trigger(lane, last.next_possible()));
             // The cache tracks how far due rows have been removed from each lane.
-            partition.cache.record_removal_before(lane, last.next());
+            partition.cache.record_removal_before(lane, last.next_possible());
         }
     }
     Ok(Reply::Done)
@@ -106,16 +108,17 @@ pub(super) fn advance_released_mark(
         return Err(invalid("due", "not after the watermark"));
     }
     // Stop at this point of the log, so that triggers created later in this millisecond are not released.
-    let new_mark = Position::from_numbers(command.due, command.generation).min(partition.current_position());
+    let new_mark =
+        Position::from_due_ms_and_generation(command.due, command.generation).min(partition.position_if_due_now());
     if new_mark > old_mark {
-        record_release(partition, lane, old_mark, new_mark);
+        record_firing_of_held_back(partition, lane, old_mark, new_mark);
         partition.set_lane_marks(lane, LaneMarks { released: Some(new_mark), ..marks });
     }
     Ok(Reply::Done)
 }
 
 /// Records that this entry fired the held-back positions after `old_mark`, up to and including `new_mark`.
-pub(super) fn record_release(
+pub(super) fn record_firing_of_held_back(
     partition: &mut PartitionWriter<'_, '_>,
     lane: LaneId,
     old_mark: Position,
@@ -125,6 +128,6 @@ pub(super) fn record_release(
     if !lane.class().is_retry() {
         let fired = FiringEntry { time: partition.now, index: partition.log_index };
         partition.buffered_store.put(&keys::released_range(lane, new_mark), encode_released_range(old_mark, fired));
-        partition.cache.mark_may_have_releases(lane);
+        partition.cache.mark_may_have_released_ranges(lane);
     }
 }

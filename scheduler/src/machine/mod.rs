@@ -51,10 +51,10 @@ use writer::PartitionWriter;
 
 pub use crate::time::SCHEDULING_HORIZON;
 pub use crate::upgrade::FEATURE_LEVEL;
-pub use idempotency::remembers_request;
+pub use idempotency::is_duplicate_request_id;
 pub(crate) use topics::limits::topic_numbers_max;
 pub use topics::limits::{
-    NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED_PER_NAMESPACE, TOPICS_SHARED_MAX,
+    NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_PER_PARTITION_SOFT_MAX, TOPICS_RESERVED_PER_NAMESPACE,
     check_limits_for_new_topic,
 };
 
@@ -230,7 +230,7 @@ impl<D: Domain> Machine<D> {
         let old_watermark = self.meta.watermark();
         let now = self.validate_entry(index, &entry)?;
         self.advance_to_entry(index, now, entry.feature_level, overlay).map_err(halt_reason)?;
-        self.cache.id_filter.continue_rebuild(commands.len(), &*overlay).map_err(halt_reason)?;
+        self.cache.used_id_filter.continue_rebuild(commands.len(), &*overlay).map_err(halt_reason)?;
         let id_hashes = prefetch(&self.domain, &self.cache, &commands, overlay).map_err(halt_reason)?;
 
         let level = self.feature_level();
@@ -247,7 +247,7 @@ impl<D: Domain> Machine<D> {
         self.topics.commit();
         overlay.put(&keys::meta(), self.meta.to_value());
         // `stored_follow_ups_end` returns to 0 when no follow-up is left.
-        let has_unfinished_work = self.meta.sweep.is_some() || self.meta.stored_follow_ups_end > 0;
+        let has_unfinished_work = self.meta.sweep_in_progress.is_some() || self.meta.stored_follow_ups_end > 0;
         Ok(ApplyOutput { index, watermark: now, feature_level: level, replies, effects, has_unfinished_work })
     }
 
@@ -347,7 +347,7 @@ fn apply_commands(
         let Some(kind) = command.kind else {
             return Err(format!("command {number} is of a kind this build does not know"));
         };
-        let reply = context.atomically(|context| apply_command(domain, context, kind, hash));
+        let reply = context.run_command_atomically(|context| apply_command(domain, context, kind, hash));
         replies.push(reply.map_err(|reason| format!("command {number}: {reason}"))?);
     }
     Ok(replies)
@@ -364,7 +364,7 @@ fn undecodable(error: prost::DecodeError) -> String {
 /// The behaviour of the test-only next level: it stores the index of the latest entry in an extra row.
 fn apply_test_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
     if level > FEATURE_LEVEL {
-        overlay.put(&[keys::FIRST_DOMAIN_TAG, b'n'], index.to_be_bytes().to_vec());
+        overlay.put(&[keys::FIRST_DOMAIN_TABLE_TAG, b'n'], index.to_be_bytes().to_vec());
     }
 }
 
@@ -380,13 +380,13 @@ fn prefetch(
     let mut hashes = Vec::with_capacity(commands.len());
     for command in commands {
         let hash = match command {
-            DecodedCommand::Fast(schedule) => Some(schedule.hash),
+            DecodedCommand::Fast(schedule) => Some(schedule.id_hash),
             DecodedCommand::General(command) => collect_expected_reads(domain, command, &mut keys),
         };
         if let Some(hash) = hash
-            && !cache.id_filter.is_certainly_unused(hash)
+            && !cache.used_id_filter.is_certainly_unused(hash)
         {
-            keys.push(keys::id(hash).to_vec());
+            keys.push(keys::id_record(hash).to_vec());
         }
         hashes.push(hash);
     }
@@ -478,7 +478,7 @@ fn apply_command(
         // An operator dead-letters a trigger that is due in a paused topic.
         CommandKind::Skip(command) if context.partition.feature_level >= LEVEL_0_2 => {
             let namespace_and_id = Some((command.namespace.clone(), command.id.clone()));
-            let reply = context.skip(command)?;
+            let reply = context.skip_to_dead_letters(command)?;
             notify_if_dead_lettered(domain, context, namespace_and_id, reply)
         }
         CommandKind::Transact(command) if context.partition.feature_level >= LEVEL_0_2 => context.transact(command),

@@ -36,7 +36,7 @@ pub(super) fn prune_fire_records_between_triggers(
     partition: &mut PartitionWriter<'_, '_>,
     from: Timestamp,
 ) -> Result<Timestamp, StoreError> {
-    if partition.now.since(from) < PRUNE_AGE_MIN {
+    if partition.now.saturating_since(from) < PRUNE_AGE_MIN {
         return Ok(Timestamp::MIN);
     }
     let mut last_kept_record = first_fire_time_from(partition, from)?;

@@ -16,11 +16,11 @@ pub fn effective_policy(trigger: Option<&RetryPolicy>, topic: &RetryPolicy, feat
     let Some(own) = trigger else { return *topic };
     let inherit_u64 = |own: u64, topic: u64| if own == 0 { topic } else { own };
     let inherit_u32 = |own: u32, topic: u32| if own == 0 { topic } else { own };
-    let inherited_max_floor_ms = if feature_level >= LEVEL_0_5 { own.initial_backoff_ms } else { 0 };
+    let inherited_max_at_least_ms = if feature_level >= LEVEL_0_5 { own.initial_backoff_ms } else { 0 };
     RetryPolicy {
         max_attempts: inherit_u32(own.max_attempts, topic.max_attempts),
         initial_backoff_ms: inherit_u64(own.initial_backoff_ms, topic.initial_backoff_ms),
-        max_backoff_ms: inherit_u64(own.max_backoff_ms, topic.max_backoff_ms.max(inherited_max_floor_ms)),
+        max_backoff_ms: inherit_u64(own.max_backoff_ms, topic.max_backoff_ms.max(inherited_max_at_least_ms)),
         multiplier_percent: inherit_u32(own.multiplier_percent, topic.multiplier_percent),
         jitter_percent_plus_one: inherit_u32(own.jitter_percent_plus_one, topic.jitter_percent_plus_one),
     }

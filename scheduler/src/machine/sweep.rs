@@ -48,21 +48,22 @@ pub(super) fn continue_sweep(
         );
         // The cache lists the topics with links or campaigns. Forget those in which all such triggers have ended.
         partition.cache.prune_link_and_campaign_topics(partition.buffered_store)?;
-        meta.sweep.get_or_insert(SweepProgress { next_lane_number: 0, oldest_due_ms: partition.now.as_millis() });
+        meta.sweep_in_progress
+            .get_or_insert(SweepProgress { next_lane_number: 0, oldest_due_seen_ms: partition.now.as_millis() });
     }
-    let Some(sweep) = &mut meta.sweep else { return Ok(()) };
+    let Some(sweep) = &mut meta.sweep_in_progress else { return Ok(()) };
     let ids_for_commands = if partition.feature_level >= LEVEL_0_2 { IDS_PER_COMMAND * command_count } else { 0 };
     let ids_done = sweep_ids(partition, IDS_PER_ENTRY.max(ids_for_commands))?;
     let campaigns_done = sweep_campaigns(partition, IDS_PER_ENTRY.max(ids_for_commands))?;
     let lanes_done = sweep_lanes(partition, sweep)?;
     if lanes_done && ids_done && campaigns_done {
-        let oldest_due = Timestamp::from_millis(sweep.oldest_due_ms);
+        let oldest_due = Timestamp::from_millis(sweep.oldest_due_seen_ms);
         partition.buffered_store.delete_range(&keys::fire_record(Timestamp::MIN), &keys::fire_record(oldest_due));
-        meta.sweep = None;
+        meta.sweep_in_progress = None;
         if partition.feature_level >= LEVEL_0_2 {
             // Later fire records are pruned piecemeal. The call returns the time at which the next pass continues.
-            let from = oldest_due.max(Timestamp::from_millis(meta.prune_from_ms));
-            meta.prune_from_ms = prune_fire_records_between_triggers(partition, from)?.as_millis();
+            let from = oldest_due.max(Timestamp::from_millis(meta.prune_fire_records_from_ms));
+            meta.prune_fire_records_from_ms = prune_fire_records_between_triggers(partition, from)?.as_millis();
         }
     }
     Ok(())
@@ -72,16 +73,16 @@ pub(super) fn continue_sweep(
 /// left.
 fn sweep_ids(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool, StoreError> {
     let mut expired_ids: Vec<(Timestamp, IdHash, Vec<u8>)> = Vec::new();
-    let end = keys::expiry(partition.now.next_millisecond(), IdHash([0; 16]));
-    try_scan(partition.buffered_store, &[keys::EXPIRY], &end, |key, value| {
+    let end = keys::ended_trigger_expiry(partition.now.next_millisecond(), IdHash([0; 16]));
+    try_scan(partition.buffered_store, &[keys::ENDED_TRIGGER_EXPIRY], &end, |key, value| {
         // Errors call an expiry row "ended".
-        let (visible_until, hash) = keys::expiry_fields(key).ok_or_else(|| corrupt_row_error("ended"))?;
+        let (visible_until, hash) = keys::decode_expiry_key(key).ok_or_else(|| corrupt_row_error("ended"))?;
         expired_ids.push((visible_until, hash, value.to_vec()));
         Ok(break_if(expired_ids.len() == max))
     })?;
     let is_finished = expired_ids.len() < max;
     for (visible_until, hash, ended_index_key) in expired_ids {
-        partition.buffered_store.delete(&keys::expiry(visible_until, hash));
+        partition.buffered_store.delete(&keys::ended_trigger_expiry(visible_until, hash));
         // The expiry row may hold the key of an index row, by which lists find the ended trigger.
         if ended_index_key.first() == Some(&keys::INDIVIDUALLY_ENDED_INDEX) {
             partition.buffered_store.delete(&ended_index_key);
@@ -91,7 +92,7 @@ fn sweep_ids(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool
             && record.stage == Stage::Ended
             && record.visible_until == visible_until
         {
-            partition.buffered_store.delete(&keys::id(hash));
+            partition.buffered_store.delete(&keys::id_record(hash));
         }
     }
     Ok(is_finished)
@@ -111,7 +112,7 @@ fn sweep_lanes(partition: &mut PartitionWriter<'_, '_>, sweep: &mut SweepProgres
             budget = budget.saturating_sub(update_idle_and_deleted_flags(partition, lane.topic())? * SEEK_COST);
         }
         if let Some(due) = first_due_time_from(partition, lane, Timestamp::MIN)? {
-            sweep.oldest_due_ms = sweep.oldest_due_ms.min(due.as_millis());
+            sweep.oldest_due_seen_ms = sweep.oldest_due_seen_ms.min(due.as_millis());
         }
         if !sweep_runs(partition, lane, &mut budget)? {
             return Ok(false);
@@ -175,12 +176,12 @@ fn sweep_runs(partition: &mut PartitionWriter<'_, '_>, lane: LaneId, budget: &mu
         *budget -= 1;
         Ok(ControlFlow::Continue(()))
     })?;
-    let forgotten = stopped_at.unwrap_or(end);
-    if forgotten > marks.retention_floor {
+    let new_retention_floor = stopped_at.unwrap_or(end);
+    if new_retention_floor > marks.retention_floor {
         if expired_runs > 0 {
-            partition.buffered_store.delete_range(&from, &keys::first_run_key_for(lane, forgotten));
+            partition.buffered_store.delete_range(&from, &keys::first_run_key_for(lane, new_retention_floor));
         }
-        partition.set_lane_marks(lane, LaneMarks { retention_floor: forgotten, ..marks });
+        partition.set_lane_marks(lane, LaneMarks { retention_floor: new_retention_floor, ..marks });
     }
     Ok(is_finished)
 }

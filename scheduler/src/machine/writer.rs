@@ -32,7 +32,7 @@ pub(crate) struct PartitionWriter<'s, 'o> {
     effects: &'s mut Vec<Effect>,
     /// The number within the entry that a generation created now gets. See [`Generation::place_in_entry`].
     place_in_entry: usize,
-    next_place: usize,
+    next_place_in_entry: usize,
     /// The number of commands after the current one. Each needs one of the entry's generations.
     commands_left: usize,
 }
@@ -43,12 +43,12 @@ pub(crate) struct Savepoint {
     /// The result of `Topics::savepoint`.
     topics: usize,
     effect_count: usize,
-    next_place: usize,
+    next_place_in_entry: usize,
 }
 
 /// The result of looking up an id: its row, and the present state of its trigger.
 pub(crate) struct IdRecordWithState {
-    pub hash: IdHash,
+    pub id_hash: IdHash,
     pub record: IdRecord,
     pub state: TriggerState,
 }
@@ -72,24 +72,24 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
             feature_level,
             effects,
             place_in_entry: 0,
-            next_place: 0,
+            next_place_in_entry: 0,
             commands_left: 0,
         }
     }
 
     /// Gives the next command its generation.
     pub(super) fn begin_command(&mut self, commands_left: usize) {
-        self.place_in_entry = self.next_place;
-        self.next_place += 1;
+        self.place_in_entry = self.next_place_in_entry;
+        self.next_place_in_entry += 1;
         self.commands_left = commands_left;
     }
 
     /// Moves to a new generation, for a further trigger of the same command. Returns false if the entry has none left.
     pub(crate) fn try_advance_generation(&mut self) -> bool {
-        let has_room = self.next_place + self.commands_left < Generation::GENERATIONS_PER_ENTRY_MAX;
+        let has_room = self.next_place_in_entry + self.commands_left < Generation::GENERATIONS_PER_ENTRY_MAX;
         if has_room {
-            self.place_in_entry = self.next_place;
-            self.next_place += 1;
+            self.place_in_entry = self.next_place_in_entry;
+            self.next_place_in_entry += 1;
         }
         has_room
     }
@@ -101,7 +101,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
 
     /// Returns the position of a trigger that this command would create, due now. It is after every trigger that was
     /// due so far.
-    pub(super) fn current_position(&self) -> Position {
+    pub(super) fn position_if_due_now(&self) -> Position {
         Position { due: self.now, generation: self.command_generation() }
     }
 
@@ -110,7 +110,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
             buffered_store: self.buffered_store.savepoint(),
             topics: self.topics.savepoint(),
             effect_count: self.effects.len(),
-            next_place: self.next_place,
+            next_place_in_entry: self.next_place_in_entry,
         }
     }
 
@@ -118,7 +118,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         self.buffered_store.rollback(savepoint.buffered_store);
         self.topics.rollback(savepoint.topics);
         self.effects.truncate(savepoint.effect_count);
-        self.next_place = savepoint.next_place;
+        self.next_place_in_entry = savepoint.next_place_in_entry;
     }
 
     /// Keeps the changes since the savepoint.
@@ -144,23 +144,23 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
     }
 
     pub(super) fn set_lane_marks(&mut self, lane: LaneId, marks: LaneMarks) {
-        self.buffered_store.put(&keys::lane(lane), marks.encode());
+        self.buffered_store.put(&keys::lane_marks(lane), marks.encode());
         self.topics.change(lane.topic(), |topic| topic.lane_marks[lane.class() as usize] = marks);
-        self.push_effect(Effect::LaneChanged { lane });
+        self.push_effect(Effect::LaneOrTopicChanged { lane });
     }
 
     /// Returns an id's row and its trigger's state, or `None` if the id does not exist or its retention has passed.
     pub(super) fn look_up_id(&self, hash: IdHash) -> Result<Option<IdRecordWithState>, StoreError> {
-        if self.cache.id_filter.is_certainly_unused(hash) {
+        if self.cache.used_id_filter.is_certainly_unused(hash) {
             return Ok(None);
         }
-        self.decode_lookup(hash, self.buffered_store.get(&keys::id(hash))?)
+        self.decode_lookup(hash, self.buffered_store.get(&keys::id_record(hash))?)
     }
 
     /// Like [`look_up_id`](Self::look_up_id), for an id that cannot have been used before this entry. It reads only the
     /// overlay.
     pub(super) fn look_up_id_in_overlay(&self, hash: IdHash) -> Result<Option<IdRecordWithState>, StoreError> {
-        self.decode_lookup(hash, self.buffered_store.buffered_value(&keys::id(hash)))
+        self.decode_lookup(hash, self.buffered_store.buffered_value(&keys::id_record(hash)))
     }
 
     fn decode_lookup(&self, hash: IdHash, value: Option<Bytes>) -> Result<Option<IdRecordWithState>, StoreError> {
@@ -172,7 +172,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
             cache: Some(self.cache),
         };
         let state = trigger_state::state_if_retained(self.buffered_store, partition, &record)?;
-        Ok(state.map(|state| IdRecordWithState { hash, record, state }))
+        Ok(state.map(|state| IdRecordWithState { id_hash: hash, record, state }))
     }
 
     /// Returns the trigger with this id, or rejects the command with `NotFound`.
@@ -191,12 +191,12 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         Ok(self.look_up_id(IdHash::of(namespace, id))?.is_some_and(|lookup| matches!(lookup.state, TriggerState::Dead)))
     }
 
-    pub(super) fn current_receipt(&self, lookup: &IdRecordWithState) -> Result<Receipt, StoreError> {
-        trigger_state::current_receipt(self.buffered_store, &lookup.record, &lookup.state)
+    pub(super) fn receipt_of_current_state(&self, lookup: &IdRecordWithState) -> Result<Receipt, StoreError> {
+        trigger_state::receipt_of_current_state(self.buffered_store, &lookup.record, &lookup.state)
     }
 
     /// Reads the id and the content of the trigger that an id row points to.
-    pub(super) fn read_trigger(&self, record: &IdRecord) -> Result<(String, Trigger), StoreError> {
+    pub(super) fn read_id_and_trigger(&self, record: &IdRecord) -> Result<(String, Trigger), StoreError> {
         trigger_state::read_row(self.buffered_store, record.lane, record.position)
     }
 
@@ -213,7 +213,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
             self.buffered_store
                 .add_to_counter(&keys::due_in_minute_counter(keys::start_of_minute(position.due), lane), 1);
         }
-        self.push_effect(Effect::Inserted { lane, position });
+        self.push_effect(Effect::RowInserted { lane, position });
     }
 
     /// Removes a trigger's row from its lane, and updates the counters.
@@ -226,20 +226,24 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
                 .add_to_counter(&keys::due_in_minute_counter(keys::start_of_minute(position.due), lane), -1);
         }
         if position.due <= self.now {
-            self.cache.record_removal_before(lane, position.next());
+            self.cache.record_removal_before(lane, position.next_possible());
         }
         let has_fired = lane.class() != Class::Blocked && self.topics.lane_marks(lane).has_fired(position, self.now);
-        self.push_effect(if has_fired { Effect::Ended { lane, position } } else { Effect::Removed { lane, position } });
+        self.push_effect(if has_fired {
+            Effect::FiredRowEndedOrMoved { lane, position }
+        } else {
+            Effect::UnfiredRowRemoved { lane, position }
+        });
     }
 
     pub(super) fn put_id_record(&mut self, hash: IdHash, record: &IdRecord) {
-        self.cache.id_filter.insert(hash);
-        self.buffered_store.put(&keys::id(hash), record.encode());
+        self.cache.used_id_filter.insert(hash);
+        self.buffered_store.put(&keys::id_record(hash), record.encode());
     }
 
     /// Writes the history row of a trigger that ended individually, outside a run, and the expiry row by which the
     /// sweep deletes it at `until`.
-    pub(super) fn put_history(
+    pub(super) fn put_history_and_expiry(
         &mut self,
         hash: IdHash,
         row: Vec<u8>,
@@ -248,13 +252,14 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         until: Timestamp,
     ) {
         self.buffered_store.put(&keys::individually_ended_index(lane, position), row);
-        self.buffered_store.put(&keys::expiry(until, hash), keys::individually_ended_index(lane, position).to_vec());
+        self.buffered_store
+            .put(&keys::ended_trigger_expiry(until, hash), keys::individually_ended_index(lane, position).to_vec());
     }
 
     /// Returns the first time from `time` on for which this id has no expiry row. Such a row is keyed by time and id,
     /// and an id that is scheduled again after its trigger has ended may need several.
     pub(super) fn unused_expiry_time(&self, mut time: Timestamp, hash: IdHash) -> Result<Timestamp, StoreError> {
-        while self.buffered_store.get(&keys::expiry(time, hash))?.is_some() {
+        while self.buffered_store.get(&keys::ended_trigger_expiry(time, hash))?.is_some() {
             time = time.next_millisecond();
         }
         Ok(time)

@@ -133,12 +133,13 @@ impl<'a> Overlay<'a> {
     }
 
     /// Reads several rows from the base in one batch, if the base supports that. Until the next call, reads of these
-    /// rows are served from memory. Use it only for keys that no range delete covers (see [`Read::get_many`]).
+    /// rows are served from memory. Use it only for keys that no range delete covers (see
+    /// [`Read::get_batch_if_cheaper`]).
     pub fn prefetch(&mut self, keys: &[Vec<u8>]) -> Result<(), StoreError> {
         if keys.len() < 2 {
             return Ok(());
         }
-        if let Some(values) = self.base.get_many(keys)? {
+        if let Some(values) = self.base.get_batch_if_cheaper(keys)? {
             if values.len() != keys.len() {
                 return Err(StoreError(format!("{} values for {} keys", values.len(), keys.len())));
             }
@@ -224,28 +225,28 @@ impl<'a> Overlay<'a> {
         self.deleted_ranges.iter().any(|(from, to)| from.as_slice() <= key && key < to.as_slice())
     }
 
-    fn base_get(&self, key: &OverlayKey, bytes: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        if self.is_range_deleted(bytes) {
+    fn base_get(&self, key: &OverlayKey, key_bytes: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        if self.is_range_deleted(key_bytes) {
             return Ok(None);
         }
         match self.prefetched.binary_search_by(|(prefetched, _)| prefetched.cmp(key)) {
             Ok(index) => Ok(self.prefetched[index].1.clone()),
-            Err(_) => self.base.get(bytes),
+            Err(_) => self.base.get(key_bytes),
         }
     }
 }
 
 impl Read for Overlay<'_> {
-    fn get(&self, bytes: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let key = OverlayKey::from(bytes);
+    fn get(&self, key_bytes: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        let key = OverlayKey::from(key_bytes);
         match self.pending_writes.get(&key) {
             Some(PendingWrite::Put(value)) => Ok(Some(Bytes::copy_from_slice(value))),
             Some(PendingWrite::Deleted) => Ok(None),
             Some(PendingWrite::Add(delta)) => {
-                let base_counter = self.base_get(&key, bytes)?.map_or(0, |value| decode_counter(&value));
+                let base_counter = self.base_get(&key, key_bytes)?.map_or(0, |value| decode_counter(&value));
                 Ok(Some(Bytes::from(encode_counter(base_counter.wrapping_add(*delta)))))
             }
-            None => self.base_get(&key, bytes),
+            None => self.base_get(&key, key_bytes),
         }
     }
 

@@ -35,14 +35,14 @@ pub fn list_by_time(
     rows_max: usize,
 ) -> Result<TimePage, StoreError> {
     let topics = Topics::load(store)?;
-    let from = after.unwrap_or(Position::MIN).next();
+    let from = after.unwrap_or(Position::MIN).next_possible();
     // Each lane has a scan for its unread part, and a buffer of matches. The heap has each lane's next position: that
     // of its first match, or else the start of its unread part.
     let mut lanes = Vec::new();
     let mut heap = BinaryHeap::new();
     for mut scan in LaneScan::of_matching_lanes(store, &topics, query)? {
         scan.from = scan.from.max(from);
-        if scan.seek_first_row(store)? {
+        if scan.try_seek_first_row(store)? {
             heap.push(Reverse((scan.from, lanes.len())));
             lanes.push((scan, VecDeque::new()));
         }

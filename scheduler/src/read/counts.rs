@@ -10,7 +10,7 @@ use crate::record::corrupt_row_error;
 use crate::store::{Read, StoreError, break_if, scan_table, try_scan};
 use crate::time::Timestamp;
 
-use super::dispatch::{completed_in_run_flags, first_positions};
+use super::dispatch::{first_positions, which_completed_in_runs};
 use super::{lane_marks, meta};
 
 /// Number of rows read in one batch.
@@ -61,7 +61,7 @@ pub fn minute_counts_between(store: &dyn Read, from: Timestamp, to: Timestamp) -
         keys::due_in_minute_counter(keys::start_of_minute(meta(store)?.watermark().max(from)), LaneId::default());
     let mut counts = Vec::new();
     // The next table's tag ends the scan.
-    try_scan(store, &from, &[keys::MINUTE_COUNT + 1], |key, value| {
+    try_scan(store, &from, &[keys::DUE_PER_MINUTE_COUNT + 1], |key, value| {
         let (minute, lane) = keys::minute_counter_fields(key).ok_or_else(|| corrupt_row_error("count"))?;
         let count = u64::try_from(decode_counter(value)).unwrap_or(0);
         if minute < to && count > 0 {
@@ -94,7 +94,7 @@ pub fn count_by_due_time(
 
 /// Like [`count_by_due_time`], for a range within one minute. It scans only the lanes that have a count in that minute,
 /// so it may omit rows at or before the watermark.
-pub fn count_pending_by_due_time(
+pub fn count_future_by_due_time(
     store: &dyn Read,
     from: Timestamp,
     to: Timestamp,
@@ -183,10 +183,10 @@ fn count_fired_unfinished(store: &dyn Read, lane: LaneId, floor: Position, up_to
     let mut count = 0;
     let mut from = floor;
     while from <= up_to {
-        let rows = first_positions(store, lane, from, up_to.next(), ROWS_PER_BATCH)?;
-        count += completed_in_run_flags(store, lane, &rows)?.into_iter().filter(|completed| !completed).count() as u64;
+        let rows = first_positions(store, lane, from, up_to.next_possible(), ROWS_PER_BATCH)?;
+        count += which_completed_in_runs(store, lane, &rows)?.into_iter().filter(|completed| !completed).count() as u64;
         match rows.last() {
-            Some(last) if rows.len() == ROWS_PER_BATCH => from = last.next(),
+            Some(last) if rows.len() == ROWS_PER_BATCH => from = last.next_possible(),
             _ => break,
         }
     }

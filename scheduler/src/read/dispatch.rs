@@ -13,9 +13,9 @@ use bytes::Bytes;
 use crate::dispatcher::{FiredRow, ScanProgress, shard_of};
 use crate::keys;
 use crate::lane::{Class, Generation, LaneId, Position};
-use crate::record::{Run, Trigger, TriggerRef, corrupt_row_error, decode_trigger, decode_trigger_id};
+use crate::record::{Run, Trigger, TriggerRef, corrupt_row_error, decode_id_and_trigger, decode_trigger_id};
 use crate::reply::FiringEntry;
-use crate::state::trigger_state::{self, FireRecordReader};
+use crate::state::trigger_state::{self, FiringEntryFinder};
 use crate::store::{Read, StoreError, break_if, try_scan};
 use crate::time::{Delay, SCHEDULING_HORIZON, Timestamp};
 
@@ -44,7 +44,7 @@ pub struct DueRows {
     /// The last position scanned, even if its row was omitted.
     pub last_scanned: Option<Position>,
     /// The `after` argument for the next call, or `None` if the whole range has been read.
-    pub next: Option<Position>,
+    pub next_after: Option<Position>,
 }
 
 /// Returns the fired rows of a lane that have not ended, with `after < position <= up_to`, in order.
@@ -60,12 +60,12 @@ pub fn fired_unfinished_rows(
     bytes_max: usize,
 ) -> Result<DueRows, StoreError> {
     let copy = |_, value: &[u8]| Ok(Bytes::copy_from_slice(value));
-    let (matches, scanned) = unfinished_rows(store, lane, after.next()..=up_to, rows_max, bytes_max, copy)?;
-    let mut fire_records = FireRecordReader::new(lane);
+    let (matches, scanned) = unfinished_rows(store, lane, after.next_possible()..=up_to, rows_max, bytes_max, copy)?;
+    let mut fire_records = FiringEntryFinder::new(lane);
     let rows = matches.iter().map(|(position, value)| decode_due_row(store, &mut fire_records, lane, *position, value));
     let last_scanned = scanned.last_scanned_position;
     let next = scanned.last_scanned_position.filter(|_| scanned.has_more);
-    Ok(DueRows { rows: rows.collect::<Result<_, _>>()?, last_scanned, next })
+    Ok(DueRows { rows: rows.collect::<Result<_, _>>()?, last_scanned, next_after: next })
 }
 
 /// Like [`fired_unfinished_rows`], but appends the rows in the dispatcher's form, and decodes only what that needs.
@@ -77,8 +77,8 @@ pub fn rows_to_deliver(
     bytes_max: usize,
     rows: &mut Vec<FiredRow>,
 ) -> Result<ScanProgress, StoreError> {
-    let (matches, scanned) = unfinished_rows(store, lane, range, rows_max, bytes_max, dispatcher_row)?;
-    let mut fire_records = FireRecordReader::new(lane);
+    let (matches, scanned) = unfinished_rows(store, lane, range, rows_max, bytes_max, decode_dispatcher_row)?;
+    let mut fire_records = FiringEntryFinder::new(lane);
     rows.reserve(matches.len());
     for (position, (row, stores_firing)) in matches {
         let fired = if stores_firing { row.firing_entry } else { fire_records.entry_that_fired(store, position)? };
@@ -89,33 +89,32 @@ pub fn rows_to_deliver(
 
 /// Decodes a row for the dispatcher, and returns whether its `firing_entry` is valid. Only a retry stores the entry
 /// that first fired it.
-fn dispatcher_row(position: Position, value: &[u8]) -> Result<(FiredRow, bool), StoreError> {
+fn decode_dispatcher_row(position: Position, value: &[u8]) -> Result<(FiredRow, bool), StoreError> {
     let id = decode_trigger_id(value)?;
     // The row begins with a version byte, the length of the id, and the id.
     let value = &value[2 + id.len()..];
     let trigger = TriggerRef::parse(value).ok_or_else(|| corrupt_row_error("trigger"))?;
     // The state of earlier attempts, which only a retry has.
-    let progress = trigger.attempt_history.as_deref();
+    let history = trigger.attempt_history.as_deref();
     let row = FiredRow {
         position,
         id: id.into(),
         shard: shard_of(if trigger.shard_key.is_empty() { id } else { trigger.shard_key }.as_bytes()),
-        attempt: progress.map_or(0, |progress| progress.failed_attempts) + 1,
+        attempt: history.map_or(0, |progress| progress.failed_attempts) + 1,
         // 0 means that the topic's limit applies.
         max_attempts: trigger.retry.map_or(0, |policy| policy.max_attempts),
-        expired_leases: progress.map_or(0, |progress| progress.expired_leases),
-        snoozes: progress.map_or(0, |progress| progress.snoozes),
-        firing_entry: progress
-            .map_or(FiringEntry { time: Timestamp::MIN, index: 0 }, trigger_state::first_firing_entry),
+        expired_leases: history.map_or(0, |progress| progress.expired_leases),
+        snoozes: history.map_or(0, |progress| progress.snoozes),
+        firing_entry: history.map_or(FiringEntry { time: Timestamp::MIN, index: 0 }, trigger_state::first_firing_entry),
         // The lateness beyond which the trigger is dead-lettered instead of delivered. 0 means no limit.
-        skip_when_later: Delay::from_millis(trigger.skip_when_later_ms),
+        skip_when_later: Delay::from_millis(trigger.dead_letter_lateness_ms),
         // How far its links have moved it past its own due time.
         delay_by_links: Delay::from_millis(trigger.blocked_ms),
         has_links: trigger.has_links,
         has_concurrency_key: trigger.has_concurrency_key,
-        value: Bytes::copy_from_slice(value),
+        encoded_trigger: Bytes::copy_from_slice(value),
     };
-    Ok((row, progress.is_some()))
+    Ok((row, history.is_some()))
 }
 
 /// Converts the fired rows of a range with `read`, and returns those that have not ended.
@@ -146,7 +145,7 @@ fn unfinished_rows<T>(
         return Err(error);
     }
     let positions: Vec<_> = matches.iter().map(|&(position, _)| position).collect();
-    let mut completed = completed_in_run_flags(store, lane, &positions)?.into_iter();
+    let mut completed = which_completed_in_runs(store, lane, &positions)?.into_iter();
     matches.retain(|_| completed.next() == Some(false));
     Ok((matches, ScanProgress { last_scanned_position: positions.last().copied(), has_more: more }))
 }
@@ -154,17 +153,17 @@ fn unfinished_rows<T>(
 /// Decodes the row of a trigger that has fired and not ended. Call it in order of position within a lane.
 pub(super) fn decode_due_row(
     store: &dyn Read,
-    fire_records: &mut FireRecordReader<'_>,
+    fire_records: &mut FiringEntryFinder<'_>,
     lane: LaneId,
     position: Position,
     value: &Bytes,
 ) -> Result<DueRow, StoreError> {
-    let (id, trigger) = decode_trigger(value)?;
+    let (id, trigger) = decode_id_and_trigger(value)?;
     let (due, fired, failed_attempts) = match &trigger.attempt_history {
-        Some(progress) => (
-            Timestamp::from_millis(progress.first_due_ms),
-            trigger_state::first_firing_entry(progress),
-            progress.failed_attempts,
+        Some(history) => (
+            Timestamp::from_millis(history.first_due_ms),
+            trigger_state::first_firing_entry(history),
+            history.failed_attempts,
         ),
         None => (position.due, fire_records.entry_that_fired(store, position)?, 0),
     };
@@ -181,7 +180,7 @@ pub fn positions_in_range(
     up_to: Position,
     max: usize,
 ) -> Result<Vec<Position>, StoreError> {
-    let from = after.next().max(lane_marks(store, lane)?.floor);
+    let from = after.next_possible().max(lane_marks(store, lane)?.floor);
     let mut positions = Vec::new();
     scan_lane(store, lane, from, up_to, |position, _| {
         if positions.len() == max {
@@ -215,7 +214,7 @@ pub fn ids_due_before(
 
 /// Returns the ids and generations of a namespace's triggers that begin with `prefix` and are due or wait for a retry.
 /// Some of them may have completed a moment ago. The cost grows with the namespace's backlog, not with its history.
-pub fn due_or_retrying_with_prefix(
+pub fn due_or_retrying_by_id_prefix(
     store: &dyn Read,
     namespace: &str,
     prefix: &str,
@@ -270,7 +269,7 @@ pub(crate) fn all_completed_in_runs(
     max: usize,
 ) -> Result<bool, StoreError> {
     let Some(rows) = positions_between(store, lane, from, to, max)? else { return Ok(false) };
-    Ok(completed_in_run_flags(store, lane, &rows)?.into_iter().all(|completed| completed))
+    Ok(which_completed_in_runs(store, lane, &rows)?.into_iter().all(|completed| completed))
 }
 
 /// Returns the positions of a lane with `from <= position < to`, in order, or `None` if there are more than `max`.
@@ -303,7 +302,7 @@ pub(super) fn first_positions(
 
 /// Returns for each of these sorted positions whether it was completed in a run. It reads only the runs that can
 /// contain them.
-pub(crate) fn completed_in_run_flags(
+pub(crate) fn which_completed_in_runs(
     store: &dyn Read,
     lane: LaneId,
     positions: &[Position],
@@ -312,17 +311,17 @@ pub(crate) fn completed_in_run_flags(
     if !lane.class().is_first_attempt() {
         return Ok(completed);
     }
-    let origin = |position: &Position| (position.due, position.generation.log_index());
+    let due_and_scheduling_index = |position: &Position| (position.due, position.generation.log_index());
     let mut ranges = Vec::new();
-    let mut origins = Vec::new();
+    let mut offsets_and_positions = Vec::new();
     let mut offset = 0;
-    for positions in positions.chunk_by(|one, next| origin(one) == origin(next)) {
+    for positions in positions.chunk_by(|one, next| due_and_scheduling_index(one) == due_and_scheduling_index(next)) {
         ranges.push(keys::run_range(lane, positions[0]));
-        origins.push((offset, positions));
+        offsets_and_positions.push((offset, positions));
         offset += positions.len();
     }
     sparse::visit_ranges(store, &ranges, |range_index, _, value| {
-        let (offset, positions) = origins[range_index];
+        let (offset, positions) = offsets_and_positions[range_index];
         for place in Run::decode(value)?.places_in_entry() {
             if let Ok(index) =
                 positions.binary_search_by_key(&place, |position| position.generation.place_in_entry().into())
@@ -348,7 +347,7 @@ fn scan_lane(
     up_to: Position,
     mut visit: impl FnMut(Position, &[u8]) -> ControlFlow<()>,
 ) -> Result<(), StoreError> {
-    try_scan(store, &keys::trigger(lane, from), &keys::trigger(lane, up_to.next()), |key, value| {
+    try_scan(store, &keys::trigger(lane, from), &keys::trigger(lane, up_to.next_possible()), |key, value| {
         Ok(visit(keys::position_of(key).ok_or_else(|| corrupt_row_error("trigger"))?, value))
     })
 }

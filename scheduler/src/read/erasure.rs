@@ -23,8 +23,8 @@ const LAST_KEY: [u8; 64] = [u8::MAX; 64];
 
 /// Returns whether the partition has rows of a business. Without them, nothing was ever erased in it.
 pub fn has_business_rows(store: &dyn Read) -> Result<bool, StoreError> {
-    // A key's first byte is its tag. All tags from `FIRST_DOMAIN_TAG` on belong to the businesses.
-    read::has_key_between(store, &[keys::FIRST_DOMAIN_TAG], &LAST_KEY)
+    // A key's first byte is its tag. All tags from `FIRST_DOMAIN_TABLE_TAG` on belong to the businesses.
+    read::has_key_between(store, &[keys::FIRST_DOMAIN_TABLE_TAG], &LAST_KEY)
 }
 
 /// Returns the time of the first erasure after the entry `index`.
@@ -51,6 +51,6 @@ pub fn key_ranges_to_scrub(store: &dyn Read) -> Result<Vec<Range<Vec<u8>>>, Stor
             }
         }
     }
-    ranges.extend([from..vec![keys::TRIGGER + 1], vec![keys::FIRST_DOMAIN_TAG]..LAST_KEY.to_vec()]);
+    ranges.extend([from..vec![keys::TRIGGER + 1], vec![keys::FIRST_DOMAIN_TABLE_TAG]..LAST_KEY.to_vec()]);
     Ok(ranges)
 }

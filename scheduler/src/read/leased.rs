@@ -3,10 +3,10 @@
 use crate::keys::{self, IdHash};
 use crate::lane::{Generation, LaneId, Position};
 use crate::record::{IdRecord, Stage, corrupt_row_error};
-use crate::state::trigger_state::FireRecordReader;
+use crate::state::trigger_state::FiringEntryFinder;
 use crate::store::{Read, StoreError};
 
-use super::dispatch::{DueRow, completed_in_run_flags, decode_due_row};
+use super::dispatch::{DueRow, decode_due_row, which_completed_in_runs};
 use super::{lane_marks, meta, sparse};
 
 /// Maximum number of rows in memory at a time.
@@ -52,8 +52,8 @@ fn locate(
     namespace: &str,
     leased: &[(&str, Generation)],
 ) -> Result<Vec<(LaneId, Position, usize)>, StoreError> {
-    let keys: Vec<Vec<u8>> = leased.iter().map(|(id, _)| keys::id(IdHash::of(namespace, id)).to_vec()).collect();
-    let values = match store.get_many(&keys)? {
+    let keys: Vec<Vec<u8>> = leased.iter().map(|(id, _)| keys::id_record(IdHash::of(namespace, id)).to_vec()).collect();
+    let values = match store.get_batch_if_cheaper(&keys)? {
         Some(values) => values,
         // This store has no batch read that is cheaper than single reads.
         None => keys.iter().map(|key| store.get(key)).collect::<Result<_, _>>()?,
@@ -73,7 +73,7 @@ fn locate(
 
 /// Returns the rows at these sorted positions, except those that have ended.
 fn unfinished_rows(store: &dyn Read, lane: LaneId, positions: &[Position]) -> Result<Vec<DueRow>, StoreError> {
-    let ended = completed_in_run_flags(store, lane, positions)?;
+    let ended = which_completed_in_runs(store, lane, positions)?;
     let unfinished: Vec<Position> =
         positions.iter().zip(ended).filter(|(_, ended)| !ended).map(|(position, _)| *position).collect();
     let mut values = Vec::with_capacity(unfinished.len());
@@ -85,7 +85,7 @@ fn unfinished_rows(store: &dyn Read, lane: LaneId, positions: &[Position]) -> Re
     if values.len() != unfinished.len() {
         return Err(corrupt_row_error("trigger"));
     }
-    let mut fire_records = FireRecordReader::new(lane);
+    let mut fire_records = FiringEntryFinder::new(lane);
     unfinished
         .into_iter()
         .zip(values)

@@ -2,7 +2,7 @@
 
 use crate::keys::{self, IdHash};
 use crate::lane::Class;
-use crate::record::links::{self, ConcurrencyKey, Dependent, ParentRow, TriggerLinks};
+use crate::record::links::{self, ConcurrencyKeyRow, Dependent, ParentRow, TriggerLinks};
 use crate::record::{IdRecord, Stage, decode_links};
 use crate::state::trigger_state::read_encoded_row;
 use crate::store::{Read, StoreError};
@@ -19,7 +19,7 @@ pub struct Obstacles {
     pub waits_for_children: bool,
     /// The ids of the triggers that use up the limit of its concurrency key, one *slot* each. Set only once it waits
     /// for nothing else.
-    pub slot_holder_ids: Vec<String>,
+    pub concurrency_slot_holder_ids: Vec<String>,
 }
 
 /// Completes the view of a trigger that has links. For any other, it reads nothing.
@@ -39,13 +39,13 @@ pub(super) fn add_link_state(store: &dyn Read, mut view: TriggerView) -> Result<
 }
 
 fn obstacles(store: &dyn Read, namespace: &str, links: &TriggerLinks) -> Result<Obstacles, StoreError> {
-    let awaited = links.dependencies.iter().filter(|dependency| dependency.is_awaited());
+    let awaited = links.dependencies.iter().filter(|dependency| dependency.is_result_pending());
     let key =
         if links.waits_for_dependencies_or_children() { None } else { read_concurrency_key(store, namespace, links)? };
     Ok(Obstacles {
         dependencies: awaited.map(|dependency| dependency.id.clone()).collect(),
         waits_for_children: links.waits_for_children(),
-        slot_holder_ids: key.into_iter().flat_map(|key| key.holders).map(|holder| holder.id).collect(),
+        concurrency_slot_holder_ids: key.into_iter().flat_map(|key| key.holders).map(|holder| holder.id).collect(),
     })
 }
 
@@ -58,7 +58,7 @@ fn blocks_others(store: &dyn Read, namespace: &str, id: &str, links: &TriggerLin
     }
     // With `wait_for_dead_letters`, a parent also waits for children that are dead letters.
     let waits_for_this = |parent: ParentRow| parent.wait_for_dead_letters && parent.has_child(links);
-    if !links.parent.is_empty() && read_parent(store, namespace, &links.parent)?.is_some_and(waits_for_this) {
+    if !links.parent_id.is_empty() && read_parent(store, namespace, &links.parent_id)?.is_some_and(waits_for_this) {
         return Ok(true);
     }
     for dependent in &links.dependents {
@@ -75,7 +75,7 @@ fn waits_for(
     dependent: &Dependent,
     dependency_id: &str,
 ) -> Result<bool, StoreError> {
-    let Some(value) = store.get(&keys::id(IdHash::of(namespace, &dependent.id)))? else { return Ok(false) };
+    let Some(value) = store.get(&keys::id_record(IdHash::of(namespace, &dependent.id)))? else { return Ok(false) };
     let (Stage::Blocked, lane, position) = IdRecord::decode_location(&value)? else { return Ok(false) };
     let links = decode_links(&read_encoded_row(store, lane, position)?)?;
     // The first generation stays the same until a trigger ends, so it tells the dependent from a later trigger with the
@@ -93,7 +93,7 @@ fn read_concurrency_key(
     store: &dyn Read,
     namespace: &str,
     links: &TriggerLinks,
-) -> Result<Option<ConcurrencyKey>, StoreError> {
+) -> Result<Option<ConcurrencyKeyRow>, StoreError> {
     let Some(concurrency) = &links.concurrency else { return Ok(None) };
     links::get(store, &keys::concurrency_key(IdHash::of(namespace, &concurrency.key)))
 }

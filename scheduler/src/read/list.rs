@@ -71,7 +71,7 @@ pub struct Page {
     /// Ordered by topic, lane and position. A page may be short or empty and still have a next page.
     pub items: Vec<TriggerView>,
     /// `None` on the last page.
-    pub next: Option<Cursor>,
+    pub next_cursor: Option<Cursor>,
 }
 
 impl Cursor {
@@ -127,7 +127,7 @@ impl ListQuery {
     }
 
     /// Returns whether a trigger meets the conditions. Namespace and topic are not checked.
-    pub fn matches(&self, view: &TriggerView) -> bool {
+    pub fn matches_except_namespace_and_topic(&self, view: &TriggerView) -> bool {
         let has_label = |label: &Label| match &view.content {
             Some(content) => content.labels.contains(label),
             None => label.key == PARENT_LABEL && !label.value.is_empty() && label.value == view.former_parent,
@@ -172,12 +172,12 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
         let lane = scan.lane;
         // No trigger is at `Position::MIN`, so a cursor there skips none.
         let mut read_up_to = after.filter(|cursor| cursor.lane == lane).map_or(Position::MIN, |cursor| cursor.position);
-        scan.from = scan.from.max(read_up_to.next());
+        scan.from = scan.from.max(read_up_to.next_possible());
         loop {
             // A page ends early if the caller's deadline is near. It reads at least one chunk, so that a list always
             // advances.
             if rows_read >= ROWS_MAX || rows_read > 0 && store.is_out_of_time() {
-                return Ok(Page { items, next: Some(Cursor { lane, position: read_up_to }) });
+                return Ok(Page { items, next_cursor: Some(Cursor { lane, position: read_up_to }) });
             }
             let chunk = scan.read_chunk(store, query.limit)?;
             rows_read += chunk.rows_read;
@@ -187,12 +187,12 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
                 bytes += view.approximate_bytes();
                 items.push(view);
                 if query.is_page_full(&items, bytes) {
-                    return Ok(Page { items, next: Some(Cursor { lane, position }) });
+                    return Ok(Page { items, next_cursor: Some(Cursor { lane, position }) });
                 }
             }
             let Some(end) = chunk.resume_after else { break };
             read_up_to = end;
         }
     }
-    Ok(Page { items, next: None })
+    Ok(Page { items, next_cursor: None })
 }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::command::LocalTime;
 use crate::keys;
 use crate::lane::{Class, Generation, Position};
-use crate::record::{corrupt_row_error, decode_trigger};
+use crate::record::{corrupt_row_error, decode_id_and_trigger};
 use crate::state::topics::Topics;
 use crate::store::{Read, StoreError, break_if, try_scan};
 use crate::time::Timestamp;
@@ -45,11 +45,11 @@ pub fn local_time_triggers(
                 Some(cursor) if lane == cursor.lane => cursor.position.max(last_fired),
                 _ => last_fired,
             };
-            let from = keys::trigger(lane, start_after.next());
+            let from = keys::trigger(lane, start_after.next_possible());
             try_scan(store, &from, &keys::first_key_after_lane(keys::TRIGGER, lane), |key, value| {
                 // The argument of `corrupt_row_error` names the kind of row.
                 let position = keys::position_of(key).ok_or_else(|| corrupt_row_error("trigger"))?;
-                let (id, trigger) = decode_trigger(&Bytes::copy_from_slice(value))?;
+                let (id, trigger) = decode_id_and_trigger(&Bytes::copy_from_slice(value))?;
                 let resolved_due = trigger.requested_due_if_earlier(position.due).unwrap_or(position.due);
                 if let Some(local_time) = trigger.local_time {
                     let namespace = topic.namespace.clone();

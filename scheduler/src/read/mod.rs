@@ -40,15 +40,15 @@ use crate::time::Timestamp;
 pub use by_time::{TimePage, list_by_time};
 pub use campaigns::{CampaignQuery, campaigns};
 pub use counts::{
-    MinuteCount, TopicCounts, count_by_due_time, count_due_in_minute, count_pending_by_due_time, dead_letter_count,
+    MinuteCount, TopicCounts, count_by_due_time, count_due_in_minute, count_future_by_due_time, dead_letter_count,
     minute_counts, minute_counts_between, retrying_trigger_count, topic_counts, unfinished_and_completed_counts,
     unfinished_count,
 };
 pub use dispatch::{
-    DueRow, DueRows, due_or_retrying_with_prefix, fired_unfinished_rows, ids_due_before, positions_completed_in_runs,
+    DueRow, DueRows, due_or_retrying_by_id_prefix, fired_unfinished_rows, ids_due_before, positions_completed_in_runs,
     positions_in_range, rows_to_deliver,
 };
-pub(crate) use dispatch::{all_completed_in_runs, completed_in_run_flags, positions_between};
+pub(crate) use dispatch::{all_completed_in_runs, positions_between, which_completed_in_runs};
 pub use leased::visit_leased_rows;
 pub use links::Obstacles;
 pub use list::{Cursor, DeadLetterFilter, ListQuery, Page, list};
@@ -79,7 +79,7 @@ pub fn topic(store: &dyn Read, topic: TopicId) -> Result<Option<Topic>, StoreErr
 }
 
 /// Returns a topic by name, also if it is deleted.
-pub fn find_topic(store: &dyn Read, namespace: &str, name: &str) -> Result<Option<Topic>, StoreError> {
+pub fn topic_by_name(store: &dyn Read, namespace: &str, name: &str) -> Result<Option<Topic>, StoreError> {
     match store.get(&keys::topic_number_by_name(namespace, name))? {
         Some(value) => topic(store, decode_topic_id(&value)?),
         None => Ok(None),
@@ -128,7 +128,7 @@ pub fn is_topic_empty(store: &dyn Read, id: TopicId, now: Timestamp) -> Result<b
 
 /// Returns the marks of a lane, or the initial marks if none are stored.
 pub fn lane_marks(store: &dyn Read, lane: LaneId) -> Result<LaneMarks, StoreError> {
-    store.get(&keys::lane(lane))?.map_or_else(|| Ok(LaneMarks::default()), |value| LaneMarks::decode(&value))
+    store.get(&keys::lane_marks(lane))?.map_or_else(|| Ok(LaneMarks::default()), |value| LaneMarks::decode(&value))
 }
 
 /// Returns whether any key has `from <= key < to`.

@@ -9,7 +9,7 @@ use crate::store::{Read, StoreError};
 /// Returns the namespaces that have stored settings, sorted by name.
 pub fn namespaces(store: &dyn Read) -> Result<Vec<Namespace>, StoreError> {
     let mut settings = Vec::new();
-    store.scan(&[keys::NAMESPACE], &[keys::NAMESPACE + 1], &mut |_, value| {
+    store.scan(&[keys::NAMESPACE_SETTINGS], &[keys::NAMESPACE_SETTINGS + 1], &mut |_, value| {
         settings.push(Namespace::from_value(value));
         ControlFlow::Continue(())
     })?;
@@ -18,7 +18,7 @@ pub fn namespaces(store: &dyn Read) -> Result<Vec<Namespace>, StoreError> {
 
 /// Returns the settings of a namespace. Their version is 0 if none are stored.
 pub fn namespace(store: &dyn Read, name: &str) -> Result<Namespace, StoreError> {
-    match store.get(&keys::namespace(name))? {
+    match store.get(&keys::namespace_settings(name))? {
         Some(value) => Namespace::from_value(&value),
         None => Ok(Namespace { namespace: name.to_owned(), ..Namespace::default() }),
     }

@@ -15,16 +15,16 @@ use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::record::links::PARENT_LABEL;
 use crate::record::{
-    IdRecord, LaneMarks, Run, Topic, corrupt_row_error, decode_ended_details, decode_trigger, decode_trigger_id,
+    IdRecord, LaneMarks, Run, Topic, corrupt_row_error, decode_ended_details, decode_id_and_trigger, decode_trigger_id,
 };
 use crate::reply::TriggerStatus;
 use crate::state::topics::Topics;
-use crate::state::trigger_state::{self, FireRecordReader};
+use crate::state::trigger_state::{self, FiringEntryFinder};
 use crate::store::{Read, StoreError, try_scan};
 use crate::time::{Delay, Timestamp};
 
 use super::counts::unfinished_in_lane;
-use super::dispatch::{completed_in_run_flags, positions_in_run};
+use super::dispatch::{positions_in_run, which_completed_in_runs};
 use super::list::ListQuery;
 use super::meta;
 use super::view::{TriggerView, assemble_view, get_trigger};
@@ -87,7 +87,7 @@ fn oldest_ended(store: &dyn Read, query: &ListQuery) -> Result<Option<Position>,
             let links = parent.content.and_then(|content| content.links);
             // The parent's generation at its creation. Older children belong to an earlier parent with the same id.
             let first = links.map_or(parent.ended_parent_first_generation, |links| links.first_generation);
-            Position { due: parent.created, generation: Generation::from_number(first) }
+            Position { due: parent.first_scheduled_at, generation: Generation::from_number(first) }
         }),
         // An ended trigger has lost its labels.
         _ => None,
@@ -183,7 +183,7 @@ impl<'a> LaneScan<'a> {
         if !self.lane.class().is_first_attempt() {
             return (self.from, self.to);
         }
-        let unfired = self.marks().fired_up_to(self.watermark).next();
+        let unfired = self.marks().fired_up_to(self.watermark).next_possible();
         let from = if self.query.includes_state(TriggerStatus::Fired) { self.marks().floor } else { unfired };
         let to = if self.query.includes_state(TriggerStatus::Scheduled) { self.to } else { unfired };
         (self.from.max(from), self.to.min(to))
@@ -201,7 +201,7 @@ impl<'a> LaneScan<'a> {
     }
 
     /// Skips to the first row, by reading only keys. Returns false if there is none.
-    pub fn seek_first_row(&mut self, store: &dyn Read) -> Result<bool, StoreError> {
+    pub fn try_seek_first_row(&mut self, store: &dyn Read) -> Result<bool, StoreError> {
         let lane = self.lane;
         let mut first = self.to;
         let mut visit = |key: &[u8], _: &[u8]| {
@@ -246,7 +246,7 @@ impl<'a> LaneScan<'a> {
                 .map(|row| row.0)
                 .take_while(|position| self.marks().has_fired(*position, self.watermark));
             let mut is_completed =
-                completed_in_run_flags(store, lane, &fired_positions.collect::<Vec<_>>())?.into_iter();
+                which_completed_in_runs(store, lane, &fired_positions.collect::<Vec<_>>())?.into_iter();
             rows_read = trigger_rows.len();
             let unfinished_rows = trigger_rows.into_iter().filter(|_| is_completed.next() != Some(true));
             sources.extend(unfinished_rows.map(|(position, value)| (position, TriggerSource::Row(value))));
@@ -273,13 +273,13 @@ impl<'a> LaneScan<'a> {
             rows_read: rows_read.max(sources.len()).clamp(1, self.chunk_size),
             resume_after: end,
         };
-        let mut fire_records = FireRecordReader::new(lane);
+        let mut fire_records = FiringEntryFinder::new(lane);
         for (position, source) in sources.into_iter().take_while(|(position, _)| end.is_none_or(|end| *position <= end))
         {
             let view = self.view(store, position, source, &mut fire_records)?;
-            chunk.views.extend(view.filter(|view| self.query.matches(view)));
+            chunk.views.extend(view.filter(|view| self.query.matches_except_namespace_and_topic(view)));
         }
-        self.from = end.map_or(self.to, Position::next);
+        self.from = end.map_or(self.to, Position::next_possible);
         Ok(chunk)
     }
 
@@ -351,18 +351,22 @@ impl<'a> LaneScan<'a> {
         store: &dyn Read,
         position: Position,
         source: TriggerSource,
-        fire_records: &mut FireRecordReader<'_>,
+        fire_records: &mut FiringEntryFinder<'_>,
     ) -> Result<Option<TriggerView>, StoreError> {
         let topic = self.topic;
         let lane = self.lane;
         let current_time = self.query.current_time.max(self.watermark);
         match source {
             TriggerSource::Row(value) => {
-                let (id, trigger) = decode_trigger(&value)?;
+                let (id, trigger) = decode_id_and_trigger(&value)?;
                 let receipt = if !self.positions_match_due_times() {
                     let outcome =
                         if lane.class() == Class::Dead { TriggerStatus::DeadLettered } else { TriggerStatus::Retrying };
-                    trigger_state::failed_attempt_receipt(position, trigger_state::attempt_progress(&trigger)?, outcome)
+                    trigger_state::failed_attempt_receipt(
+                        position,
+                        trigger_state::require_attempt_history(&trigger)?,
+                        outcome,
+                    )
                 } else if lane.class() == Class::Blocked || !self.marks().has_fired(position, self.watermark) {
                     trigger_state::scheduled_receipt(position, &trigger)
                 } else {
@@ -391,8 +395,9 @@ impl<'a> LaneScan<'a> {
                 let Some(stored) = record.extras.final_receipt.as_ref().filter(|_| is_same_trigger) else {
                     return Ok(None);
                 };
-                let view = assemble_view(topic, id, lane, position, record.created, None, stored.to_receipt()?)?;
-                Ok(Some(view.with_history(decode_ended_details(&value)?)))
+                let view =
+                    assemble_view(topic, id, lane, position, record.first_scheduled_at, None, stored.to_receipt()?)?;
+                Ok(Some(view.with_ended_details(decode_ended_details(&value)?)))
             }
         }
     }

@@ -56,8 +56,9 @@ pub(crate) fn visit_triggers_at_positions(
     positions: impl Iterator<Item = Position>,
     visit_row: impl FnMut(usize, &[u8], &[u8]) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
-    let ranges: Vec<_> =
-        positions.map(|position| (keys::trigger(lane, position), keys::trigger(lane, position.next()))).collect();
+    let ranges: Vec<_> = positions
+        .map(|position| (keys::trigger(lane, position), keys::trigger(lane, position.next_possible())))
+        .collect();
     visit_ranges(store, &ranges, visit_row)
 }
 

@@ -39,7 +39,7 @@ pub struct TriggerView {
     pub failed_attempts: u32,
     /// Replicated time of the first Schedule. Runs do not store it, so lists show [`Timestamp::MIN`] for triggers
     /// completed in a run.
-    pub created: Timestamp,
+    pub first_scheduled_at: Timestamp,
     /// When the next retry is due.
     pub retry_at: Option<Timestamp>,
     /// The error of the last failed attempt. After the end, it is set only if a dependency has cancelled the trigger.
@@ -73,10 +73,11 @@ impl TriggerView {
         let link_bytes = content.and_then(|trigger| trigger.links.as_deref()).map_or(0, |links| {
             links.encoded_len() + links.dependencies.iter().map(|dependency| 2 * dependency.id.len()).sum::<usize>()
         });
-        let holders = self.blocked_by.iter().flat_map(|blocked| &blocked.slot_holder_ids).map(|id| id.len() + 4);
+        let concurrency_slot_holder_bytes =
+            self.blocked_by.iter().flat_map(|blocked| &blocked.concurrency_slot_holder_ids).map(|id| id.len() + 4);
         content_bytes
             + link_bytes
-            + holders.sum::<usize>()
+            + concurrency_slot_holder_bytes.sum::<usize>()
             + self.output.len()
             + self.id.len()
             + self.last_error.len()
@@ -84,7 +85,7 @@ impl TriggerView {
     }
 
     /// Adds the content of its history row.
-    pub(super) fn with_history(self, history: EndedTriggerDetails) -> Self {
+    pub(super) fn with_ended_details(self, history: EndedTriggerDetails) -> Self {
         TriggerView {
             output: history.output,
             last_error: history.error,
@@ -171,20 +172,22 @@ pub(super) fn view(
         (TriggerState::Scheduled, Some(trigger)) => trigger_state::scheduled_receipt(record.position, trigger),
         (TriggerState::Retrying, Some(trigger)) => trigger_state::failed_attempt_receipt(
             record.position,
-            trigger_state::attempt_progress(trigger)?,
+            trigger_state::require_attempt_history(trigger)?,
             TriggerStatus::Retrying,
         ),
         (TriggerState::Dead, Some(trigger)) => trigger_state::failed_attempt_receipt(
             record.position,
-            trigger_state::attempt_progress(trigger)?,
+            trigger_state::require_attempt_history(trigger)?,
             TriggerStatus::DeadLettered,
         ),
-        _ => trigger_state::current_receipt(store, record, state)?,
+        _ => trigger_state::receipt_of_current_state(store, record, state)?,
     };
-    let view = assemble_view(topic, id, record.lane, record.position, record.created, content, receipt)?;
+    let view = assemble_view(topic, id, record.lane, record.position, record.first_scheduled_at, content, receipt)?;
     match state {
         // A trigger that has ended outside a run has a history row of its own.
-        TriggerState::EndedIndividually => Ok(view.with_history(trigger_state::read_history(store, record)?)),
+        TriggerState::EndedIndividually => {
+            Ok(view.with_ended_details(trigger_state::read_ended_details(store, record)?))
+        }
         _ => links::add_link_state(store, view),
     }
 }
@@ -199,16 +202,16 @@ pub(super) fn assemble_view(
     content: Option<Trigger>,
     receipt: Receipt,
 ) -> Result<TriggerView, StoreError> {
-    let progress = content.as_ref().and_then(|trigger| trigger.attempt_history.as_ref());
-    let class = match (progress, content.as_ref().and_then(|trigger| trigger.links.as_ref())) {
-        (Some(progress), _) => {
-            Class::from_priority(progress.first_attempt_class_number).ok_or_else(|| corrupt_row_error("trigger"))?
+    let attempt_history = content.as_ref().and_then(|trigger| trigger.attempt_history.as_ref());
+    let class = match (attempt_history, content.as_ref().and_then(|trigger| trigger.links.as_ref())) {
+        (Some(history), _) => {
+            Class::from_priority(history.first_attempt_class_number).ok_or_else(|| corrupt_row_error("trigger"))?
         }
         (None, Some(links)) if lane.class() == Class::Blocked => links.first_attempt_class()?,
         (None, _) => lane.class(),
     };
-    let failed_attempts = match (progress, receipt.outcome) {
-        (Some(progress), _) => progress.failed_attempts,
+    let failed_attempts = match (attempt_history, receipt.outcome) {
+        (Some(history), _) => history.failed_attempts,
         (None, TriggerStatus::Completed) => receipt.attempt.saturating_sub(1),
         (None, _) => receipt.attempt,
     };
@@ -226,9 +229,9 @@ pub(super) fn assemble_view(
         requested_due: requested,
         generation: position.generation,
         failed_attempts,
-        created,
+        first_scheduled_at: created,
         retry_at: (receipt.outcome == TriggerStatus::Retrying).then_some(position.due),
-        last_error: progress.map(|progress| progress.error.clone()).unwrap_or_default(),
+        last_error: attempt_history.map(|progress| progress.error.clone()).unwrap_or_default(),
         content,
         receipt,
         output: Bytes::new(),

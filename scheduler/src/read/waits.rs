@@ -46,8 +46,8 @@ pub fn oldest_unclosed_parents(
         Ok(())
     })?;
     let with_time = |(_, id): (u64, String)| {
-        let row = store.get(&keys::id(IdHash::of(namespace, &id)))?.ok_or_else(|| corrupt_row_error("link"))?;
-        Ok((id, IdRecord::decode(&row)?.created))
+        let row = store.get(&keys::id_record(IdHash::of(namespace, &id)))?.ok_or_else(|| corrupt_row_error("link"))?;
+        Ok((id, IdRecord::decode(&row)?.first_scheduled_at))
     };
     oldest.into_iter().map(with_time).collect()
 }

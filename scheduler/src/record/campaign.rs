@@ -39,13 +39,13 @@ pub struct Campaign {
 
 impl Campaign {
     /// Returns the number of triggers that have not ended, including dead letters.
-    pub fn unfinished(&self) -> u64 {
+    pub fn waiting_or_dead(&self) -> u64 {
         self.waiting.saturating_add(self.dead)
     }
 
     /// Returns whether it counts no trigger.
     pub fn is_empty(&self) -> bool {
-        [self.unfinished(), self.completed, self.dropped_dead_letters, self.cancelled] == [0; 4]
+        [self.waiting_or_dead(), self.completed, self.dropped_dead_letters, self.cancelled] == [0; 4]
     }
 
     pub fn is_within_retention(&self, watermark: Timestamp) -> bool {

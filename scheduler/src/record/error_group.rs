@@ -21,7 +21,7 @@ pub fn error_group(error: &str) -> String {
         let (word, after) = rest.split_at(length);
         let replacement = if first.is_whitespace() || first.is_control() {
             if group.is_empty() || group.ends_with(' ') { "" } else { " " }
-        } else if first.is_ascii_alphanumeric() && is_variable(&group, word, after) {
+        } else if first.is_ascii_alphanumeric() && varies_between_occurrences(&group, word, after) {
             "*"
         } else {
             &word[..if first.is_ascii() { length.min(CHARS_MAX - char_count) } else { length }]
@@ -45,7 +45,7 @@ fn word_length(text: &[u8]) -> usize {
 }
 
 /// Returns whether a word probably differs between two occurrences of one error.
-fn is_variable(before: &str, word: &str, after: &str) -> bool {
+fn varies_between_occurrences(before: &str, word: &str, after: &str) -> bool {
     let count_digits = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
     if word.contains('@') || count_digits(word) == 0 {
         return word.contains('@');

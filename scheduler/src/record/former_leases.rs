@@ -3,7 +3,7 @@
 use crate::time::{Delay, Timestamp};
 
 /// The most durations that are stored. Beyond it, the two oldest are merged into the longer one.
-const LEASES_MAX: usize = 8;
+const FORMER_DURATIONS_MAX: usize = 8;
 
 /// The earlier, longer values of a topic's lease duration. Since feature level 4.
 ///
@@ -27,13 +27,13 @@ pub(super) struct FormerLeaseDuration {
 
 impl LeaseDurationHistory {
     /// Records a change of the lease, if it is a reduction.
-    pub(crate) fn record_change(&mut self, old_ms: u64, new_ms: u64, now: Timestamp) {
+    pub(crate) fn record_if_shortened(&mut self, old_ms: u64, new_ms: u64, now: Timestamp) {
         if new_ms >= old_ms {
             return;
         }
         self.0.retain(|former| former.lease_ms > old_ms);
         self.0.push(FormerLeaseDuration { lease_ms: old_ms, until_ms: now.as_millis() });
-        if self.0.len() > LEASES_MAX {
+        if self.0.len() > FORMER_DURATIONS_MAX {
             let oldest = self.0.remove(0);
             self.0[0].lease_ms = oldest.lease_ms;
         }
@@ -61,7 +61,7 @@ mod tests {
         ] {
             let mut leases = LeaseDurationHistory::default();
             for (now, change) in (0..).zip(changes.windows(2)) {
-                leases.record_change(change[0], change[1], Timestamp::from_millis(now));
+                leases.record_if_shortened(change[0], change[1], Timestamp::from_millis(now));
             }
             for (due, expected) in (0..).zip(expected) {
                 assert_eq!(

@@ -38,7 +38,7 @@ pub struct IdRecord {
     /// Hash of the request that scheduled it, as it was sent.
     pub fingerprint: u64,
     /// Replicated time of the first Schedule.
-    pub created: Timestamp,
+    pub first_scheduled_at: Timestamp,
     /// When an ended trigger stops being visible. [`Timestamp::MIN`] for other triggers.
     pub visible_until: Timestamp,
     pub extras: IdExtras,
@@ -58,7 +58,7 @@ pub struct IdExtras {
     pub final_receipt: Option<StoredReceipt>,
     /// The latest requests that changed the trigger, oldest first.
     #[prost(message, repeated, tag = "4")]
-    pub recent_requests: Vec<PastRequest>,
+    pub recent_requests: Vec<PastRequestAndReply>,
     /// A request id can be a UUID that contains its creation time. This is the latest such time among the requests that
     /// were evicted from `recent_requests`, plus one. An older request that is not in that list may still be a
     /// duplicate.
@@ -67,7 +67,7 @@ pub struct IdExtras {
     /// The latest request that replaced the trigger, if its content differs from that of the first version. Since
     /// feature level 2.
     #[prost(message, optional, boxed, tag = "6")]
-    pub latest_replacement: Option<Box<PastRequest>>,
+    pub latest_replacement: Option<Box<PastRequestAndReply>>,
     /// A trigger was started after an earlier one with this id had ended. Since feature level 3.
     #[prost(bool, tag = "7")]
     pub is_id_reused: bool,
@@ -85,7 +85,7 @@ pub struct FirstVersion {
 
 /// A request and its reply.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct PastRequest {
+pub struct PastRequestAndReply {
     #[prost(bytes = "bytes", tag = "1")]
     pub request_id: Bytes,
     /// The kind of command, by its number in [`CommandKind`](crate::command::CommandKind).
@@ -113,7 +113,7 @@ impl IdRecord {
         value.extend_from_slice(&self.position.due.as_millis().to_be_bytes());
         value.extend_from_slice(&self.position.generation.number().to_be_bytes());
         value.extend_from_slice(&self.fingerprint.to_be_bytes());
-        value.extend_from_slice(&self.created.as_millis().to_be_bytes());
+        value.extend_from_slice(&self.first_scheduled_at.as_millis().to_be_bytes());
         value.extend_from_slice(&self.visible_until.as_millis().to_be_bytes());
         self.extras.encode_raw(&mut value);
         value
@@ -128,7 +128,7 @@ impl IdRecord {
             lane,
             position,
             fingerprint: fields.u64()?,
-            created: Timestamp::from_millis(fields.u64()?),
+            first_scheduled_at: Timestamp::from_millis(fields.u64()?),
             visible_until: Timestamp::from_millis(fields.u64()?),
             extras: IdExtras::decode(fields.rest).map_err(|_| corrupt_row_error("id"))?,
         })
@@ -136,7 +136,7 @@ impl IdRecord {
 
     /// Reads the row of an id, even if its trigger is past its retention.
     pub(crate) fn load(store: &dyn Read, hash: IdHash) -> Result<Option<Self>, StoreError> {
-        store.get(&keys::id(hash))?.map(|value| IdRecord::decode(&value)).transpose()
+        store.get(&keys::id_record(hash))?.map(|value| IdRecord::decode(&value)).transpose()
     }
 
     /// Decodes only the stage, lane and position. For filters that scan every row.

@@ -39,10 +39,10 @@ pub struct TriggerLinks {
     pub dependents: Vec<Dependent>,
     /// The id of its parent, or empty.
     #[prost(string, tag = "6")]
-    pub parent: String,
+    pub parent_id: String,
     /// Set for a parent.
     #[prost(message, optional, tag = "7")]
-    pub parent_options: Option<ParentOptions>,
+    pub options_as_parent: Option<ParentOptions>,
     /// The counts of its children once they are final. Until then they are in a [`ParentRow`] row.
     #[prost(message, optional, tag = "8")]
     pub final_child_counts: Option<ChildCounts>,
@@ -62,28 +62,28 @@ pub struct TriggerLinks {
 
 impl TriggerLinks {
     /// Returns the entry for this trigger in the rows of its dependencies.
-    pub fn as_dependent(&self, id: &str) -> Dependent {
+    pub fn to_dependent_entry(&self, id: &str) -> Dependent {
         let TriggerLinks { first_generation, relinked_generation, .. } = *self;
         Dependent { id: id.to_owned(), first_generation, relinked_generation }
     }
 
     /// Returns whether it waits for a dependency or for children. It asks for a slot of its key only afterwards.
     pub fn waits_for_dependencies_or_children(&self) -> bool {
-        self.dependencies.iter().any(Dependency::is_awaited) || self.waits_for_children()
+        self.dependencies.iter().any(Dependency::is_result_pending) || self.waits_for_children()
     }
 
     pub fn waits_for_children(&self) -> bool {
-        self.parent_options.is_some() && self.final_child_counts.is_none()
+        self.options_as_parent.is_some() && self.final_child_counts.is_none()
     }
 
     /// Returns the index of the dependency with this id, if it still waits for it.
     pub fn awaited_dependency_index(&self, id: &str) -> Option<usize> {
-        self.dependencies.iter().position(|dependency| dependency.id == id && dependency.is_awaited())
+        self.dependencies.iter().position(|dependency| dependency.id == id && dependency.is_result_pending())
     }
 
     /// Returns its position in the order of its key.
     pub fn queue_position(&self) -> Position {
-        Position::from_numbers(self.queue_due_ms, self.first_generation)
+        Position::from_due_ms_and_generation(self.queue_due_ms, self.first_generation)
     }
 
     pub fn first_attempt_class(&self) -> Result<Class, StoreError> {
@@ -117,13 +117,13 @@ impl Dependency {
         Dependency { id, outcome_number: outcome_number(outcome), output, output_omitted: false }
     }
 
-    pub fn is_awaited(&self) -> bool {
+    pub fn is_result_pending(&self) -> bool {
         self.outcome_number == 0
     }
 
     /// Returns its outcome, or `None` while the dependent waits for it.
     pub fn outcome(&self) -> Option<TriggerStatus> {
-        outcome_from_number(self.outcome_number).filter(|_| !self.is_awaited())
+        outcome_from_number(self.outcome_number).filter(|_| !self.is_result_pending())
     }
 }
 
@@ -159,13 +159,13 @@ impl ParentRow {
     /// Returns whether this trigger is its child. The id is not enough, because an earlier parent may have had the same
     /// one. A child of that parent was linked before this parent's first generation.
     pub fn has_child(&self, child: &TriggerLinks) -> bool {
-        child.parent == self.id && child.first_generation.max(child.relinked_generation) > self.first_generation
+        child.parent_id == self.id && child.first_generation.max(child.relinked_generation) > self.first_generation
     }
 }
 
 /// The row of a concurrency key. It is deleted when no trigger holds a slot or waits for one.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct ConcurrencyKey {
+pub struct ConcurrencyKeyRow {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, tag = "2")]
@@ -204,7 +204,7 @@ pub struct ConcurrencyKeyMember {
 
 impl ConcurrencyKeyMember {
     pub fn queue_position(&self) -> Position {
-        Position::from_numbers(self.queue_due_ms, self.first_generation)
+        Position::from_due_ms_and_generation(self.queue_due_ms, self.first_generation)
     }
 }
 
@@ -214,7 +214,7 @@ pub struct QueuedTrigger {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(message, required, tag = "2")]
-    pub member: ConcurrencyKeyMember,
+    pub trigger: ConcurrencyKeyMember,
 }
 
 /// Moves of other triggers that a command has made necessary.
@@ -231,7 +231,7 @@ pub struct FollowUp {
 pub enum FollowUpMoves {
     /// Passes the result of a dependency to its dependents.
     #[prost(message, tag = "2")]
-    PassResultToDependents(Box<DependencyEnding>),
+    PassResultToDependents(Box<ResultForDependents>),
     /// Makes the counts of the parent with this id final, if the caller has declared that all its children are
     /// scheduled, and none is pending.
     #[prost(string, tag = "3")]
@@ -243,7 +243,7 @@ pub enum FollowUpMoves {
 
 /// The result of a dependency, and the triggers that receive it.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct DependencyEnding {
+pub struct ResultForDependents {
     #[prost(message, required, tag = "1")]
     pub dependency: Dependency,
     /// The dependency is a dead letter, so it may still be requeued.
@@ -253,7 +253,7 @@ pub struct DependencyEnding {
     pub dependents: Vec<Dependent>,
 }
 
-/// Encodes a [`ParentRow`], [`ConcurrencyKey`], [`QueuedTrigger`] or [`FollowUp`] row.
+/// Encodes a [`ParentRow`], [`ConcurrencyKeyRow`], [`QueuedTrigger`] or [`FollowUp`] row.
 pub fn encode(row: &impl Message) -> Vec<u8> {
     encode_message(row)
 }

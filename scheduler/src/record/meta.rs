@@ -25,10 +25,10 @@ pub struct Meta {
     pub epoch: u64,
     /// The sweep in progress, if any.
     #[prost(message, optional, tag = "5")]
-    pub sweep: Option<SweepProgress>,
+    pub sweep_in_progress: Option<SweepProgress>,
     /// Where the pruning of fire records continues. 0 means at the oldest record.
     #[prost(uint64, tag = "6")]
-    pub prune_from_ms: u64,
+    pub prune_fire_records_from_ms: u64,
     /// The stored follow-ups have every sequence number from this one to before `stored_follow_ups_end`. Both are 0 if
     /// there are none. Since feature level 4.
     #[prost(uint64, tag = "7")]
@@ -46,7 +46,7 @@ pub struct SweepProgress {
     pub next_lane_number: u32,
     /// The earliest due time of any row seen in this pass. Earlier fire records are not needed.
     #[prost(uint64, tag = "2")]
-    pub oldest_due_ms: u64,
+    pub oldest_due_seen_ms: u64,
 }
 
 impl Meta {

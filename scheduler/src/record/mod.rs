@@ -26,13 +26,13 @@ mod trigger_ref;
 
 pub use error_group::error_group;
 pub use former_leases::LeaseDurationHistory;
-pub use id::{FirstVersion, IdExtras, IdRecord, PastRequest, Stage};
+pub use id::{FirstVersion, IdExtras, IdRecord, PastRequestAndReply, Stage};
 pub use meta::{Meta, SweepProgress};
 pub(crate) use meta::{
     decode_erasure_time, decode_fire_record_index, decode_released_range, encode_erasure_time, encode_fire_record,
     encode_released_range,
 };
-pub use namespace::{ALERT_TOPIC, EVERY_NAMESPACE, Namespace, SERIES_TOPIC, namespace_pause_applies_to};
+pub use namespace::{ALERT_TOPIC, EVERY_NAMESPACE, Namespace, SERIES_TIMER_TOPIC, namespace_pause_applies_to};
 pub use receipt::StoredReceipt;
 pub(crate) use run::run_visible_until;
 pub use run::{Run, RunGroup};
@@ -42,8 +42,8 @@ pub(crate) use topic::{
 };
 pub use trigger::{AttemptHistory, EndedTriggerDetails, Trigger};
 pub(crate) use trigger::{
-    decode_ended_details, decode_links, decode_trigger, decode_trigger_id, encode_ended_details, encode_format_and_id,
-    encode_trigger,
+    decode_ended_details, decode_id_and_trigger, decode_links, decode_trigger_id, encode_ended_details,
+    encode_format_and_id, encode_trigger,
 };
 pub(crate) use trigger_ref::{TriggerRef, decode_campaign_name};
 
@@ -77,8 +77,8 @@ fn encode_message(row: &impl Message) -> Vec<u8> {
 }
 
 /// Decodes the result of [`encode_message`].
-fn decode_message<T: Message + Default>(row: &'static str, value: &[u8]) -> Result<T, StoreError> {
-    T::decode(strip_format(row, value)?).map_err(|_| corrupt_row_error(row))
+fn decode_message<T: Message + Default>(row_kind: &'static str, value: &[u8]) -> Result<T, StoreError> {
+    T::decode(strip_format(row_kind, value)?).map_err(|_| corrupt_row_error(row_kind))
 }
 
 /// Encodes the format byte and one number.
@@ -89,17 +89,17 @@ fn encode_u64(number: u64) -> Vec<u8> {
 /// Reads fixed fields one after another.
 struct FieldReader<'a> {
     /// The kind of row, for errors.
-    row: &'static str,
+    row_kind: &'static str,
     rest: &'a [u8],
 }
 
 impl<'a> FieldReader<'a> {
-    fn new(row: &'static str, value: &'a [u8]) -> Result<Self, StoreError> {
-        Ok(FieldReader { row, rest: strip_format(row, value)? })
+    fn new(row_kind: &'static str, value: &'a [u8]) -> Result<Self, StoreError> {
+        Ok(FieldReader { row_kind, rest: strip_format(row_kind, value)? })
     }
 
     fn bytes(&mut self, count: usize) -> Result<&'a [u8], StoreError> {
-        let (field, rest) = self.rest.split_at_checked(count).ok_or_else(|| corrupt_row_error(self.row))?;
+        let (field, rest) = self.rest.split_at_checked(count).ok_or_else(|| corrupt_row_error(self.row_kind))?;
         self.rest = rest;
         Ok(field)
     }
@@ -110,16 +110,16 @@ impl<'a> FieldReader<'a> {
 
     fn u32(&mut self) -> Result<u32, StoreError> {
         let field = self.bytes(4)?;
-        Ok(u32::from_be_bytes(field.try_into().map_err(|_| corrupt_row_error(self.row))?))
+        Ok(u32::from_be_bytes(field.try_into().map_err(|_| corrupt_row_error(self.row_kind))?))
     }
 
     fn u64(&mut self) -> Result<u64, StoreError> {
         let field = self.bytes(8)?;
-        Ok(u64::from_be_bytes(field.try_into().map_err(|_| corrupt_row_error(self.row))?))
+        Ok(u64::from_be_bytes(field.try_into().map_err(|_| corrupt_row_error(self.row_kind))?))
     }
 
     fn position(&mut self) -> Result<Position, StoreError> {
-        Ok(Position::from_numbers(self.u64()?, self.u64()?))
+        Ok(Position::from_due_ms_and_generation(self.u64()?, self.u64()?))
     }
 }
 
@@ -143,7 +143,7 @@ mod tests {
             let _ = Run::decode(&bytes);
             let _ = LaneMarks::decode(&bytes);
             let _ = Topic::decode(crate::lane::TopicId(1), &bytes);
-            let _ = decode_trigger(&bytes);
+            let _ = decode_id_and_trigger(&bytes);
             let _ = (decode_trigger_id(&bytes), decode_campaign_name(&bytes), campaign::Campaign::from_value(&bytes));
             let _ = decode_fire_record_index(&bytes);
             let _ = decode_released_range(&bytes);

@@ -10,7 +10,7 @@ pub const EVERY_NAMESPACE: &str = "*";
 /// The topic of alerts for operators.
 pub const ALERT_TOPIC: &str = "operator.alert";
 /// The topic of the timers of series.
-pub const SERIES_TOPIC: &str = "bosingak.series";
+pub const SERIES_TIMER_TOPIC: &str = "bosingak.series";
 
 /// The stored settings of a namespace. The row has the fields of the command that replaces it.
 pub type Namespace = SetNamespace;

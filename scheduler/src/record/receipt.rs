@@ -40,7 +40,7 @@ pub struct StoredReceipt {
     pub attempt: u32,
     /// The fencing token of the delivery that ended the trigger.
     #[prost(message, optional, tag = "10")]
-    pub token: Option<FencingToken>,
+    pub fencing_token: Option<FencingToken>,
 }
 
 /// Outcomes by their stored numbers, which must never change. `Aborted` means stopped after it fired.
@@ -82,7 +82,7 @@ impl From<&Receipt> for StoredReceipt {
             decided_ms: receipt.decided_at.as_millis(),
             executor: receipt.executor.clone(),
             attempt: receipt.attempt,
-            token: receipt.token,
+            fencing_token: receipt.fencing_token,
         }
     }
 }
@@ -99,7 +99,7 @@ impl StoredReceipt {
             decided_at: Timestamp::from_millis(self.decided_ms),
             executor: self.executor.clone(),
             attempt: self.attempt,
-            token: self.token,
+            fencing_token: self.fencing_token,
         })
     }
 }

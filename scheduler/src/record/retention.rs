@@ -41,7 +41,7 @@ impl RetentionMarks {
         match IdRecord::decode_location(value) {
             // A completion in a run does not change the id row, so its stage stays `Live`.
             Ok((Stage::Live, lane, position)) => {
-                self.retention_floors.get(&lane).is_some_and(|&forgotten| position < forgotten)
+                self.retention_floors.get(&lane).is_some_and(|&retention_floor| position < retention_floor)
             }
             _ => false,
         }

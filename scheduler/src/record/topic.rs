@@ -135,7 +135,7 @@ impl Topic {
     }
 
     /// Returns its settings for the dispatcher, with `paused` set for any kind of pause.
-    pub fn settings_in_force(&self) -> TopicSettings {
+    pub fn settings_with_effective_pause(&self) -> TopicSettings {
         TopicSettings { paused: self.is_paused(), ..self.settings.clone() }
     }
 

@@ -29,7 +29,7 @@ pub struct Trigger {
     pub retry: Option<RetryPolicy>,
     /// If the first delivery would be more than this late, the trigger is dead-lettered instead. 0 means no limit.
     #[prost(uint64, tag = "5")]
-    pub skip_when_later_ms: u64,
+    pub dead_letter_lateness_ms: u64,
     /// The due time of this generation as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "6")]
     pub local_time: Option<LocalTime>,
@@ -61,7 +61,7 @@ pub struct Trigger {
     pub blocked_ms: u64,
     /// Whether the trigger is included in the counts of the campaign that its labels name. Since feature level 4.
     #[prost(bool, tag = "15")]
-    pub in_campaign: bool,
+    pub is_counted_in_campaign: bool,
 }
 
 /// A [`Trigger`] of which only the links are decoded.
@@ -93,7 +93,7 @@ pub struct EndedTriggerDetails {
 impl Trigger {
     /// Returns the name of the campaign that counts it.
     pub fn campaign(&self) -> Option<&str> {
-        if self.in_campaign { campaign::name_from_labels(&self.labels) } else { None }
+        if self.is_counted_in_campaign { campaign::name_from_labels(&self.labels) } else { None }
     }
 
     /// Returns the due time of its request, if that is earlier than `due`, the due time of its first attempt.
@@ -141,13 +141,13 @@ pub struct AttemptHistory {
     pub executor: String,
     /// The fencing token of that attempt.
     #[prost(message, optional, tag = "8")]
-    pub token: Option<FencingToken>,
+    pub fencing_token: Option<FencingToken>,
     /// Time of the entry that recorded the failure, in milliseconds.
     #[prost(uint64, tag = "9")]
-    pub decided_ms: u64,
+    pub failure_recorded_ms: u64,
     /// Index of that entry.
     #[prost(uint64, tag = "10")]
-    pub log_index: u64,
+    pub failure_log_index: u64,
     /// How often a handler has postponed it. Since feature level 3.
     #[prost(uint32, tag = "11")]
     pub snoozes: u32,
@@ -177,9 +177,9 @@ pub(crate) fn encode_format_and_id(id: &str, content_bytes: usize) -> Vec<u8> {
     value
 }
 
-pub(crate) fn encode_ended_details(id: &str, history: &EndedTriggerDetails) -> Vec<u8> {
-    let mut value = encode_format_and_id(id, history.encoded_len());
-    history.encode_raw(&mut value);
+pub(crate) fn encode_ended_details(id: &str, details: &EndedTriggerDetails) -> Vec<u8> {
+    let mut value = encode_format_and_id(id, details.encoded_len());
+    details.encode_raw(&mut value);
     value
 }
 
@@ -203,7 +203,7 @@ pub(crate) fn decode_trigger_id(value: &[u8]) -> Result<&str, StoreError> {
 }
 
 /// Decodes the id and the trigger.
-pub(crate) fn decode_trigger(value: &Bytes) -> Result<(String, Trigger), StoreError> {
+pub(crate) fn decode_id_and_trigger(value: &Bytes) -> Result<(String, Trigger), StoreError> {
     let id = decode_trigger_id(value)?;
     // Sliced rather than borrowed, so that the payload shares the row's memory.
     let trigger = Trigger::decode(value.slice(2 + id.len()..)).map_err(|_| corrupt_row_error("trigger"))?;

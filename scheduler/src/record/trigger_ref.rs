@@ -16,7 +16,7 @@ pub(crate) struct TriggerRef<'a> {
     pub shard_key: &'a str,
     pub retry: Option<RetryPolicy>,
     /// The lateness above which the trigger is dead-lettered instead of delivered. 0 means no limit.
-    pub skip_when_later_ms: u64,
+    pub dead_letter_lateness_ms: u64,
     /// The state of its earlier attempts; `None` before the first retry or failure.
     pub attempt_history: Option<Box<AttemptHistory>>,
     pub has_links: bool,
@@ -35,7 +35,7 @@ impl<'a> TriggerRef<'a> {
                 (1, FieldValue::Bytes(bytes)) => trigger.shard_key = std::str::from_utf8(bytes).ok()?,
                 (3, FieldValue::Bytes(label)) => check_label(label)?,
                 (4, FieldValue::Bytes(bytes)) => trigger.retry = Some(RetryPolicy::decode(bytes).ok()?),
-                (5, FieldValue::Number(number)) => trigger.skip_when_later_ms = number,
+                (5, FieldValue::Number(number)) => trigger.dead_letter_lateness_ms = number,
                 (10, FieldValue::Bytes(bytes)) => {
                     trigger.attempt_history = Some(Box::new(AttemptHistory::decode(bytes).ok()?))
                 }
@@ -123,7 +123,7 @@ mod tests {
             payload: vec![7; 200].into(),
             labels: vec![Label { key: "a".into(), value: String::new() }, Label { key: "b".into(), value: "c".into() }],
             retry: Some(RetryPolicy::default()),
-            skip_when_later_ms: 5,
+            dead_letter_lateness_ms: 5,
             local_time: Some(LocalTime::default()),
             requested_due_plus_one: 7,
             created_ms: 8,
@@ -137,12 +137,15 @@ mod tests {
             idempotency_generation: 12,
             links: Some(Box::default()),
             blocked_ms: 14,
-            in_campaign: true,
+            is_counted_in_campaign: true,
         }
     }
 
     fn check(found: &TriggerRef<'_>, trigger: &Trigger) {
-        assert_eq!((found.shard_key, found.skip_when_later_ms), (&*trigger.shard_key, trigger.skip_when_later_ms));
+        assert_eq!(
+            (found.shard_key, found.dead_letter_lateness_ms),
+            (&*trigger.shard_key, trigger.dead_letter_lateness_ms)
+        );
         assert_eq!(found.has_concurrency_key, trigger.links.as_ref().is_some_and(|links| links.concurrency.is_some()));
         assert_eq!((found.has_links, found.blocked_ms), (trigger.links.is_some(), trigger.blocked_ms));
     }

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use crate::command::AssignmentId;
 use crate::time::{Delay, Uptime};
 
-use super::allocation::{PartitionDemand, divide};
+use super::allocation::{PartitionDemand, divide_into_grants};
 use super::{Grants, ShareAssignment, ShareReport, ShareState, Usage};
 
 /// How long a partition that delivers keeps a share for which others wait. It is much longer than a move of the share,
@@ -116,7 +116,7 @@ impl Coordinator {
     }
 
     /// Returns the assignments that no report has confirmed.
-    pub fn unconfirmed(&self) -> impl Iterator<Item = ShareAssignment> {
+    pub fn unconfirmed_assignments(&self) -> impl Iterator<Item = ShareAssignment> {
         self.topics.iter().flat_map(|(name, division)| division.unconfirmed(name))
     }
 
@@ -144,9 +144,11 @@ impl TopicDivision {
         }
         let [slots, rate] = [CONCURRENCY, RATE].map(|limit| self.divide_limit(now, &states, limit));
         for (index, (view, state)) in self.partitions.iter_mut().zip(&states).enumerate() {
-            let grants = Grants { slots: slots[index], rate: rate[index] };
-            let current =
-                Grants { slots: state.slots.partition_share.granted, rate: state.rate.partition_share.granted };
+            let grants = Grants { concurrency_slots: slots[index], rate_units: rate[index] };
+            let current = Grants {
+                concurrency_slots: state.concurrency_slots.partition_share.granted,
+                rate_units: state.rate_units.partition_share.granted,
+            };
             if view.unconfirmed.is_none() && grants != current {
                 view.unconfirmed = Some((id, Some(grants)));
             }
@@ -166,11 +168,13 @@ impl TopicDivision {
         let partitions = || self.partitions.iter().zip(states);
         // An unused share moves only to a partition that has an executor. Otherwise it would circulate forever.
         let is_awaited = partitions().any(|(view, state)| view.starved_since[limit].is_some() && state.has_executor);
-        let claims: Vec<PartitionDemand> =
-            partitions().map(|(view, state)| view.claim(now, state, limit, is_awaited)).collect();
-        let has_starved_too_long =
-            claims.iter().filter_map(|claim| claim.starved_since).any(|time| now.since(time) >= STARVATION_MAX);
-        divide(total_limit(states, limit), &claims, has_starved_too_long)
+        let demands: Vec<PartitionDemand> =
+            partitions().map(|(view, state)| view.demand(now, state, limit, is_awaited)).collect();
+        let has_starved_too_long = demands
+            .iter()
+            .filter_map(|demand| demand.starved_since)
+            .any(|time| now.saturating_since(time) >= STARVATION_MAX);
+        divide_into_grants(total_limit(states, limit), &demands, has_starved_too_long)
     }
 
     fn unconfirmed(&self, (namespace, topic): &(String, String)) -> impl Iterator<Item = ShareAssignment> {
@@ -190,13 +194,13 @@ impl TopicDivision {
 
 impl PartitionView {
     /// Returns its demand for one limit. `is_awaited` means that a partition with an executor is starved of that limit.
-    fn claim(&self, now: Uptime, state: &ShareState, limit: usize, is_awaited: bool) -> PartitionDemand {
+    fn demand(&self, now: Uptime, state: &ShareState, limit: usize, is_awaited: bool) -> PartitionDemand {
         let Usage { partition_share: part, wanted, .. } = usage(state, limit);
         let assigned = self.unconfirmed.and_then(|(_, grants)| grants);
-        let granted = assigned.map_or(part.granted, |grants| [grants.slots, grants.rate][limit]);
+        let granted = assigned.map_or(part.granted, |grants| [grants.concurrency_slots, grants.rate_units][limit]);
         // A grant that the partition has not confirmed yet also counts as reserved, so that no other partition gets it.
         let reserved = part.reserved.max(granted);
-        let held_for = now.since(self.share_received_at);
+        let held_for = now.saturating_since(self.share_received_at);
         // A partition keeps its slots while it waits for the rate. Otherwise it might never have both at once.
         let could_deliver = limit == RATE || self.starved_since[RATE].is_none();
         let is_unused = is_awaited && could_deliver && held_for >= STARVATION_MAX;
@@ -228,7 +232,7 @@ impl PartitionView {
 }
 
 fn usage(state: &ShareState, limit: usize) -> Usage {
-    [state.slots, state.rate][limit]
+    [state.concurrency_slots, state.rate_units][limit]
 }
 
 fn total_limit(states: &[ShareState], limit: usize) -> u32 {
@@ -236,7 +240,7 @@ fn total_limit(states: &[ShareState], limit: usize) -> u32 {
 }
 
 fn owns_any(state: &ShareState) -> bool {
-    state.slots.partition_share.reserved > 0 || state.rate.partition_share.reserved > 0
+    state.concurrency_slots.partition_share.reserved > 0 || state.rate_units.partition_share.reserved > 0
 }
 
 /// Returns whether a part of the limit is not granted, or a partition wants more than it has.

@@ -77,9 +77,9 @@ pub struct ShareState {
     #[prost(message, required, tag = "2")]
     pub committed_assignment: AssignmentId,
     #[prost(message, required, tag = "3")]
-    pub slots: Usage,
+    pub concurrency_slots: Usage,
     #[prost(message, required, tag = "4")]
-    pub rate: Usage,
+    pub rate_units: Usage,
     /// Whether the partition has delivered since it last received a share after having none.
     #[prost(bool, tag = "5")]
     pub has_delivered_since_grant: bool,
@@ -124,7 +124,7 @@ pub struct ShareAssignment {
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Grants {
     #[prost(uint32, tag = "1")]
-    pub slots: u32,
+    pub concurrency_slots: u32,
     #[prost(uint32, tag = "2")]
-    pub rate: u32,
+    pub rate_units: u32,
 }

@@ -8,7 +8,7 @@ use prost::Message;
 
 use crate::keys;
 use crate::read;
-use crate::record::links::{self, ConcurrencyKey, FollowUp, FollowUpMoves, ParentRow, QueuedTrigger};
+use crate::record::links::{self, ConcurrencyKeyRow, FollowUp, FollowUpMoves, ParentRow, QueuedTrigger};
 use crate::record::{Meta, corrupt_row_error};
 use crate::store::StoreError;
 
@@ -20,11 +20,11 @@ impl Split<'_> {
     }
 
     pub(super) fn divide_concurrency_keys(&mut self) -> Result<(), StoreError> {
-        self.divide_by_id(keys::CONCURRENCY_KEY, |row: ConcurrencyKey| (row.namespace, row.name))
+        self.divide_by_id(keys::CONCURRENCY_KEY, |row: ConcurrencyKeyRow| (row.namespace, row.name))
     }
 
     pub(super) fn divide_concurrency_queues(&mut self) -> Result<(), StoreError> {
-        self.divide_by_id(keys::CONCURRENCY_QUEUE, |row: QueuedTrigger| (row.namespace, row.member.id))
+        self.divide_by_id(keys::CONCURRENCY_QUEUE, |row: QueuedTrigger| (row.namespace, row.trigger.id))
     }
 
     /// Numbers the follow-ups of each child from 0, in their order, and corrects its copy of the metadata.

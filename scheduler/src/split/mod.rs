@@ -72,11 +72,11 @@ pub fn divide_partition(
 ) -> Result<(), StoreError> {
     let mut triggers = TriggerDivider::new(parent)?;
     let mut split = Split { parent, children, pending_sums: BTreeMap::new() };
-    for tag in keys::META..keys::FIRST_DOMAIN_TAG {
+    for tag in keys::META..keys::FIRST_DOMAIN_TABLE_TAG {
         match rule_for_table(tag) {
             Some(TableRule::CopiedToAll) => split.copy_to_all(tag)?,
             Some(TableRule::Topics) => split.divide_topic_limits(triggers.topics())?,
-            Some(TableRule::Triggers) => triggers.divide_rows(&mut split)?,
+            Some(TableRule::Triggers) => triggers.divide_trigger_rows(&mut split)?,
             Some(TableRule::Runs) => triggers.divide_runs(&mut split)?,
             Some(TableRule::History) => triggers.divide_history(&mut split)?,
             Some(TableRule::Expiries) => triggers.divide_expiries(&mut split)?,
@@ -97,7 +97,7 @@ pub fn divide_partition(
         }
     }
     triggers.check_all_ids_moved()?;
-    for tag in keys::FIRST_DOMAIN_TAG..=u8::MAX {
+    for tag in keys::FIRST_DOMAIN_TABLE_TAG..=u8::MAX {
         divide_domain_table(&mut split, tag)?;
     }
     split.write_sums()
@@ -142,18 +142,18 @@ fn rule_for_table(tag: u8) -> Option<TableRule> {
         // Lane marks, fire records (when the watermark advanced) and releases (when a released mark advanced) describe
         // ranges of positions, so they hold for any subset of the triggers.
         keys::META
-        | keys::TOPIC_NAME
+        | keys::TOPIC_ID_BY_NAME
         | keys::LANE_MARKS
         | keys::FIRE_RECORD
         | keys::RELEASED_RANGE
-        | keys::NAMESPACE => TableRule::CopiedToAll,
+        | keys::NAMESPACE_SETTINGS => TableRule::CopiedToAll,
         // `ERASURE` lists the log entries that erased personal data.
         keys::DELETED_TOPIC_VERSION | keys::ERASURE => TableRule::CopiedToAll,
         keys::TOPIC => TableRule::Topics,
         keys::TRIGGER => TableRule::Triggers,
         keys::RUN => TableRule::Runs,
         keys::INDIVIDUALLY_ENDED_INDEX => TableRule::History,
-        keys::EXPIRY => TableRule::Expiries,
+        keys::ENDED_TRIGGER_EXPIRY => TableRule::Expiries,
         keys::ID => TableRule::Ids,
         keys::PARENT_ROW => TableRule::ParentTriggers,
         keys::CONCURRENCY_KEY => TableRule::ConcurrencyKeys,
@@ -161,9 +161,10 @@ fn rule_for_table(tag: u8) -> Option<TableRule> {
         keys::FOLLOW_UP => TableRule::FollowUps,
         keys::CAMPAIGN => TableRule::Campaigns,
         keys::CAMPAIGN_EXPIRY => TableRule::FirstChild,
-        keys::MINUTE_COUNT | keys::UNFINISHED_COUNT | keys::LINKED_COUNT | keys::IN_CAMPAIGNS_COUNT => {
-            TableRule::Recounted
-        }
+        keys::DUE_PER_MINUTE_COUNT
+        | keys::UNFINISHED_COUNT
+        | keys::LINKED_COUNT
+        | keys::UNFINISHED_CAMPAIGN_TRIGGERS_COUNT => TableRule::Recounted,
         keys::COMPLETION_COUNT => TableRule::Completions,
         _ => return None,
     })

@@ -61,7 +61,7 @@ impl TriggerDivider {
 
     /// Divides the trigger rows and counts them as unfinished. [`divide_runs`](Self::divide_runs) subtracts the
     /// completed ones.
-    pub fn divide_rows(&mut self, split: &mut Split<'_>) -> Result<(), StoreError> {
+    pub fn divide_trigger_rows(&mut self, split: &mut Split<'_>) -> Result<(), StoreError> {
         split.for_each_row(keys::TRIGGER, |split, key, value| {
             let trigger = self.route_row(split, key, value)?;
             let RoutedTrigger { lane, position, child, .. } = trigger;
@@ -110,7 +110,7 @@ impl TriggerDivider {
                 && let Some(receipt) = IdRecord::decode(&row)?.extras.final_receipt
                 && receipt.to_receipt()?.outcome == TriggerStatus::Completed
             {
-                move_completion(split, trigger)?;
+                move_completion_count(split, trigger)?;
             }
             Ok(())
         })
@@ -118,7 +118,7 @@ impl TriggerDivider {
 
     /// Divides the index of history rows by the end of their retention.
     pub fn divide_expiries(&self, split: &mut Split<'_>) -> Result<(), StoreError> {
-        split.for_each_row(keys::EXPIRY, |split, key, history_key| {
+        split.for_each_row(keys::ENDED_TRIGGER_EXPIRY, |split, key, history_key| {
             let row = split.parent.get(history_key)?.ok_or_else(|| corrupt_row_error("history"))?;
             let child = self.route_row(split, history_key, &row)?.child;
             split.put(child, key, history_key)
@@ -168,7 +168,7 @@ impl TriggerDivider {
             token_counter = token_counter.wrapping_add_signed(delta);
             let (part, last_counter) = parts.entry(trigger.child).or_insert_with(|| (empty_group(), 0));
             part.push(position.generation, id, executor, token_counter, std::mem::replace(last_counter, token_counter));
-            move_completion(split, trigger)?;
+            move_completion_count(split, trigger)?;
             // If the completed trigger still has its row, `divide_trigger_rows` has moved its id row and counted it as
             // unfinished.
             if position >= floor
@@ -189,7 +189,7 @@ impl TriggerDivider {
         trigger: RoutedTrigger<'_>,
         is_history_row: bool,
     ) -> Result<Option<Bytes>, StoreError> {
-        let key = keys::id(IdHash::of(&self.topic(trigger.lane)?.namespace, trigger.id));
+        let key = keys::id_record(IdHash::of(&self.topic(trigger.lane)?.namespace, trigger.id));
         let Some(row) = split.parent.get(&key)?.filter(|row| !self.retention_marks.may_drop_row(&key, row)) else {
             return Ok(None);
         };
@@ -248,7 +248,7 @@ impl TriggerDivider {
 
 /// Counts one completion for the trigger's child. The first child inherits the parent's whole total, so the completion
 /// is subtracted there.
-fn move_completion(split: &mut Split<'_>, trigger: RoutedTrigger<'_>) -> Result<(), StoreError> {
+fn move_completion_count(split: &mut Split<'_>, trigger: RoutedTrigger<'_>) -> Result<(), StoreError> {
     split.add_to_counter(FIRST_CHILD, &keys::completions_counter(trigger.lane), -1)?;
     split.add_to_counter(trigger.child, &keys::completions_counter(trigger.lane), 1)
 }

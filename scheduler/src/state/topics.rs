@@ -17,8 +17,8 @@ pub struct Topics {
     /// By namespace, and then by name.
     ids_by_name: BTreeMap<String, BTreeMap<String, TopicId>>,
     /// The number of topics that are not deleted, for each namespace that has one.
-    live_counts: BTreeMap<String, usize>,
-    live_total: usize,
+    non_deleted_by_namespace: BTreeMap<String, usize>,
+    non_deleted_total: usize,
     undo_log: Vec<UndoStep>,
 }
 
@@ -59,8 +59,8 @@ impl Topics {
     fn add_to_indexes(&mut self, topic: &Topic) {
         self.ids_by_name.entry(topic.namespace.clone()).or_default().insert(topic.name.clone(), topic.id);
         if !topic.deleted {
-            *self.live_counts.entry(topic.namespace.clone()).or_default() += 1;
-            self.live_total += 1;
+            *self.non_deleted_by_namespace.entry(topic.namespace.clone()).or_default() += 1;
+            self.non_deleted_total += 1;
         }
     }
 
@@ -71,11 +71,13 @@ impl Topics {
                 self.ids_by_name.remove(&topic.namespace);
             }
         }
-        if let Some(live_count) = self.live_counts.get_mut(&topic.namespace).filter(|_| !topic.deleted) {
-            *live_count -= 1;
-            self.live_total -= 1;
-            if *live_count == 0 {
-                self.live_counts.remove(&topic.namespace);
+        if let Some(non_deleted_count) =
+            self.non_deleted_by_namespace.get_mut(&topic.namespace).filter(|_| !topic.deleted)
+        {
+            *non_deleted_count -= 1;
+            self.non_deleted_total -= 1;
+            if *non_deleted_count == 0 {
+                self.non_deleted_by_namespace.remove(&topic.namespace);
             }
         }
     }
@@ -89,7 +91,7 @@ impl Topics {
     }
 
     /// Returns the number of topics, including deleted ones. It is also the next unused topic number.
-    pub fn len(&self) -> usize {
+    pub fn len_including_deleted(&self) -> usize {
         self.by_number.len()
     }
 
@@ -99,17 +101,17 @@ impl Topics {
 
     /// Returns the number of topics that are not deleted.
     pub fn non_deleted_count(&self) -> usize {
-        self.live_total
+        self.non_deleted_total
     }
 
     /// Returns the number of a namespace's topics that are not deleted.
-    pub fn live_count_in_namespace(&self, namespace: &str) -> usize {
-        self.live_counts.get(namespace).copied().unwrap_or(0)
+    pub fn non_deleted_count_in_namespace(&self, namespace: &str) -> usize {
+        self.non_deleted_by_namespace.get(namespace).copied().unwrap_or(0)
     }
 
     /// Returns the number of namespaces with a topic that is not deleted.
-    pub fn live_namespace_count(&self) -> usize {
-        self.live_counts.len()
+    pub fn count_namespaces_with_topics(&self) -> usize {
+        self.non_deleted_by_namespace.len()
     }
 
     /// Returns the number of topics in a namespace, including deleted ones.
@@ -211,7 +213,7 @@ mod tests {
     #[test]
     fn a_damaged_topic_is_not_reported_as_a_damaged_lane() {
         let topic_after_gap = TopicId(1);
-        let keys = [keys::topic(topic_after_gap), keys::lane(LaneId::new(topic_after_gap, Class::Normal))];
+        let keys = [keys::topic(topic_after_gap), keys::lane_marks(LaneId::new(topic_after_gap, Class::Normal))];
         let mut store = MemoryStore::default();
         store.write(keys.map(|key| Write::Put { key: key.into(), value: Vec::new() }).into());
         assert_eq!(Topics::load(&store).unwrap_err().0, corrupt_row_error("topic").0);
@@ -230,7 +232,11 @@ mod tests {
         topics.create(topic(2, "a", "mail"));
         topics.replace(Topic { deleted: true, ..topic(1, "a", "push") });
         assert_eq!(
-            (topics.non_deleted_count(), topics.live_count_in_namespace("a"), topics.live_namespace_count()),
+            (
+                topics.non_deleted_count(),
+                topics.non_deleted_count_in_namespace("a"),
+                topics.count_namespaces_with_topics()
+            ),
             (2, 1, 2)
         );
         let number = |topics: &Topics, namespace| topics.find(namespace, "mail").map(|topic| topic.id.0);
@@ -243,13 +249,16 @@ mod tests {
             (number(&topics, "a"), number(&topics, "b"), topics.namespace_len_including_deleted("b")),
             (Some(0), None, 0)
         );
-        assert_eq!((topics.len(), topics.topic(TopicId(0)).map(|topic| topic.settings_version)), (2, Some(0)));
+        assert_eq!(
+            (topics.len_including_deleted(), topics.topic(TopicId(0)).map(|topic| topic.settings_version)),
+            (2, Some(0))
+        );
         assert_eq!(
             (
                 topics.non_deleted_count(),
-                topics.live_count_in_namespace("a"),
+                topics.non_deleted_count_in_namespace("a"),
                 topics.namespace_len_including_deleted("a"),
-                topics.live_namespace_count()
+                topics.count_namespaces_with_topics()
             ),
             (2, 2, 2, 1)
         );

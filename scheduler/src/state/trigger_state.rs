@@ -15,7 +15,7 @@ use crate::keys;
 use crate::lane::{LaneId, Position};
 use crate::record::{
     AttemptHistory, EndedTriggerDetails, IdRecord, LaneMarks, Run, Stage, Trigger, corrupt_row_error,
-    decode_ended_details, decode_fire_record_index, decode_released_range, decode_trigger,
+    decode_ended_details, decode_fire_record_index, decode_id_and_trigger, decode_released_range,
 };
 use crate::reply::{FiringEntry, Receipt, TriggerStatus};
 use crate::store::{Read, StoreError, break_if, first_row, try_scan};
@@ -104,7 +104,8 @@ fn first_attempt_state(
         return Ok(None);
     }
     Ok(Some(TriggerState::Fired(
-        FireRecordReader { cache: partition.cache, ..FireRecordReader::new(lane) }.entry_that_fired(store, position)?,
+        FiringEntryFinder { cache: partition.cache, ..FiringEntryFinder::new(lane) }
+            .entry_that_fired(store, position)?,
     )))
 }
 
@@ -140,13 +141,13 @@ pub(crate) fn run_receipt(position: Position, completing_index: u64, run: &Run) 
         decided_at: run.decided_at,
         executor: group.executor(item).to_owned(),
         attempt: 1,
-        token: Some(group.fencing_token(item)),
+        fencing_token: Some(group.fencing_token(item)),
     })
 }
 
 /// Reads the id and the trigger from a trigger's row in its lane. A missing row means corruption.
 pub(crate) fn read_row(store: &dyn Read, lane: LaneId, position: Position) -> Result<(String, Trigger), StoreError> {
-    decode_trigger(&read_encoded_row(store, lane, position)?)
+    decode_id_and_trigger(&read_encoded_row(store, lane, position)?)
 }
 
 /// Like [`read_row`], without decoding it.
@@ -155,7 +156,7 @@ pub(crate) fn read_encoded_row(store: &dyn Read, lane: LaneId, position: Positio
 }
 
 /// Reads the details that are kept of a trigger that ended outside a run.
-pub(crate) fn read_history(store: &dyn Read, record: &IdRecord) -> Result<EndedTriggerDetails, StoreError> {
+pub(crate) fn read_ended_details(store: &dyn Read, record: &IdRecord) -> Result<EndedTriggerDetails, StoreError> {
     store
         .get(&keys::individually_ended_index(record.lane, record.position))?
         .map_or_else(|| Ok(EndedTriggerDetails::default()), |row| decode_ended_details(&row))
@@ -163,12 +164,13 @@ pub(crate) fn read_history(store: &dyn Read, record: &IdRecord) -> Result<EndedT
 
 /// Returns the receipt of the id's first Schedule.
 pub(crate) fn creation_receipt(record: &IdRecord) -> Receipt {
-    let first_position = record.extras.first_version.map(|first| Position::from_numbers(first.due, first.generation));
-    base_receipt(first_position.unwrap_or(record.position), record.created)
+    let first_position =
+        record.extras.first_version.map(|first| Position::from_due_ms_and_generation(first.due, first.generation));
+    base_receipt(first_position.unwrap_or(record.position), record.first_scheduled_at)
 }
 
 /// Returns the receipt for a trigger's current state.
-pub(crate) fn current_receipt(
+pub(crate) fn receipt_of_current_state(
     store: &dyn Read,
     record: &IdRecord,
     state: &TriggerState,
@@ -187,7 +189,7 @@ pub(crate) fn current_receipt(
             let (_, trigger) = read_row(store, record.lane, record.position)?;
             let outcome =
                 if matches!(state, TriggerState::Dead) { TriggerStatus::DeadLettered } else { TriggerStatus::Retrying };
-            Ok(failed_attempt_receipt(record.position, attempt_progress(&trigger)?, outcome))
+            Ok(failed_attempt_receipt(record.position, require_attempt_history(&trigger)?, outcome))
         }
     }
 }
@@ -202,7 +204,7 @@ fn base_receipt(position: Position, decided: Timestamp) -> Receipt {
         decided_at: decided,
         executor: String::new(),
         attempt: 0,
-        token: None,
+        fencing_token: None,
     }
 }
 
@@ -224,33 +226,33 @@ pub(crate) fn fired_receipt(position: Position, fired: FiringEntry) -> Receipt {
 }
 
 /// Returns the receipt of a generation whose last attempt failed.
-pub(crate) fn failed_attempt_receipt(position: Position, progress: &AttemptHistory, outcome: TriggerStatus) -> Receipt {
+pub(crate) fn failed_attempt_receipt(position: Position, history: &AttemptHistory, outcome: TriggerStatus) -> Receipt {
     Receipt {
-        log_index: progress.log_index,
+        log_index: history.failure_log_index,
         generation: position.generation,
-        due: Timestamp::from_millis(progress.first_due_ms),
-        fired: Some(first_firing_entry(progress)),
+        due: Timestamp::from_millis(history.first_due_ms),
+        fired: Some(first_firing_entry(history)),
         outcome,
-        decided_at: Timestamp::from_millis(progress.decided_ms),
-        executor: progress.executor.clone(),
-        attempt: progress.failed_attempts,
-        token: progress.token,
+        decided_at: Timestamp::from_millis(history.failure_recorded_ms),
+        executor: history.executor.clone(),
+        attempt: history.failed_attempts,
+        fencing_token: history.fencing_token,
     }
 }
 
 /// Returns the entry that first fired a trigger in a retry or dead lane.
-pub(crate) fn first_firing_entry(progress: &AttemptHistory) -> FiringEntry {
-    FiringEntry { time: Timestamp::from_millis(progress.fired_time), index: progress.fired_index }
+pub(crate) fn first_firing_entry(history: &AttemptHistory) -> FiringEntry {
+    FiringEntry { time: Timestamp::from_millis(history.fired_time), index: history.fired_index }
 }
 
 /// Returns the attempt history of a row in a retry or dead lane.
-pub(crate) fn attempt_progress(trigger: &Trigger) -> Result<&AttemptHistory, StoreError> {
+pub(crate) fn require_attempt_history(trigger: &Trigger) -> Result<&AttemptHistory, StoreError> {
     trigger.attempt_history.as_ref().ok_or_else(|| corrupt_row_error("trigger"))
 }
 
 /// Finds the entries that fired the rows of a lane. It caches its last read, so lookups in ascending order rarely touch
 /// the store.
-pub(crate) struct FireRecordReader<'a> {
+pub(crate) struct FiringEntryFinder<'a> {
     lane: LaneId,
     cache: Option<&'a ApplyCache>,
     /// The position of the last lookup, and the first release at or after it.
@@ -267,25 +269,29 @@ struct ReleasedRange {
     fired: FiringEntry,
 }
 
-impl FireRecordReader<'_> {
+impl FiringEntryFinder<'_> {
     pub fn new(lane: LaneId) -> Self {
-        FireRecordReader { lane, cache: None, last_release: None, last_fire_record: None }
+        FiringEntryFinder { lane, cache: None, last_release: None, last_fire_record: None }
     }
 
     /// Returns the entry that fired the row at this position. The row must have fired.
     pub fn entry_that_fired(&mut self, store: &dyn Read, position: Position) -> Result<FiringEntry, StoreError> {
-        if let Some(release) = self.release_at(store, position)?
+        if let Some(release) = self.first_release_from(store, position)?
             && release.lower < position
         {
             return Ok(release.fired);
         }
-        let fired = self.fire_record_at(store, position.due)?;
+        let fired = self.first_fire_record_from(store, position.due)?;
         // Several entries can have the same time. A row created by a later one of them was fired by that entry.
         Ok(FiringEntry { time: fired.time, index: fired.index.max(position.generation.log_index()) })
     }
 
-    fn release_at(&mut self, store: &dyn Read, position: Position) -> Result<Option<ReleasedRange>, StoreError> {
-        if self.cache.is_some_and(|cache| !cache.may_have_releases(self.lane)) {
+    fn first_release_from(
+        &mut self,
+        store: &dyn Read,
+        position: Position,
+    ) -> Result<Option<ReleasedRange>, StoreError> {
+        if self.cache.is_some_and(|cache| !cache.may_have_released_ranges(self.lane)) {
             return Ok(None);
         }
         if let Some((from, release)) = self.last_release
@@ -305,7 +311,7 @@ impl FireRecordReader<'_> {
         Ok(release)
     }
 
-    fn fire_record_at(&mut self, store: &dyn Read, due: Timestamp) -> Result<FiringEntry, StoreError> {
+    fn first_fire_record_from(&mut self, store: &dyn Read, due: Timestamp) -> Result<FiringEntry, StoreError> {
         if let Some(fired) = self.cache.and_then(|cache| cache.fire_record_for(due)) {
             return Ok(fired);
         }

@@ -20,7 +20,7 @@ pub(super) type UnfinishedByCampaign = BTreeMap<Vec<u8>, [u64; 2]>;
 impl Verifier<'_> {
     /// Counts a trigger that has not ended.
     pub(super) fn count_in_campaign(&mut self, key: &[u8], lane: LaneId, trigger: &Trigger) {
-        let Some(topic) = self.topic(lane).filter(|_| trigger.in_campaign) else { return };
+        let Some(topic) = self.topic_of_lane(lane).filter(|_| trigger.is_counted_in_campaign) else { return };
         let Some(name) = trigger.campaign() else {
             return self.report(
                 key,
@@ -30,7 +30,7 @@ impl Verifier<'_> {
         };
         let campaign_key = keys::campaign(&topic.namespace, &topic.name, name);
         self.unfinished_by_campaign.entry(campaign_key).or_default()[usize::from(lane.class() == Class::Dead)] += 1;
-        self.lane_tally_mut(lane).in_campaigns += 1;
+        self.lane_tally_mut(lane).unfinished_campaign_triggers += 1;
     }
 
     pub(super) fn check_campaigns(&mut self) -> Result<(), StoreError> {
@@ -53,9 +53,9 @@ impl Verifier<'_> {
             Ok(())
         })?;
         self.check_topic_counters(
-            keys::IN_CAMPAIGNS_COUNT,
+            keys::UNFINISHED_CAMPAIGN_TRIGGERS_COUNT,
             keys::unfinished_campaign_triggers_counter,
-            |tally| tally.in_campaigns,
+            |tally| tally.unfinished_campaign_triggers,
             "are in campaigns",
             describe::IMPACT_REPLICA_DIVERGES,
         )
@@ -75,7 +75,7 @@ impl Verifier<'_> {
             self.report(key, message, describe::IMPACT_CAMPAIGN_WRONG);
         }
         let expiry = row.visible_until.map(|until| keys::campaign_expiry(Timestamp::from_millis(until), key));
-        match (row.unfinished(), expiry) {
+        match (row.waiting_or_dead(), expiry) {
             (1.., None) => {}
             (1.., Some(_)) => {
                 self.report(key, "expires, although it has unfinished triggers", describe::IMPACT_CAMPAIGN_WRONG)

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Position};
-use crate::record::links::{self, ConcurrencyKey, ConcurrencyKeyMember, QueuedTrigger, TriggerLinks};
+use crate::record::links::{self, ConcurrencyKeyMember, ConcurrencyKeyRow, QueuedTrigger, TriggerLinks};
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
@@ -29,11 +29,11 @@ impl Verifier<'_> {
         let hash = IdHash::of(namespace, name);
         let is_this_trigger =
             |member: &ConcurrencyKeyMember| member.id == id && member.queue_position() == links.queue_position();
-        let row: Option<ConcurrencyKey> = self.get_link_row_if_readable(&keys::concurrency_key(hash))?;
+        let row: Option<ConcurrencyKeyRow> = self.get_link_row_if_readable(&keys::concurrency_key(hash))?;
         if class == Class::Blocked {
             let queued: Option<QueuedTrigger> =
                 self.get_link_row_if_readable(&keys::concurrency_queue(hash, links.queue_position()))?;
-            if row.is_none() || !queued.is_some_and(|queued| is_this_trigger(&queued.member)) {
+            if row.is_none() || !queued.is_some_and(|queued| is_this_trigger(&queued.trigger)) {
                 self.report(
                     key,
                     format!("is blocked, but not in the queue of the key {name:?}"),
@@ -52,7 +52,7 @@ impl Verifier<'_> {
 
     pub(super) fn check_concurrency_keys(&mut self) -> Result<(), StoreError> {
         self.for_each_row(keys::CONCURRENCY_KEY, |verifier, key, value| {
-            let Some(row) = verifier.decode_link_row::<ConcurrencyKey>(key, value) else { return Ok(()) };
+            let Some(row) = verifier.decode_link_row::<ConcurrencyKeyRow>(key, value) else { return Ok(()) };
             let hash = IdHash::of(&row.namespace, &row.name);
             if key != keys::concurrency_key(hash) || (row.holders.is_empty() && row.queue_head.is_none()) {
                 verifier.report(
@@ -65,7 +65,9 @@ impl Verifier<'_> {
             verifier.check_queue(key, hash, &row)
         })?;
         self.for_each_row(keys::CONCURRENCY_QUEUE, |verifier, key, value| {
-            let Some(QueuedTrigger { namespace, member }) = verifier.decode_link_row(key, value) else { return Ok(()) };
+            let Some(QueuedTrigger { namespace, trigger: member }) = verifier.decode_link_row(key, value) else {
+                return Ok(());
+            };
             let trigger = verifier.find_member(&namespace, &member)?.filter(|trigger| trigger.class == Class::Blocked);
             let name = trigger.as_ref().and_then(|trigger| required_concurrency_key(trigger.class, &trigger.links));
             if name.is_none_or(|name| {
@@ -81,7 +83,7 @@ impl Verifier<'_> {
         })
     }
 
-    fn check_holders(&mut self, key: &[u8], row: &ConcurrencyKey) -> Result<(), StoreError> {
+    fn check_holders(&mut self, key: &[u8], row: &ConcurrencyKeyRow) -> Result<(), StoreError> {
         if !row.holders.is_sorted_by(|one, next| one.queue_position() < next.queue_position()) {
             self.report(key, "has holders that are out of order", describe::IMPACT_FIRES_EARLY);
         }
@@ -113,13 +115,13 @@ impl Verifier<'_> {
         Ok(())
     }
 
-    fn check_queue(&mut self, key: &[u8], hash: IdHash, row: &ConcurrencyKey) -> Result<(), StoreError> {
+    fn check_queue(&mut self, key: &[u8], hash: IdHash, row: &ConcurrencyKeyRow) -> Result<(), StoreError> {
         let mut queued = 0;
         let mut head = None;
         let end = keys::concurrency_queue(hash, Position::last_possible_at(Timestamp::MAX));
         self.store.scan(&keys::concurrency_queue(hash, Position::MIN), &end, &mut |_, value| {
             if queued == 0 {
-                head = links::decode::<QueuedTrigger>(value).ok().map(|first| first.member);
+                head = links::decode::<QueuedTrigger>(value).ok().map(|first| first.trigger);
             }
             queued += 1;
             ControlFlow::Continue(())

@@ -79,7 +79,7 @@ impl Verifier<'_> {
         // Old completions leave no row, so only a lower bound can be checked.
         let key = keys::completions_counter(lane);
         let completions_counter = read_counter(self.store, &key)?;
-        let stored_completions = (tally.run_items + tally.completed_individually) as i64;
+        let stored_completions = (tally.completions_in_stored_runs + tally.completed_individually) as i64;
         if completions_counter < stored_completions {
             self.report(
                 &key,
@@ -94,7 +94,7 @@ impl Verifier<'_> {
     /// triggers.
     fn check_minute_counters(&mut self) -> Result<(), StoreError> {
         let current_minute = keys::start_of_minute(self.watermark());
-        self.for_each_row(keys::MINUTE_COUNT, |verifier, key, value| {
+        self.for_each_row(keys::DUE_PER_MINUTE_COUNT, |verifier, key, value| {
             verifier.summary.minute_counters += 1;
             let Some((minute, lane)) = keys::minute_counter_fields(key).filter(|_| key.len() == 13) else {
                 return verifier.report_malformed_key_and_continue(key);
@@ -106,7 +106,10 @@ impl Verifier<'_> {
                     describe::IMPACT_REPLICA_HALTS,
                 );
             }
-            if verifier.topic(lane).is_none() || !has_minute_counters(lane) || keys::start_of_minute(minute) != minute {
+            if verifier.topic_of_lane(lane).is_none()
+                || !has_minute_counters(lane)
+                || keys::start_of_minute(minute) != minute
+            {
                 verifier.report(
                     key,
                     "belongs to an unknown topic or a dead lane, or does not start at a whole minute",

@@ -35,7 +35,7 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
     };
     match key.first() {
         Some(&keys::META) => "the record about the partition".to_owned(),
-        Some(&keys::TOPIC_NAME) => {
+        Some(&keys::TOPIC_ID_BY_NAME) => {
             let text = String::from_utf8_lossy(&key[1..]).replace('\0', "/");
             format!("number of the topic {text:?}")
         }
@@ -59,16 +59,16 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
         },
         // The range of triggers that one entry allowed to fire in a paused or rate-limited lane.
         Some(&keys::RELEASED_RANGE) => format!("release{}", lane_and_position()),
-        Some(&keys::MINUTE_COUNT) => match keys::minute_counter_fields(key).filter(|_| key.len() == 13) {
+        Some(&keys::DUE_PER_MINUTE_COUNT) => match keys::minute_counter_fields(key).filter(|_| key.len() == 13) {
             Some((minute, lane)) => format!("count of {} in the minute from {minute}", self::lane(lane, topics)),
             None => "count of a minute with a malformed key".to_owned(),
         },
         Some(&keys::UNFINISHED_COUNT) => format!("counter of waiting triggers{}", lane()),
-        Some(&keys::NAMESPACE) => format!("settings of namespace {:?}", String::from_utf8_lossy(&key[1..])),
+        Some(&keys::NAMESPACE_SETTINGS) => format!("settings of namespace {:?}", String::from_utf8_lossy(&key[1..])),
         Some(&keys::DELETED_TOPIC_VERSION) => "highest version of a deleted topic".to_owned(),
         Some(&keys::ERASURE) => "time of an erasure".to_owned(),
         Some(&keys::COMPLETION_COUNT) => format!("counter of completions{}", lane()),
-        Some(&keys::EXPIRY) => match keys::expiry_fields(key).filter(|_| key.len() == 25) {
+        Some(&keys::ENDED_TRIGGER_EXPIRY) => match keys::decode_expiry_key(key).filter(|_| key.len() == 25) {
             Some((until, hash)) => format!("expiry of the id with the hash {}, visible until {until}", hex(&hash.0)),
             None => "expiry of an id with a malformed key".to_owned(),
         },
@@ -85,7 +85,7 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
         Some(&keys::CAMPAIGN) => format!("counts of {}", campaign(key)),
         // The campaign's own key follows the tag and a timestamp of 8 bytes.
         Some(&keys::CAMPAIGN_EXPIRY) => format!("expiry of {}", campaign(key.get(9..).unwrap_or_default())),
-        Some(&keys::IN_CAMPAIGNS_COUNT) => match parse_topic_number(key) {
+        Some(&keys::UNFINISHED_CAMPAIGN_TRIGGERS_COUNT) => match parse_topic_number(key) {
             Some(number) => format!("counter of triggers in campaigns of {}", topic(number, topics)),
             None => "counter of triggers in campaigns with a malformed key".to_owned(),
         },

@@ -12,7 +12,7 @@ use super::{Verifier, describe};
 impl Verifier<'_> {
     pub(super) fn check_ended_triggers(&mut self) -> Result<(), StoreError> {
         let mut referenced_count = 0;
-        self.for_each_row(keys::EXPIRY, |verifier, key, history_key| {
+        self.for_each_row(keys::ENDED_TRIGGER_EXPIRY, |verifier, key, history_key| {
             verifier.check_expiry(key, history_key, &mut referenced_count)
         })?;
         let rows = self.check_history()?;
@@ -23,7 +23,7 @@ impl Verifier<'_> {
     fn check_expiry(&mut self, key: &[u8], history_key: &[u8], referenced_count: &mut u64) -> Result<(), StoreError> {
         self.summary.ended_individually += 1;
         // The key has the table's byte, 8 bytes for the end of the retention, and 16 for the hash of the id.
-        let Some((visible_until, hash)) = keys::expiry_fields(key).filter(|_| key.len() == 25) else {
+        let Some((visible_until, hash)) = keys::decode_expiry_key(key).filter(|_| key.len() == 25) else {
             return self.report_malformed_key_and_continue(key);
         };
         let location = keys::lane_of(history_key).zip(keys::position_of(history_key));
@@ -35,7 +35,7 @@ impl Verifier<'_> {
         match self.store.get(history_key)?.map(|value| decode_trigger_id(&value).map(str::to_owned)) {
             Some(Ok(id)) => {
                 *referenced_count += 1;
-                let topic = self.topic(lane);
+                let topic = self.topic_of_lane(lane);
                 if topic.is_some_and(|topic| IdHash::of(&topic.namespace, &id) != hash) {
                     self.report(
                         key,
@@ -55,12 +55,12 @@ impl Verifier<'_> {
         // the new trigger, so it cannot match. The sweep may delete the run a few milliseconds before this row; the
         // position is then below the `retention_floor` mark, before which every trigger is past its retention.
         if self.was_id_scheduled_again(lane, position)?
-            && (position < self.lane_marks(lane).retention_floor || self.is_in_a_run(lane, position, hash)?)
+            && (position < self.lane_marks(lane).retention_floor || self.was_completed_in_run(lane, position, hash)?)
             && !self.id_ended_at(hash, position)?
         {
             return Ok(());
         }
-        let Some(Ok(record)) = self.store.get(&keys::id(hash))?.map(|value| IdRecord::decode(&value)) else {
+        let Some(Ok(record)) = self.store.get(&keys::id_record(hash))?.map(|value| IdRecord::decode(&value)) else {
             if visible_until > self.watermark() {
                 self.report(
                     key,
@@ -75,7 +75,7 @@ impl Verifier<'_> {
             && (record.lane, record.position) == (lane, position);
         if is_same_trigger {
             // The verifier compares this count with the number of id rows that need an expiry row.
-            self.found_id_target_counts.expiry_rows += 1;
+            self.rows_with_matching_id_row.expiry_rows += 1;
         } else if visible_until > self.watermark() {
             let id_position = describe::position(record.position);
             self.report(
@@ -89,7 +89,7 @@ impl Verifier<'_> {
 
     /// Returns whether an id's row records that its trigger ended individually at this position.
     fn id_ended_at(&self, hash: IdHash, position: Position) -> Result<bool, StoreError> {
-        let location = self.store.get(&keys::id(hash))?.and_then(|value| IdRecord::decode_location(&value).ok());
+        let location = self.store.get(&keys::id_record(hash))?.and_then(|value| IdRecord::decode_location(&value).ok());
         Ok(location.is_some_and(|(stage, _, id_position)| stage == Stage::Ended && id_position == position))
     }
 
@@ -125,16 +125,16 @@ impl Verifier<'_> {
             else {
                 return Ok(());
             };
-            let Some(topic) = verifier.topic(lane) else { return Ok(()) };
+            let Some(topic) = verifier.topic_of_lane(lane) else { return Ok(()) };
             let hash = IdHash::of(&topic.namespace, id);
-            let record = verifier.store.get(&keys::id(hash))?.and_then(|value| IdRecord::decode(&value).ok());
+            let record = verifier.store.get(&keys::id_record(hash))?.and_then(|value| IdRecord::decode(&value).ok());
             let record =
                 record.filter(|record| (record.stage, record.lane, record.position) == (Stage::Ended, lane, position));
             let Some(record) = record else {
                 first_candidate.get_or_insert_with(|| key.to_vec());
                 return Ok(());
             };
-            let expiry = verifier.store.get(&keys::expiry(record.visible_until, hash))?;
+            let expiry = verifier.store.get(&keys::ended_trigger_expiry(record.visible_until, hash))?;
             if expiry.as_deref() != Some(key) {
                 verifier.report(key, format!("has no expiry row (id {id:?})"), describe::IMPACT_LISTS_WRONG);
                 has_reported = true;

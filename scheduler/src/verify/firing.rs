@@ -59,7 +59,9 @@ impl Verifier<'_> {
             let Some(upper) = keys::position_of(key) else {
                 return verifier.report_malformed_key_and_continue(key);
             };
-            let Some((lower, fired)) = verifier.ok_or_report(key, decode_released_range(value)) else { return Ok(()) };
+            let Some((lower, firing_entry)) = verifier.ok_or_report(key, decode_released_range(value)) else {
+                return Ok(());
+            };
             if lower >= upper {
                 verifier.report(
                     key,
@@ -67,10 +69,10 @@ impl Verifier<'_> {
                     describe::IMPACT_REPLICA_DIVERGES,
                 );
             }
-            if upper.due > watermark || fired.time > watermark || fired.index > applied_index {
+            if upper.due > watermark || firing_entry.time > watermark || firing_entry.index > applied_index {
                 let message = format!(
                     "is newer than the last applied entry: it was written by entry {} at {}",
-                    fired.index, fired.time
+                    firing_entry.index, firing_entry.time
                 );
                 verifier.report(key, message, describe::IMPACT_REPLICA_DIVERGES);
             }

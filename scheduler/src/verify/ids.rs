@@ -36,7 +36,7 @@ impl Verifier<'_> {
                 verifier.report(key, "has a malformed key", describe::IMPACT_ROW_UNREACHABLE);
                 return Ok(());
             }
-            if verifier.topic(record.lane).is_none() {
+            if verifier.topic_of_lane(record.lane).is_none() {
                 verifier.report(
                     key,
                     format!(
@@ -57,7 +57,7 @@ impl Verifier<'_> {
             Ok(())
         })?;
         // The earlier scans counted each referenced row that exists, so equal counts mean that none is missing.
-        if id_references == self.found_id_target_counts { Ok(()) } else { self.report_dangling_ids() }
+        if id_references == self.rows_with_matching_id_row { Ok(()) } else { self.report_dangling_ids() }
     }
 
     fn target_of(&self, record: &IdRecord) -> IdTarget {
@@ -76,11 +76,11 @@ impl Verifier<'_> {
     fn check_id_fields(&mut self, key: &[u8], record: &IdRecord) {
         let watermark = self.watermark();
         let applied_index = self.meta.applied_index;
-        if record.created > watermark || record.position.generation.log_index() > applied_index {
+        if record.first_scheduled_at > watermark || record.position.generation.log_index() > applied_index {
             let location = describe::position(record.position);
             self.report(
                 key,
-                format!("is newer than the last applied entry: {location}, created at {}", record.created),
+                format!("is newer than the last applied entry: {location}, created at {}", record.first_scheduled_at),
                 describe::IMPACT_REPLICA_DIVERGES,
             );
         }
@@ -124,7 +124,8 @@ impl Verifier<'_> {
             // The first scan of this table has already counted the row.
             verifier.summary.rows -= 1;
             let Ok(record) = IdRecord::decode(value) else { return Ok(()) };
-            let (Ok(hash), true) = (<[u8; 16]>::try_from(&key[1..]), verifier.topic(record.lane).is_some()) else {
+            let (Ok(hash), true) = (<[u8; 16]>::try_from(&key[1..]), verifier.topic_of_lane(record.lane).is_some())
+            else {
                 return Ok(());
             };
             let lane = record.lane;
@@ -136,7 +137,10 @@ impl Verifier<'_> {
                     let row = verifier.store.get(&keys::trigger(lane, position))?;
                     let row_hash = row.as_ref().map(|row| verifier.id_hash_of_row(lane, row));
                     let may_lack_row = record.stage == Stage::Live && verifier.may_lack_completed_rows();
-                    if row_hash.is_none() && may_lack_row && verifier.is_in_a_run(lane, position, IdHash(hash))? {
+                    if row_hash.is_none()
+                        && may_lack_row
+                        && verifier.was_completed_in_run(lane, position, IdHash(hash))?
+                    {
                         return Ok(());
                     }
                     if row_hash.is_none() {
@@ -154,7 +158,7 @@ impl Verifier<'_> {
                     }
                 }
                 IdTarget::RunItem => {
-                    if !verifier.is_in_a_run(lane, position, IdHash(hash))? {
+                    if !verifier.was_completed_in_run(lane, position, IdHash(hash))? {
                         verifier.report(
                             key,
                             format!("refers to a trigger before the floor that no run has completed: {location}"),
@@ -163,7 +167,8 @@ impl Verifier<'_> {
                     }
                 }
                 IdTarget::History => {
-                    let expiry_row = verifier.store.get(&keys::expiry(record.visible_until, IdHash(hash)))?;
+                    let expiry_row =
+                        verifier.store.get(&keys::ended_trigger_expiry(record.visible_until, IdHash(hash)))?;
                     let history = keys::individually_ended_index(lane, position);
                     if expiry_row.as_deref() != Some(&history[..]) || verifier.store.get(&history)?.is_none() {
                         let message =
@@ -178,19 +183,24 @@ impl Verifier<'_> {
     }
 
     fn id_hash_of_row(&self, lane: LaneId, row: &[u8]) -> Option<IdHash> {
-        let topic = self.topic(lane)?;
+        let topic = self.topic_of_lane(lane)?;
         decode_trigger_id(row).ok().map(|id| IdHash::of(&topic.namespace, id))
     }
 
-    pub(super) fn is_in_a_run(&self, lane: LaneId, position: Position, hash: IdHash) -> Result<bool, StoreError> {
-        let Some(topic) = self.topic(lane) else { return Ok(false) };
-        let command_index = position.generation.place_in_entry();
+    pub(super) fn was_completed_in_run(
+        &self,
+        lane: LaneId,
+        position: Position,
+        hash: IdHash,
+    ) -> Result<bool, StoreError> {
+        let Some(topic) = self.topic_of_lane(lane) else { return Ok(false) };
+        let place_in_entry = position.generation.place_in_entry();
         let (from, to) = keys::run_range(lane, position);
         let mut is_in_run = false;
         self.store.scan(&from, &to, &mut |_, value| {
             // A run groups its items by the log entry that fired them.
             if let Ok(run) = Run::decode(value)
-                && let Some((group, item)) = run.find_group_and_index(command_index)
+                && let Some((group, item)) = run.find_group_and_index(place_in_entry)
             {
                 is_in_run = IdHash::of(&topic.namespace, &group.ids[item]) == hash;
             }

@@ -24,10 +24,10 @@ pub(super) enum PendingMove {
     /// generation, that stays the same until it ends.
     DependencyResult {
         dependency: [u8; 16],
-        dependent: u64,
+        dependent_first_generation: u64,
         may_be_requeued: bool,
     },
-    UnblockParent([u8; 16]),
+    FinalizeChildCounts([u8; 16]),
     FillConcurrencySlots([u8; 16]),
 }
 
@@ -66,18 +66,20 @@ impl Verifier<'_> {
             let hash = |id: &str| IdHash::of(&namespace, id).0;
             let pending_moves = &mut verifier.link_facts.pending_moves;
             match moves {
-                Some(FollowUpMoves::PassResultToDependents(ending)) if ending.dependency.outcome().is_some() => {
-                    let dependency = hash(&ending.dependency.id);
-                    let may_be_requeued = ending.may_be_requeued;
-                    let dependents = ending.dependents.iter().map(|dependent| dependent.first_generation);
+                Some(FollowUpMoves::PassResultToDependents(dependency_end))
+                    if dependency_end.dependency.outcome().is_some() =>
+                {
+                    let dependency = hash(&dependency_end.dependency.id);
+                    let may_be_requeued = dependency_end.may_be_requeued;
+                    let dependents = dependency_end.dependents.iter().map(|dependent| dependent.first_generation);
                     pending_moves.extend(dependents.map(|dependent| PendingMove::DependencyResult {
                         dependency,
-                        dependent,
+                        dependent_first_generation: dependent,
                         may_be_requeued,
                     }));
                 }
                 Some(FollowUpMoves::FinalizeChildCounts(id)) => {
-                    pending_moves.extend([PendingMove::UnblockParent(hash(&id))])
+                    pending_moves.extend([PendingMove::FinalizeChildCounts(hash(&id))])
                 }
                 Some(FollowUpMoves::FillConcurrencySlots(name)) => {
                     pending_moves.extend([PendingMove::FillConcurrencySlots(hash(&name))])
@@ -102,8 +104,8 @@ impl Verifier<'_> {
         id: &str,
         links: &TriggerLinks,
     ) -> Result<(), StoreError> {
-        let Some(namespace) = self.topic(lane).map(|topic| topic.namespace.clone()) else { return Ok(()) };
-        self.lane_tally_mut(lane).linked += 1;
+        let Some(namespace) = self.topic_of_lane(lane).map(|topic| topic.namespace.clone()) else { return Ok(()) };
+        self.lane_tally_mut(lane).unfinished_linked_triggers += 1;
         if let Err(error) = links.first_attempt_class() {
             self.report_unreadable(key, error);
         }
@@ -117,7 +119,7 @@ impl Verifier<'_> {
             (_, false) => self.check_concurrency_key_membership(key, &namespace, id, lane.class(), links)?,
             (true, true) => {}
         }
-        for dependency in links.dependencies.iter().filter(|dependency| dependency.is_awaited()) {
+        for dependency in links.dependencies.iter().filter(|dependency| dependency.is_result_pending()) {
             if !self.will_get_result(&namespace, &dependency.id, links)? {
                 self.report(
                     key,
@@ -133,8 +135,8 @@ impl Verifier<'_> {
                 self.report(key, "waits for children, but their counts are missing", describe::IMPACT_STAYS_BLOCKED);
             }
         }
-        if !links.parent.is_empty() {
-            let hash = IdHash::of(&namespace, &links.parent);
+        if !links.parent_id.is_empty() {
+            let hash = IdHash::of(&namespace, &links.parent_id);
             let parent: Option<ParentRow> = self.get_link_row_if_readable(&keys::parent_row(hash))?;
             if let Some(parent) = parent.filter(|parent| parent.has_child(links)) {
                 let (pending, failed) = self.link_facts.child_counts.entry(hash.0).or_default();
@@ -151,7 +153,7 @@ impl Verifier<'_> {
         let is_pending = |may_be_requeued| {
             self.link_facts.pending_moves.contains(&PendingMove::DependencyResult {
                 dependency,
-                dependent,
+                dependent_first_generation: dependent,
                 may_be_requeued,
             })
         };
@@ -201,7 +203,7 @@ impl Verifier<'_> {
             // `closed`: the client has declared that it has scheduled all children of this parent.
             if counts.closed
                 && counts.pending == 0
-                && !verifier.link_facts.pending_moves.contains(&PendingMove::UnblockParent(hash.0))
+                && !verifier.link_facts.pending_moves.contains(&PendingMove::FinalizeChildCounts(hash.0))
             {
                 verifier.report(
                     key,
@@ -218,7 +220,7 @@ impl Verifier<'_> {
         self.check_topic_counters(
             keys::LINKED_COUNT,
             keys::linked_counter,
-            |tally| tally.linked,
+            |tally| tally.unfinished_linked_triggers,
             "have links",
             describe::IMPACT_STAYS_BLOCKED,
         )
@@ -231,7 +233,7 @@ impl Verifier<'_> {
         id: &str,
     ) -> Result<Option<LinkedTrigger>, StoreError> {
         let hash = IdHash::of(namespace, id);
-        let location = self.store.get(&keys::id(hash))?.and_then(|value| IdRecord::decode_location(&value).ok());
+        let location = self.store.get(&keys::id_record(hash))?.and_then(|value| IdRecord::decode_location(&value).ok());
         let Some((stage, lane, position)) = location.filter(|location| location.0 != Stage::Ended) else {
             return Ok(None);
         };
@@ -240,7 +242,7 @@ impl Verifier<'_> {
             Stage::Live => self.lane_marks(lane).has_fired(position, self.watermark()),
             _ => stage != Stage::Blocked,
         };
-        if stage == Stage::Live && has_fired && self.is_in_a_run(lane, position, hash)? {
+        if stage == Stage::Live && has_fired && self.was_completed_in_run(lane, position, hash)? {
             return Ok(None);
         }
         let links = self.store.get(&keys::trigger(lane, position))?.and_then(|row| decode_links(&row).ok().flatten());

@@ -47,7 +47,7 @@ use crate::upgrade::{LEVEL_0_2, max_supported_level};
 pub struct Problem {
     pub key: Vec<u8>,
     /// A description of the row, such as `trigger of shop/mail, normal, due 5 ms, generation 8192 (entry 2, place 0)`.
-    pub row: String,
+    pub row_description: String,
     /// The inconsistency, with the values involved.
     pub message: String,
     /// The consequence if the problem is not repaired.
@@ -73,7 +73,7 @@ pub struct Summary {
     pub domain_rows: u64,
     /// All rows.
     pub rows: u64,
-    pub problems: u64,
+    pub problem_count: u64,
 }
 
 /// Checks the rows of a partition, and calls `on_problem` for each inconsistency, in no particular order.
@@ -88,7 +88,7 @@ pub fn check_rows(store: &dyn Read, on_problem: &mut dyn FnMut(Problem)) -> Resu
         meta: Meta::initial(),
         topics_by_number: Vec::new(),
         tallies: BTreeMap::new(),
-        found_id_target_counts: ReferenceCounts::default(),
+        rows_with_matching_id_row: ReferenceCounts::default(),
         link_facts: links::LinkFacts::default(),
         unfinished_by_campaign: BTreeMap::new(),
     };
@@ -130,10 +130,10 @@ struct LaneTally {
     /// The part of `trigger_rows` that was completed in a run.
     rows_completed_in_runs: u64,
     /// The part of `trigger_rows` that has links and has not ended.
-    linked: u64,
+    unfinished_linked_triggers: u64,
     /// The part of `trigger_rows` that a campaign counts and that has not ended.
-    in_campaigns: u64,
-    run_items: u64,
+    unfinished_campaign_triggers: u64,
+    completions_in_stored_runs: u64,
     /// Ids that were completed individually.
     completed_individually: u64,
 }
@@ -157,7 +157,7 @@ struct Verifier<'a> {
     /// Indexed by topic number. `None` for a topic that cannot be read.
     topics_by_number: Vec<Option<Topic>>,
     tallies: BTreeMap<LaneId, LaneTally>,
-    found_id_target_counts: ReferenceCounts,
+    rows_with_matching_id_row: ReferenceCounts,
     /// The data about links that one scan collects for a later one.
     link_facts: links::LinkFacts,
     unfinished_by_campaign: campaigns::UnfinishedByCampaign,
@@ -165,9 +165,9 @@ struct Verifier<'a> {
 
 impl Verifier<'_> {
     fn report(&mut self, key: &[u8], message: impl Into<String>, consequence: &'static str) {
-        self.summary.problems += 1;
+        self.summary.problem_count += 1;
         let row = describe::row(key, &self.topics_by_number);
-        (self.on_problem)(Problem { key: key.to_vec(), row, message: message.into(), consequence });
+        (self.on_problem)(Problem { key: key.to_vec(), row_description: row, message: message.into(), consequence });
     }
 
     /// Reports a row that cannot be decoded.
@@ -198,12 +198,12 @@ impl Verifier<'_> {
         })
     }
 
-    fn topic(&self, lane: LaneId) -> Option<&Topic> {
+    fn topic_of_lane(&self, lane: LaneId) -> Option<&Topic> {
         self.topics_by_number.get(lane.topic().0 as usize)?.as_ref()
     }
 
     fn lane_marks(&self, lane: LaneId) -> LaneMarks {
-        self.topic(lane).map_or_else(LaneMarks::default, |topic| topic.lane_marks[lane.class() as usize])
+        self.topic_of_lane(lane).map_or_else(LaneMarks::default, |topic| topic.lane_marks[lane.class() as usize])
     }
 
     /// Returns whether completed rows above a floor may have been removed.
@@ -222,7 +222,7 @@ impl Verifier<'_> {
     /// Returns the lane in a key. Reports a problem and returns `None` if its topic does not exist.
     fn known_lane_or_report(&mut self, key: &[u8]) -> Option<LaneId> {
         let lane = keys::lane_of(key);
-        let known_lane = lane.filter(|lane| self.topic(*lane).is_some());
+        let known_lane = lane.filter(|lane| self.topic_of_lane(*lane).is_some());
         if known_lane.is_none() {
             self.report(key, "belongs to an unknown topic or lane", describe::IMPACT_ROW_UNREACHABLE);
         }
@@ -252,12 +252,12 @@ impl Verifier<'_> {
             );
             self.report(&keys::meta(), message, describe::IMPACT_REPLICA_HALTS);
         }
-        if let Some(sweep) = self.meta.sweep
-            && sweep.oldest_due_ms > self.meta.watermark_ms
+        if let Some(sweep) = self.meta.sweep_in_progress
+            && sweep.oldest_due_seen_ms > self.meta.watermark_ms
         {
             let message = format!(
                 "has a sweep whose oldest due time, {} ms, is after the watermark of {} ms",
-                sweep.oldest_due_ms, self.meta.watermark_ms
+                sweep.oldest_due_seen_ms, self.meta.watermark_ms
             );
             self.report(&keys::meta(), message, describe::IMPACT_REPLICA_DIVERGES);
         }
@@ -278,10 +278,10 @@ impl Verifier<'_> {
     fn check_unknown_rows(&mut self) -> Result<(), StoreError> {
         let store = self.store;
         // `UNFINISHED_CAMPAIGN_TRIGGERS_COUNT` is the highest tag of the scheduler's tables.
-        let first_unused_tag = keys::IN_CAMPAIGNS_COUNT + 1;
+        let first_unused_tag = keys::UNFINISHED_CAMPAIGN_TRIGGERS_COUNT + 1;
         // The first byte of a key is the tag of its table. These are the gaps between the tags in use.
         for (from, to) in
-            [(0, keys::META), (keys::LANE_MARKS + 1, keys::TRIGGER), (first_unused_tag, keys::FIRST_DOMAIN_TAG)]
+            [(0, keys::META), (keys::LANE_MARKS + 1, keys::TRIGGER), (first_unused_tag, keys::FIRST_DOMAIN_TABLE_TAG)]
         {
             store.scan(&[from], &[to], &mut |key, _| {
                 self.summary.rows += 1;
@@ -301,7 +301,7 @@ impl Verifier<'_> {
             }
             ControlFlow::Continue(())
         })?;
-        store.scan(&[keys::FIRST_DOMAIN_TAG], &[0xff; 64], &mut |_, _| {
+        store.scan(&[keys::FIRST_DOMAIN_TABLE_TAG], &[0xff; 64], &mut |_, _| {
             self.summary.domain_rows += 1;
             ControlFlow::Continue(())
         })?;

@@ -133,7 +133,7 @@ impl Verifier<'_> {
         visible_until: Timestamp,
     ) -> Result<(), StoreError> {
         self.summary.completed_in_runs += 1;
-        self.lane_tally_mut(lane).run_items += 1;
+        self.lane_tally_mut(lane).completions_in_stored_runs += 1;
         let marks = self.lane_marks(lane);
         if !marks.has_fired(position, self.watermark()) {
             self.report(
@@ -155,9 +155,9 @@ impl Verifier<'_> {
             }
             return Ok(());
         }
-        let Some(topic) = self.topic(lane) else { return Ok(()) };
+        let Some(topic) = self.topic_of_lane(lane) else { return Ok(()) };
         let hash = IdHash::of(&topic.namespace, id);
-        let location = match self.store.get(&keys::id(hash))?.map(|value| IdRecord::decode_location(&value)) {
+        let location = match self.store.get(&keys::id_record(hash))?.map(|value| IdRecord::decode_location(&value)) {
             Some(Err(_)) => return Ok(()),
             Some(Ok(location)) => Some(location),
             None => None,
@@ -165,9 +165,9 @@ impl Verifier<'_> {
         // A completion in a run does not change the stage in the id's row.
         if location == Some((Stage::Live, lane, position)) {
             *(if is_above_floor {
-                &mut self.found_id_target_counts.trigger_rows
+                &mut self.rows_with_matching_id_row.trigger_rows
             } else {
-                &mut self.found_id_target_counts.run_items
+                &mut self.rows_with_matching_id_row.run_items
             }) += 1;
         } else if visible_until > self.watermark() && !self.was_id_scheduled_again(lane, position)? {
             let defect = if location.is_some() { "does not match" } else { "is missing" };

@@ -11,9 +11,9 @@ use super::{Verifier, describe};
 impl Verifier<'_> {
     /// Checks the settings of namespaces, and that each topic's pause flag matches them.
     pub(super) fn check_namespaces(&mut self) -> Result<(), StoreError> {
-        self.for_each_row(keys::NAMESPACE, |verifier, key, value| {
+        self.for_each_row(keys::NAMESPACE_SETTINGS, |verifier, key, value| {
             match Namespace::from_value(value) {
-                Ok(settings) if keys::namespace(&settings.namespace) == key => {}
+                Ok(settings) if keys::namespace_settings(&settings.namespace) == key => {}
                 Ok(_) => verifier.report(
                     key,
                     "the row contains the settings of another namespace",
@@ -106,7 +106,7 @@ impl Verifier<'_> {
 
     fn check_topic_names(&mut self) -> Result<(), StoreError> {
         let mut valid_names = 0;
-        self.for_each_row(keys::TOPIC_NAME, |verifier, key, value| {
+        self.for_each_row(keys::TOPIC_ID_BY_NAME, |verifier, key, value| {
             match decode_topic_id(value) {
                 Ok(number) => {
                     let topic = verifier.topics_by_number.get(number.0 as usize).and_then(Option::as_ref);
@@ -172,17 +172,17 @@ impl Verifier<'_> {
     /// Checks the invariants of a lane's marks, whether or not they are stored.
     fn check_lane_marks(&mut self, topic: &Topic, class: Class) {
         let lane = LaneId::new(topic.id, class);
-        let key = keys::lane(lane);
+        let key = keys::lane_marks(lane);
         // Every trigger before the retention floor is past its retention. Findings call it the "forgotten mark".
-        let LaneMarks { floor, retention_floor: forgotten, released } = topic.lane_marks[class as usize];
+        let LaneMarks { floor, retention_floor, released } = topic.lane_marks[class as usize];
         let watermark = Position::last_possible_at(self.watermark());
         if floor > watermark {
             let message =
                 format!("the floor at {} is after the watermark of {}", describe::position(floor), watermark.due);
             self.report(&key, message, describe::IMPACT_TRIGGER_LOST);
         }
-        if forgotten > floor {
-            let forgotten = describe::position(forgotten);
+        if retention_floor > floor {
+            let forgotten = describe::position(retention_floor);
             let floor = describe::position(floor);
             let message = format!("the forgotten mark at {forgotten} is beyond the floor at {floor}");
             self.report(&key, message, describe::IMPACT_TRIGGER_LOST);
@@ -191,7 +191,7 @@ impl Verifier<'_> {
             self.report(&key, "a dead or blocked lane must not have a floor", describe::IMPACT_TRIGGER_LOST);
         }
         // The retry, dead and blocked classes sort after those of first attempts.
-        if class >= Class::Retry && forgotten > Position::MIN {
+        if class >= Class::Retry && retention_floor > Position::MIN {
             self.report(&key, "only a first-attempt lane may have a forgotten mark", describe::IMPACT_REPLICA_DIVERGES);
         }
         if released.is_some_and(|released| released > watermark) {

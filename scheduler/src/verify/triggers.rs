@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
 use crate::overlay::read_counter;
-use crate::record::{IdRecord, Run, Stage, Trigger, decode_trigger};
+use crate::record::{IdRecord, Run, Stage, Trigger, decode_id_and_trigger};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
@@ -106,7 +106,8 @@ impl Verifier<'_> {
             let message = format!("lies before the floor of its lane at {}", describe::position(marks.floor));
             self.report(key, message, describe::IMPACT_TRIGGER_LOST);
         }
-        let Some((id, trigger)) = self.ok_or_report(key, decode_trigger(&bytes::Bytes::copy_from_slice(value))) else {
+        let Some((id, trigger)) = self.ok_or_report(key, decode_id_and_trigger(&bytes::Bytes::copy_from_slice(value)))
+        else {
             return Ok(());
         };
         self.check_attempt_history(key, lane, &trigger);
@@ -155,17 +156,17 @@ impl Verifier<'_> {
                 "is in a first-attempt or blocked lane, but has a failed attempt",
                 describe::IMPACT_REPLICA_DIVERGES,
             ),
-            (Some(progress), false) => {
-                if Class::from_priority(progress.first_attempt_class_number).is_none() {
+            (Some(history), false) => {
+                if Class::from_priority(history.first_attempt_class_number).is_none() {
                     self.report(
                         key,
-                        format!("has the invalid original class {}", progress.first_attempt_class_number),
+                        format!("has the invalid original class {}", history.first_attempt_class_number),
                         describe::IMPACT_REPLICA_HALTS,
                     );
                 }
-                if progress.fired_time > watermark
-                    || progress.decided_ms > watermark
-                    || progress.log_index > self.meta.applied_index
+                if history.fired_time > watermark
+                    || history.failure_recorded_ms > watermark
+                    || history.failure_log_index > self.meta.applied_index
                 {
                     self.report(
                         key,
@@ -193,7 +194,7 @@ impl Verifier<'_> {
         id: &str,
         must_match: bool,
     ) -> Result<(), StoreError> {
-        let Some(topic) = self.topic(lane) else { return Ok(()) };
+        let Some(topic) = self.topic_of_lane(lane) else { return Ok(()) };
         let hash = IdHash::of(&topic.namespace, id);
         let stage = match lane.class() {
             class if class.is_retry() => Stage::Retry,
@@ -201,11 +202,11 @@ impl Verifier<'_> {
             Class::Blocked => Stage::Blocked,
             _ => Stage::Live,
         };
-        let message = match self.store.get(&keys::id(hash))?.map(|value| IdRecord::decode_location(&value)) {
+        let message = match self.store.get(&keys::id_record(hash))?.map(|value| IdRecord::decode_location(&value)) {
             // The scan of ids reports unreadable id rows.
             Some(Err(_)) => return Ok(()),
             Some(Ok(location)) if location == (stage, lane, position) => {
-                self.found_id_target_counts.trigger_rows += 1;
+                self.rows_with_matching_id_row.trigger_rows += 1;
                 return Ok(());
             }
             _ if !must_match => return Ok(()),

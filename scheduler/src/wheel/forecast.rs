@@ -67,7 +67,7 @@ pub struct Forecast {
 
 /// The triggers that are due within one cell.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cell {
+pub struct ForecastCell {
     pub start: Timestamp,
     pub width: Delay,
     /// The total of all topics.
@@ -177,7 +177,7 @@ impl Wheel {
         };
         // At first all triggers count as after the last cell, which `None` stands for. The visit below takes those
         // within the grid out again.
-        for (lane, count) in self.pending_by_lane().iter() {
+        for (lane, count) in self.not_yet_due_by_lane().iter() {
             part.add(None, lane, count as i64);
         }
         // Round up to a whole hour, so that a slot that extends past the end is visited together with the finer slots
@@ -191,10 +191,10 @@ impl Wheel {
             let last = Timestamp::from_millis(range.to.as_millis() - 1);
             // A wheel slot is counted directly only if it lies within one cell, and none of its time has passed.
             // Otherwise it becomes a gap.
-            let is_all_pending = range.from > self.now() || range.level == Level::Millisecond;
+            let is_wholly_in_future = range.from > self.now() || range.level == Level::Millisecond;
             let cell = grid
                 .cell_number_at(range.from)
-                .filter(|cell| is_all_pending && grid.cell_number_at(last) == Some(*cell));
+                .filter(|cell| is_wholly_in_future && grid.cell_number_at(last) == Some(*cell));
             if cell.is_none() && range.to > grid.start() {
                 part.gaps.push(Gap {
                     from: range.from.max(self.now().after(Level::Millisecond.slot_width())),
@@ -219,7 +219,7 @@ impl Wheel {
         let hour = Level::Hour.slot_width().as_millis();
         let mut counts = [0i64; 24];
         self.for_each_slot_count(now.after(Delay::from_millis(24 * hour)), |range, lane, count| {
-            let hours_ahead = range.from.since(now).as_millis() / hour;
+            let hours_ahead = range.from.saturating_since(now).as_millis() / hour;
             if is_selected(lane)
                 && let Some(sum) = counts.get_mut(hours_ahead as usize)
             {
@@ -293,8 +293,8 @@ impl Forecast {
     }
 
     /// Returns the non-empty cells, in order.
-    pub fn cells(&self) -> impl Iterator<Item = Cell> + '_ {
-        self.cells.iter().map(|(number, topics)| Cell {
+    pub fn cells(&self) -> impl Iterator<Item = ForecastCell> + '_ {
+        self.cells.iter().map(|(number, topics)| ForecastCell {
             start: self.grid.cell_start(*number),
             width: Delay::from_millis(self.grid.cell_width_ms),
             count: topics.values().sum(),
@@ -380,8 +380,8 @@ mod tests {
         first.insert(LaneId::new(TopicId(1), Class::High), at(61_000));
         let mut second = Wheel::new(at(0));
         let sms = LaneId::new(TopicId(0), Class::Normal);
-        second.load_minute(sms, at(0), 2);
-        second.load_minute(sms, at(86_400_000 * 3), 5);
+        second.load_minute_count(sms, at(0), 2);
+        second.load_minute_count(sms, at(86_400_000 * 3), 5);
 
         let grid = ForecastGrid::new(at(7), Delay::from_secs(1), Delay::from_secs(120)).unwrap();
         let mut forecast = Forecast::new(grid);

@@ -9,11 +9,11 @@ impl Wheel {
     /// A level's *window* is the span of time that it covers. A *split* distributes the counts of a coarse slot over
     /// finer slots.
     pub fn check_invariants(&self) {
-        let mut lane_totals = vec![0; self.pending_totals.lanes.len()];
+        let mut lane_totals = vec![0; self.not_yet_due_totals.lanes.len()];
         for level in Level::ALL {
             let window_end = self.window_ends[level as usize];
             let mut from = 0;
-            while let Some((number, slot)) = self.levels[level as usize].next_in_use(from) {
+            while let Some((number, slot)) = self.levels[level as usize].first_used_slot_from(from) {
                 let range = level.slot_range(number);
                 assert!(range.to > self.earliest_possible_due(), "{range:?} has passed at {}", self.now);
                 assert!(range.from.as_millis() < window_end, "{range:?} is beyond its window at {}", self.now);
@@ -22,8 +22,8 @@ impl Wheel {
                 from = number + 1;
             }
         }
-        assert_eq!(self.pending_totals.lanes, lane_totals, "pending triggers by lane");
-        assert_eq!(self.pending_totals.total, lane_totals.iter().sum::<i64>(), "pending triggers");
+        assert_eq!(self.not_yet_due_totals.lanes, lane_totals, "pending triggers by lane");
+        assert_eq!(self.not_yet_due_totals.total, lane_totals.iter().sum::<i64>(), "pending triggers");
         for split in self.active_splits.iter().map(|active| active.split) {
             let slot = self.levels[split.level as usize].get(split.level.slot_number_at(split.from));
             assert!(slot.is_some(), "{split:?} is being split, but has no slot");

@@ -36,8 +36,8 @@
 //!
 //! # Startup and totals
 //!
-//! At startup, the stored minute counts are loaded (`load_minute`). They give the forecast and the next due minute at
-//! once. The nearest minutes and seconds are then recounted, the most urgent first.
+//! At startup, the stored minute counts are loaded (`load_minute_count`). They give the forecast and the next due
+//! minute at once. The nearest minutes and seconds are then recounted, the most urgent first.
 //!
 //! Totals are running sums in a vector, indexed by lane number. If the watermark enters a slot before its split, the
 //! totals include that slot's fired triggers until the split.
@@ -67,7 +67,7 @@ pub struct Wheel {
     /// The exclusive end of each level's window.
     window_ends: [u64; 4],
     active_splits: Vec<ActiveSplit>,
-    pending_totals: PendingTotals,
+    not_yet_due_totals: NotYetDueTotals,
     /// True until the first insert, remove, advance or split.
     is_loading: bool,
 }
@@ -127,7 +127,7 @@ struct ActiveSplit {
 
 /// Running totals of the counts in all slots.
 #[derive(Debug, Default)]
-struct PendingTotals {
+struct NotYetDueTotals {
     total: i64,
     /// Indexed by lane number, up to the highest seen. The numbers are dense, because topics are numbered in order of
     /// first use.
@@ -142,10 +142,15 @@ impl Wheel {
     pub fn new(now: Timestamp) -> Self {
         let mut wheel = Wheel {
             now,
-            levels: [LevelSlots::ring(), LevelSlots::ring(), LevelSlots::ring(), LevelSlots::sparse()],
+            levels: [
+                LevelSlots::new_ring_buffer(),
+                LevelSlots::new_ring_buffer(),
+                LevelSlots::new_ring_buffer(),
+                LevelSlots::new_sparse(),
+            ],
             window_ends: [0; 4],
             active_splits: Vec::new(),
-            pending_totals: PendingTotals::default(),
+            not_yet_due_totals: NotYetDueTotals::default(),
             is_loading: true,
         };
         wheel.move_windows();
@@ -157,7 +162,7 @@ impl Wheel {
     /// split corrects.
     ///
     /// Panics if `minute` is not a whole minute, or the wheel has been used for anything but loading.
-    pub fn load_minute(&mut self, lane: LaneId, minute: Timestamp, count: i64) {
+    pub fn load_minute_count(&mut self, lane: LaneId, minute: Timestamp, count: i64) {
         assert!(self.is_loading, "minute counts are loaded into a fresh wheel, and this one has been used");
         assert!(minute.as_millis().is_multiple_of(Level::Minute.slot_width_ms()), "{minute} is not a whole minute");
         if Level::Minute.slot_range_at(minute).to <= self.earliest_possible_due() {
@@ -213,7 +218,7 @@ impl Wheel {
         for level in [Level::Hour, Level::Minute, Level::Second] {
             let end = self.finer_window_end(level);
             let mut from = level.slot_number_at(self.earliest_possible_due());
-            while let Some((number, _)) = self.levels[level as usize].next_in_use(from) {
+            while let Some((number, _)) = self.levels[level as usize].first_used_slot_from(from) {
                 let split = level.slot_range(number);
                 if split.from.as_millis() >= end {
                     break;
@@ -261,7 +266,7 @@ impl Wheel {
         };
         let expected_counts = self.active_splits.swap_remove(index).expected_counts;
         let coarse_slot = self.levels[split.level as usize].take(split.level.slot_number_at(split.from));
-        self.pending_totals.subtract(&coarse_slot);
+        self.not_yet_due_totals.subtract(&coarse_slot);
 
         let finer = split.level.finer();
         let mut differences = SlotCounts::default();
@@ -280,7 +285,7 @@ impl Wheel {
             }
         }
         for (lane, count) in future_counts.iter() {
-            self.pending_totals.add(lane, count);
+            self.not_yet_due_totals.add(lane, count);
         }
         for (lane, count) in expected_counts.iter().flatten() {
             differences.add(*lane, -count);
@@ -302,7 +307,9 @@ impl Wheel {
         // millisecond.
         let mut next: Option<(Timestamp, Level, &SlotCounts)> = None;
         for level in Level::ALL {
-            if let Some((number, slot)) = self.levels[level as usize].next_in_use(level.slot_number_at(earliest)) {
+            if let Some((number, slot)) =
+                self.levels[level as usize].first_used_slot_from(level.slot_number_at(earliest))
+            {
                 let at = level.slot_range(number).from.max(earliest);
                 if next.is_none_or(|(best, ..)| at <= best) {
                     next = Some((at, level, slot));
@@ -324,18 +331,18 @@ impl Wheel {
     ///
     /// If the wheel's time entered a slot before it was split, the number includes that slot's fired triggers until the
     /// split. This happens after loading, after a jump of more than two seconds, or if splits finish late.
-    pub fn pending(&self) -> u64 {
-        self.pending_totals.total.max(0) as u64
+    pub fn not_yet_due_count(&self) -> u64 {
+        self.not_yet_due_totals.total.max(0) as u64
     }
 
     /// Returns [`Wheel::not_yet_due_count`] for one lane.
-    pub fn pending_in_lane(&self, lane: LaneId) -> u64 {
-        self.pending_totals.lanes.get(lane.number() as usize).map_or(0, |count| (*count).max(0) as u64)
+    pub fn not_yet_due_in_lane(&self, lane: LaneId) -> u64 {
+        self.not_yet_due_totals.lanes.get(lane.number() as usize).map_or(0, |count| (*count).max(0) as u64)
     }
 
     /// Returns [`Wheel::not_yet_due_count`] for every lane in which it is not zero.
-    pub fn pending_by_lane(&self) -> LaneCounts {
-        let numbered = (0..).zip(&self.pending_totals.lanes);
+    pub fn not_yet_due_by_lane(&self) -> LaneCounts {
+        let numbered = (0..).zip(&self.not_yet_due_totals.lanes);
         LaneCounts::from_counts(numbered.filter_map(|(number, count)| Some((LaneId::from_number(number)?, *count))))
     }
 
@@ -344,7 +351,7 @@ impl Wheel {
     pub(crate) fn for_each_slot_count(&self, to: Timestamp, mut visit: impl FnMut(SlotRange, LaneId, i64)) {
         for level in Level::ALL {
             let mut from = level.slot_number_at(self.earliest_possible_due());
-            while let Some((number, slot)) = self.levels[level as usize].next_in_use(from) {
+            while let Some((number, slot)) = self.levels[level as usize].first_used_slot_from(from) {
                 let range = level.slot_range(number);
                 if range.from >= to {
                     break;
@@ -384,7 +391,7 @@ impl Wheel {
 
     fn add_count(&mut self, level: Level, due: Timestamp, lane: LaneId, delta: i64) {
         self.levels[level as usize].add(level.slot_number_at(due), lane, delta);
-        self.pending_totals.add(lane, delta);
+        self.not_yet_due_totals.add(lane, delta);
     }
 
     /// Returns whether this slot, or a coarser one that contains it, is being split.
@@ -406,8 +413,8 @@ impl Wheel {
     fn move_windows(&mut self) {
         let earliest = self.earliest_possible_due();
         for level in Level::ALL {
-            let pending = &mut self.pending_totals;
-            self.levels[level as usize].drop_before(level.slot_number_at(earliest), |slot| pending.subtract(slot));
+            let totals = &mut self.not_yet_due_totals;
+            self.levels[level as usize].drop_before(level.slot_number_at(earliest), |slot| totals.subtract(slot));
         }
         let end = |level: Level, ahead: u64| {
             let number = level.slot_number_at(self.now) + 1 + ahead;
@@ -491,7 +498,7 @@ impl LaneCounts {
     }
 }
 
-impl PendingTotals {
+impl NotYetDueTotals {
     fn add(&mut self, lane: LaneId, delta: i64) {
         self.total += delta;
         let number = lane.number() as usize;

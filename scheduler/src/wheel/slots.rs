@@ -26,7 +26,7 @@ enum Pages {
 /// Holds pages `first_page .. first_page + 64`. Page `p` is at index `p % 64`.
 #[derive(Debug)]
 struct Ring {
-    base: u64,
+    first_page: u64,
     /// Bit `p % 64`: page `p` has a slot in use.
     occupied: u64,
     pages: Box<[Page]>,
@@ -42,13 +42,13 @@ struct Page {
 impl LevelSlots {
     /// Creates a bounded level. Its slots in use must lie within 63 × 64 slots after the `first_kept` last given to
     /// [`Self::drop_before`].
-    pub(super) fn ring() -> Self {
+    pub(super) fn new_ring_buffer() -> Self {
         let pages = (0..PAGES_IN_RING).map(|_| Page::default()).collect();
-        LevelSlots(Pages::Ring(Ring { base: 0, occupied: 0, pages }))
+        LevelSlots(Pages::Ring(Ring { first_page: 0, occupied: 0, pages }))
     }
 
     /// Creates an unbounded level.
-    pub(super) fn sparse() -> Self {
+    pub(super) fn new_sparse() -> Self {
         LevelSlots(Pages::Sparse(BTreeMap::new()))
     }
 
@@ -68,7 +68,7 @@ impl LevelSlots {
                 assert!(
                     ring.contains(page_number),
                     "slot {slot} is outside the ring of {PAGES_IN_RING} pages from slot {}",
-                    ring.base * SLOTS_PER_PAGE
+                    ring.first_page * SLOTS_PER_PAGE
                 );
                 &mut ring.pages[(page_number % PAGES_IN_RING) as usize]
             }
@@ -97,7 +97,7 @@ impl LevelSlots {
     }
 
     /// Returns the first slot in use whose number is at least `from`.
-    pub(super) fn next_in_use(&self, from: u64) -> Option<(u64, &SlotCounts)> {
+    pub(super) fn first_used_slot_from(&self, from: u64) -> Option<(u64, &SlotCounts)> {
         let mut from = from;
         loop {
             let page_number = self.next_page(from / SLOTS_PER_PAGE)?;
@@ -115,13 +115,13 @@ impl LevelSlots {
     /// Empties every slot below `first_kept`, calling `on_dropped_slot` for each that was in use. Slots below
     /// `first_kept` must not be accessed afterwards.
     pub(super) fn drop_before(&mut self, first_kept: u64, mut on_dropped_slot: impl FnMut(&SlotCounts)) {
-        while let Some((slot, _)) = self.next_in_use(0)
+        while let Some((slot, _)) = self.first_used_slot_from(0)
             && slot < first_kept
         {
             on_dropped_slot(&self.take(slot));
         }
         if let Pages::Ring(ring) = &mut self.0 {
-            ring.base = first_kept / SLOTS_PER_PAGE;
+            ring.first_page = first_kept / SLOTS_PER_PAGE;
         }
     }
 
@@ -147,10 +147,10 @@ impl LevelSlots {
     fn next_page(&self, from: u64) -> Option<u64> {
         match &self.0 {
             Pages::Ring(ring) => {
-                let from = from.max(ring.base);
+                let from = from.max(ring.first_page);
                 let bits_ahead = if ring.contains(from) {
                     // After the rotation, the first page's bit is the lowest.
-                    ring.occupied.rotate_right((ring.base % PAGES_IN_RING) as u32) >> (from - ring.base)
+                    ring.occupied.rotate_right((ring.first_page % PAGES_IN_RING) as u32) >> (from - ring.first_page)
                 } else {
                     0
                 };
@@ -174,7 +174,7 @@ impl LevelSlots {
 
 impl Ring {
     fn contains(&self, page: u64) -> bool {
-        page >= self.base && page - self.base < PAGES_IN_RING
+        page >= self.first_page && page - self.first_page < PAGES_IN_RING
     }
 }
 
@@ -190,23 +190,25 @@ mod tests {
     use crate::lane::{Class, TopicId};
 
     fn in_use(slots: &LevelSlots) -> Vec<u64> {
-        std::iter::successors(slots.next_in_use(0), |(n, _)| slots.next_in_use(n + 1)).map(|(n, _)| n).collect()
+        std::iter::successors(slots.first_used_slot_from(0), |(n, _)| slots.first_used_slot_from(n + 1))
+            .map(|(n, _)| n)
+            .collect()
     }
 
     /// In both kinds of level, slots are found in order across pages and across the wrap-around of the ring.
     #[test]
     fn slots_in_use_are_found_in_order() {
         let lane = LaneId::new(TopicId(1), Class::High);
-        for mut slots in [LevelSlots::ring(), LevelSlots::sparse()] {
+        for mut slots in [LevelSlots::new_ring_buffer(), LevelSlots::new_sparse()] {
             slots.drop_before(4_000, |_| panic!("nothing was in use"));
             let numbers = [4_000, 4_031, 4_032, 4_095, 4_096, 4_100, 7_000];
             for n in numbers {
                 slots.add(n, lane, 1);
             }
             assert_eq!(in_use(&slots), numbers);
-            assert_eq!(slots.next_in_use(4_033).map(|(n, _)| n), Some(4_095));
+            assert_eq!(slots.first_used_slot_from(4_033).map(|(n, _)| n), Some(4_095));
             slots.add(4_095, lane, -1);
-            assert_eq!(slots.next_in_use(4_033).map(|(n, _)| n), Some(4_096));
+            assert_eq!(slots.first_used_slot_from(4_033).map(|(n, _)| n), Some(4_096));
             assert!(slots.get(4_095).is_none() && slots.get(4_096).is_some());
             assert!(!slots.take(4_100).is_empty());
             let mut dropped = 0;
@@ -218,6 +220,6 @@ mod tests {
     #[test]
     #[should_panic(expected = "slot 4096 is outside the ring of 64 pages from slot 0")]
     fn a_slot_beyond_the_ring_is_a_bug() {
-        LevelSlots::ring().add(4_096, LaneId::new(TopicId(1), Class::High), 1);
+        LevelSlots::new_ring_buffer().add(4_096, LaneId::new(TopicId(1), Class::High), 1);
     }
 }

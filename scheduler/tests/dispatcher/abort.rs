@@ -1,7 +1,7 @@
 //! Tests of Abort: what the receipt may claim, and how the executor is notified.
 
 use scheduler::command::Abort;
-use scheduler::dispatcher::{Config, OutcomeSender, WorkResult};
+use scheduler::dispatcher::{Config, OutcomeReporterId, WorkResult};
 use scheduler::lane::{Class, Generation};
 
 use super::world::{World, held, ids, of};
@@ -16,11 +16,12 @@ fn fired() -> (World, Generation) {
 
 fn abort(w: &mut World, generation: Generation) {
     let command = Abort { namespace: "shop".into(), id: "a".into(), ..Abort::default() };
-    w.d.abort(OutcomeSender::Call(1), command, generation, &w.store).unwrap();
+    w.d.abort(OutcomeReporterId::Call(1), command, generation, &w.store).unwrap();
 }
 
 fn is_never_delivered(w: &World) -> bool {
-    let (_, result) = w.results.iter().find(|(to, _)| *to == OutcomeSender::Call(1)).expect("the abort has a result");
+    let (_, result) =
+        w.results.iter().find(|(to, _)| *to == OutcomeReporterId::Call(1)).expect("the abort has a result");
     result.receipt.as_ref().expect("a receipt").attempt == 0
 }
 
@@ -34,7 +35,7 @@ fn undelivered_work_is_withheld_until_the_log_has_decided() {
     w.wait(100);
     assert!(w.settle().is_empty());
     assert!(is_never_delivered(&w));
-    assert_eq!((w.status().dispatched_unfinished, w.revoked.len()), (0, 0));
+    assert_eq!((w.status().unfinished_delivery_count, w.revoked.len()), (0, 0));
 }
 
 #[test]

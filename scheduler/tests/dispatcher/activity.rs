@@ -37,7 +37,10 @@ fn outcomes_count_once_and_only_failures_have_errors() {
     w.report(a, &jobs[..1], success());
     w.settle();
     let [minute] = &minutes(&mut w)[..] else { panic!("one minute") };
-    assert_eq!((minute.completed, minute.failed, minute.timed_attempts, minute.saturated_attempts), (2, 2, 4, 0));
+    assert_eq!(
+        (minute.completed, minute.failed, minute.attempts_with_run_time, minute.saturated_attempts),
+        (2, 2, 4, 0)
+    );
     assert_eq!(
         (minute.total_run_ms, minute.first_dispatch_ms, minute.last_outcome_ms, minute.busy_second_bits),
         (10_000, 3_000, 5_500, 0b111_000)
@@ -61,7 +64,7 @@ fn attempts_are_saturated_only_while_work_waits_for_the_executors() {
         w.complete(a, &jobs);
     }
     let minute = minutes(&mut w).remove(0);
-    assert_eq!((minute.timed_attempts, minute.saturated_attempts, minute.peak_handler_count), (6, 4, 1));
+    assert_eq!((minute.attempts_with_run_time, minute.saturated_attempts, minute.peak_handler_count), (6, 4, 1));
 }
 
 #[test]
@@ -73,5 +76,5 @@ fn an_outcome_from_an_earlier_term_counts_without_a_run_time() {
     w.report(a, &jobs, success());
     w.settle();
     let minute = minutes(&mut w).remove(0);
-    assert_eq!((minute.completed, minute.timed_attempts), (1, 0));
+    assert_eq!((minute.completed, minute.attempts_with_run_time), (1, 0));
 }

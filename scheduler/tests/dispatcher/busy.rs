@@ -34,7 +34,8 @@ fn an_executor_that_hangs_holds_up_the_others_for_a_second_at_most() {
     assert_eq!(of(&w.poll(), hung).len(), 1);
 }
 
-/// Fails if `trim_hottest_shard` frees nothing. No other user is then served until the first user's triggers are done.
+/// Fails if `try_trim_hottest_shard` frees nothing. No other user is then served until the first user's triggers are
+/// done.
 #[test]
 fn a_hot_shard_delays_no_other_shard() {
     let (mut w, topic) = with_topic();

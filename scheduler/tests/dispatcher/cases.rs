@@ -147,7 +147,7 @@ fn a_rate_limit_holds_and_waiting_triggers_can_still_be_cancelled() {
     let mut delivered = w.settle();
     for _ in 0..300 {
         let wake = w.d.next_wake().unwrap();
-        assert!(wake.since(w.up) <= Delay::from_millis(10), "{wake:?} at {:?}", w.up);
+        assert!(wake.saturating_since(w.up) <= Delay::from_millis(10), "{wake:?} at {:?}", w.up);
         w.wait(10);
         delivered.extend(w.settle());
     }
@@ -338,7 +338,7 @@ fn a_row_inserted_behind_the_read_cursor_is_delivered_once() {
     w.advance(2_000);
     assert_eq!(ids(&w.poll()), ["x"]);
     w.store.rows.insert(key, live);
-    w.d.handle_effects(w.now(), &[scheduler::reply::Effect::Inserted { lane, position: key.1 }]);
+    w.d.handle_effects(w.now(), &[scheduler::reply::Effect::RowInserted { lane, position: key.1 }]);
     assert_eq!(ids(&w.poll()), ["early"]);
 }
 
@@ -377,10 +377,10 @@ fn a_burst_of_a_million_stays_bounded_in_memory() {
         let status = w.status();
         let lane = &status.lanes[0];
         assert!(
-            lane.ready_rows_in_memory <= 4_096 && status.dispatched_unfinished <= 8_000,
+            lane.ready_rows_in_memory <= 4_096 && status.unfinished_delivery_count <= 8_000,
             "{} ready, {} held",
             lane.ready_rows_in_memory,
-            status.dispatched_unfinished
+            status.unfinished_delivery_count
         );
         for &session in &sessions {
             let delivered = of(&delivered, session);
@@ -395,7 +395,7 @@ fn a_burst_of_a_million_stays_bounded_in_memory() {
         w.apply();
         w.poll();
     }
-    assert_eq!((done, w.store.completed.len(), w.status().dispatched_unfinished), (1_000_000, 1_000_000, 0));
+    assert_eq!((done, w.store.completed.len(), w.status().unfinished_delivery_count), (1_000_000, 1_000_000, 0));
     assert!(w.store.reads.get() < 5_000, "{} reads", w.store.reads.get());
     let floor = w.store.marks[&LaneId::new(topic, Class::Normal)].floor;
     assert!(floor.generation.log_index() > 980_000, "the floor follows, now at {floor:?}");
@@ -465,7 +465,7 @@ fn nothing_is_delivered_while_too_much_is_undecided() {
         w.complete(a, &delivered);
     }
     assert_eq!(total, 80, "the bound and what was under way when it was reached");
-    assert_eq!(w.status().lanes[0].wait_cause, Some(WaitCause::Undecided));
+    assert_eq!(w.status().lanes[0].wait_cause, Some(WaitCause::TooManyUndecidedOutcomes));
     w.apply();
     assert_eq!(w.poll().len(), 40);
 }

@@ -1,7 +1,7 @@
 //! Which successes may wait for the node's next entry.
 
 use scheduler::command::{RetryPolicy, TopicSettings};
-use scheduler::dispatcher::{Delivery, OutcomeSender, SessionId};
+use scheduler::dispatcher::{Delivery, OutcomeReporterId, SessionId};
 use scheduler::lane::{Class, TopicId};
 
 use super::world::{World, of, outcome, retry, success, world};
@@ -29,7 +29,7 @@ impl Running {
 
     fn may_defer_first(&self) -> bool {
         let outcomes = [outcome(&self.jobs[0], success())];
-        self.world.d.may_defer_commit(OutcomeSender::Session(self.session), &outcomes, &self.world.store).unwrap()
+        self.world.d.may_defer_commit(OutcomeReporterId::Session(self.session), &outcomes, &self.world.store).unwrap()
     }
 }
 
@@ -38,7 +38,9 @@ fn only_a_lone_success_is_deferred() {
     let mut running = Running::new(TopicSettings::default(), 8);
     let both = running.jobs.iter().map(|job| outcome(job, success())).collect();
     for outcomes in [both, vec![outcome(&running.jobs[0], retry())]] {
-        assert!(!running.world.d.may_defer_commit(OutcomeSender::Call(1), &outcomes, &running.world.store).unwrap());
+        assert!(
+            !running.world.d.may_defer_commit(OutcomeReporterId::Call(1), &outcomes, &running.world.store).unwrap()
+        );
     }
     running.world.complete(running.session, &running.jobs[1..]);
     assert!(!running.may_defer_first(), "another outcome is undecided");

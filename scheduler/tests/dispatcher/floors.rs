@@ -59,7 +59,7 @@ fn a_new_leader_reads_few_ended_rows_behind_a_slow_attempt() {
     w.advance(3_000);
     let delivered = w.settle();
     assert_eq!(ids(&delivered), ["new"]);
-    assert!(w.store.passed.get() < 2 * w.config.rows_per_floor_raise as usize, "read {} rows", w.store.passed.get());
+    assert!(w.store.passed.get() < 2 * w.config.rows_per_removal as usize, "read {} rows", w.store.passed.get());
     // The remaining rows are removed once the slow attempt has ended.
     w.complete(a, &of(&delivered, a));
     w.report(a, &slow, success());
@@ -72,7 +72,7 @@ fn a_new_leader_reads_few_ended_rows_behind_a_slow_attempt() {
 /// Fails if a lane removes its rows at once or with its last completion, or never removes them.
 #[test]
 fn in_a_burst_removal_waits_up_to_a_bound() {
-    let mut w = World::new(Config { rows_per_floor_raise: 100, ..Config::default() });
+    let mut w = World::new(Config { rows_per_removal: 100, ..Config::default() });
     let topic = w.topic("shop", "send");
     for n in 0..1_200 {
         w.schedule(topic, Class::Normal, 2_000, &format!("{n}"), "");
@@ -95,7 +95,7 @@ fn in_a_burst_removal_waits_up_to_a_bound() {
 /// Fails if removal is also postponed behind slow attempts. The remaining rows would grow with the burst.
 #[test]
 fn removal_keeps_up_behind_many_slow_attempts() {
-    let mut w = World::new(Config { rows_per_floor_raise: 1_000, ..Config::default() });
+    let mut w = World::new(Config { rows_per_removal: 1_000, ..Config::default() });
     w.d.set_feature_level(LEVEL_0_2);
     let topic = w.topic("shop", "send");
     for n in 0..40_000 {
@@ -119,7 +119,7 @@ fn removal_keeps_up_behind_many_slow_attempts() {
 
 /// Returns a world in which one executor has completed all of 25,000 triggers except the first.
 fn behind_a_slow_one(level: u32) -> (World, LaneId, SessionId, Vec<Delivery>) {
-    let mut w = World::new(Config { rows_per_floor_raise: 1_000, ..Config::default() });
+    let mut w = World::new(Config { rows_per_removal: 1_000, ..Config::default() });
     w.d.set_feature_level(level);
     let topic = w.topic("shop", "send");
     for n in 0..25_000 {

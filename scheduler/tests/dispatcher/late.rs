@@ -7,7 +7,7 @@ use scheduler::lane::Class;
 use scheduler::time::{Delay, Timestamp};
 
 fn config() -> Config {
-    Config { grace: Delay::from_millis(500), lease_slack: Delay::ZERO, ..Config::default() }
+    Config { failover_grace: Delay::from_millis(500), lease_slack: Delay::ZERO, ..Config::default() }
 }
 
 /// Returns a world whose grace period is over.
@@ -22,7 +22,7 @@ fn noted(w: &mut World) -> LatenessEvents {
 }
 
 fn seen(late: &LateTrigger) -> (&str, LateCause, &'static str, u64) {
-    (&late.id, late.cause, late.detail, late.lateness_ended_at.since(late.due).as_millis())
+    (&late.id, late.cause, late.detail, late.lateness_ended_at.saturating_since(late.due).as_millis())
 }
 
 /// Fails if `is_late` compares with `>=`, or if a trigger that is on time is recorded.
@@ -57,7 +57,7 @@ fn a_backlog_of_busy_executors_is_theirs_and_returned_work_counts_once() {
         w.d.grant_credit(w.now(), a, 40);
     }
     w.settle();
-    assert_eq!(noted(&mut w).late_counts, [0, 0, 0, 0, 80, 0]);
+    assert_eq!(noted(&mut w).late_counts_by_cause, [0, 0, 0, 0, 80, 0]);
 }
 
 /// Fails if `newly_due` does not record the missing executor, if a delivery is not checked for lateness, or if a late
@@ -84,7 +84,7 @@ fn late_without_an_executor_or_without_credit() {
     let late: Vec<_> = noted.late.iter().map(seen).collect();
     let expected = [("a", LateCause::NoCredit, "no executor", 1_500), ("b", LateCause::NoCredit, "busy", 3_000)];
     assert_eq!(late, expected);
-    assert_eq!((noted.late_counts, &*noted.late[0].topic.name), ([0, 0, 0, 0, 2, 0], "send"));
+    assert_eq!((noted.late_counts_by_cause, &*noted.late[0].topic.name), ([0, 0, 0, 0, 2, 0], "send"));
     assert_eq!(w.d.take_lateness_events(), None, "told once");
 }
 

@@ -4,7 +4,7 @@ use super::store::REFUSED;
 use super::world::*;
 use bytes::Bytes;
 use scheduler::command::{CommandKind, TopicSettings};
-use scheduler::dispatcher::{OutcomeSender, OutcomeVerdict, SessionId, WorkResult};
+use scheduler::dispatcher::{OutcomeReporterId, OutcomeVerdict, SessionId, WorkResult};
 use scheduler::lane::Class;
 use scheduler::time::{Delay, Timestamp, Uptime};
 
@@ -254,7 +254,7 @@ fn a_late_failure_beside_a_newer_attempt_changes_nothing() {
     w.report(a, &second, success());
     w.settle();
     assert_eq!(w.results.pop().unwrap().1.verdict, OutcomeVerdict::AlreadyDecided);
-    assert_eq!(w.status().dispatched_unfinished, 0);
+    assert_eq!(w.status().unfinished_delivery_count, 0);
 }
 
 /// Fails if `merge` proposes while a run of the lane is in flight. Every poll would then create a run.
@@ -288,9 +288,9 @@ fn successes_are_merged_while_a_run_is_undecided() {
         let receipt = result.receipt.as_ref().unwrap();
         assert_eq!(
             (*to, &result.verdict, &*receipt.executor),
-            (OutcomeSender::Session(a), &OutcomeVerdict::Accepted, "by-1")
+            (OutcomeReporterId::Session(a), &OutcomeVerdict::Accepted, "by-1")
         );
-        assert_eq!(receipt.token.unwrap().counter, result.sequence);
+        assert_eq!(receipt.fencing_token.unwrap().counter, result.sequence);
     }
 }
 
@@ -415,10 +415,10 @@ fn polls_dispatch_work_that_is_reported_by_calls() {
     w.settle();
     assert!(w.store.rows.values().all(|live| live.attempt == 0), "no attempt is over");
     let outcomes = got.iter().map(|(_, delivery)| outcome(delivery, success())).collect();
-    w.d.report_outcomes(w.now(), OutcomeSender::Call(9), &"a".into(), outcomes);
+    w.d.report_outcomes(w.now(), OutcomeReporterId::Call(9), &"a".into(), outcomes);
     w.settle();
     let to: Vec<_> = w.results.iter().map(|(to, result)| (*to, result.verdict.clone())).collect();
-    assert_eq!(to, vec![(OutcomeSender::Call(9), OutcomeVerdict::Accepted); 4]);
+    assert_eq!(to, vec![(OutcomeReporterId::Call(9), OutcomeVerdict::Accepted); 4]);
 }
 
 /// Reports about unknown triggers, or those of another namespace, change nothing and cause no panic. Fails if
@@ -434,10 +434,10 @@ fn made_up_reports_are_answered_by_the_log() {
     other.lease.id = "y".into();
     let mut tenant = outcome(&delivered[0], success());
     tenant.lease.namespace = "other".into();
-    w.d.report_outcomes(w.now(), OutcomeSender::Session(a), &"a".into(), vec![other, tenant]);
+    w.d.report_outcomes(w.now(), OutcomeReporterId::Session(a), &"a".into(), vec![other, tenant]);
     w.settle();
     assert!(w.results.iter().all(|(_, result)| result.verdict == OutcomeVerdict::NotFound), "{:?}", w.results);
-    assert_eq!((w.results.len(), w.status().dispatched_unfinished, w.store.completed.len()), (2, 1, 0));
+    assert_eq!((w.results.len(), w.status().unfinished_delivery_count, w.store.completed.len()), (2, 1, 0));
     w.d.grant_credit(w.now(), SessionId(99), 5);
     w.d.close_session(SessionId(99));
     w.d.drain_session(SessionId(99));
@@ -498,13 +498,17 @@ fn work_without_a_session_is_counted_as_unattended() {
     let polls = w.open_with(poll).session;
     let polled = of(&w.settle(), polls);
     let of_now = |w: &World| {
-        (w.status().dispatched_unfinished, w.status().disconnected_work.count, w.status().polled_work.count)
+        (
+            w.status().unfinished_delivery_count,
+            w.status().work_of_disconnected_executors.count,
+            w.status().polled_work.count,
+        )
     };
     assert_eq!((polled.len(), of_now(&w)), (2, (4, 0, 0)));
     w.d.close_session(goes);
     w.d.close_session(polls);
     assert_eq!(of_now(&w), (4, 1, 2));
-    assert_eq!(w.status().disconnected_work.first_lease_expiry, Some(Timestamp::from_millis(32_000)));
+    assert_eq!(w.status().work_of_disconnected_executors.first_lease_expiry, Some(Timestamp::from_millis(32_000)));
     w.complete(stays, &polled);
     assert_eq!(of_now(&w), (4, 1, 0), "its outcome is known, and not decided yet");
     w.settle();

@@ -152,7 +152,7 @@ impl Run {
     fn new() -> Self {
         // Small limits, so that the test reaches them.
         let mut w = World::new(Config {
-            grace: Delay::from_millis(100),
+            failover_grace: Delay::from_millis(100),
             lease_slack: Delay::ZERO,
             lookahead_rows_max: 8,
             poll_rows_max: 5,
@@ -160,8 +160,8 @@ impl Run {
             namespace_quantum: 3,
             run_rows_max: 3,
             undecided_outcomes_max: 20,
-            rows_per_floor_raise: 2,
-            stall_timeout: Delay::from_millis(500),
+            rows_per_removal: 2,
+            wait_before_moving_shards: Delay::from_millis(500),
             ..Config::default()
         });
         for name in TOPICS {
@@ -189,7 +189,8 @@ impl Run {
         for topic in &self.w.store.topics {
             let (since, before) = self.since[&topic.id];
             let fired = (self.w.store.paced.get(&topic.id).copied().unwrap_or(0) - before) as u64;
-            let may = self.w.up.since(since).as_millis() * topic.settings.rate_milli_per_second / 1_000_000 + AT_ONCE;
+            let may = self.w.up.saturating_since(since).as_millis() * topic.settings.rate_milli_per_second / 1_000_000
+                + AT_ONCE;
             assert!(
                 fired <= may,
                 "{fired} of {} fired since {since:?}, now {:?}: {:?}",
@@ -227,10 +228,10 @@ impl Run {
         }
         let bound = match self.w.store.topics[3].settings.concurrency_per_partition {
             0 => usize::MAX,
-            bound => bound as usize + self.w.status().undecided_outcomes + self.adopted.len(),
+            bound => bound as usize + self.w.status().undecided_outcome_count + self.adopted.len(),
         };
         let lanes = self.w.status().lanes.into_iter().filter(|lane| &*lane.topic == "narrow");
-        let held: usize = lanes.map(|lane| lane.dispatched_unfinished).sum();
+        let held: usize = lanes.map(|lane| lane.unfinished_delivery_count).sum();
         assert!(!narrow || held <= bound, "{held} of narrow");
     }
 
@@ -392,7 +393,7 @@ impl Run {
         ended.sort_unstable();
         assert!(ended.iter().eq(&self.scheduled), "each ends once");
         let status = self.w.status();
-        assert_eq!((status.undecided_outcomes, status.dispatched_unfinished, status.ready_bytes), (0, 0, 0));
+        assert_eq!((status.undecided_outcome_count, status.unfinished_delivery_count, status.ready_bytes), (0, 0, 0));
         self.w.wait(1);
         self.w.advance(self.w.now.as_millis());
         self.w.d.raise_floors();

@@ -62,7 +62,12 @@ fn a_poll_visits_only_topics_that_may_have_work() {
     w.schedule(topic, Class::Normal, 2_000, "a", "");
     assert!(take(&mut w, 1).is_empty());
     let is_visited = |w: &World, lost_polls: Vec<u64>| {
-        let mut hello = Hello { namespace: "shop".into(), topics: vec!["send".into()], lost_polls, ..Hello::default() };
+        let mut hello = Hello {
+            namespace: "shop".into(),
+            topics: vec!["send".into()],
+            lost_poll_ids: lost_polls,
+            ..Hello::default()
+        };
         w.d.remove_topics_without_work(&mut hello);
         !hello.topics.is_empty()
     };

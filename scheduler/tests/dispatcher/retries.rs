@@ -8,7 +8,7 @@ use scheduler::record::AttemptHistory;
 use scheduler::time::Delay;
 
 fn world() -> World {
-    World::new(Config { grace: Delay::ZERO, lease_slack: Delay::ZERO, ..Config::default() })
+    World::new(Config { failover_grace: Delay::ZERO, lease_slack: Delay::ZERO, ..Config::default() })
 }
 
 fn add(w: &mut World, topic: TopicId, class: Class, prefix: &str, count: u32) {
@@ -114,12 +114,14 @@ fn no_effect_is_believed_only_from_the_holder_and_in_its_term() {
     w.apply();
     w.advance(3_000);
 
-    let progress = AttemptHistory { no_effect: true, token: Some(first[0].token), ..AttemptHistory::default() };
+    let progress = AttemptHistory { no_effect: true, fencing_token: Some(first[0].token), ..AttemptHistory::default() };
     let retried = of(&w.settle(), a);
     assert!(retried[0].has_no_earlier_effect(Some(&progress)));
     assert!(!retried[0].has_no_earlier_effect(Some(&AttemptHistory { no_effect: false, ..progress.clone() })));
     let earlier_term = Some(FencingToken { term: first[0].token.term - 1, ..first[0].token });
-    assert!(!retried[0].has_no_earlier_effect(Some(&AttemptHistory { token: earlier_term, ..progress.clone() })));
+    assert!(
+        !retried[0].has_no_earlier_effect(Some(&AttemptHistory { fencing_token: earlier_term, ..progress.clone() }))
+    );
     w.report(a, &retried, WorkResult::Release { no_effect: true });
     let retried = of(&w.settle(), a);
     assert!(retried[0].has_no_earlier_effect(Some(&progress)));

@@ -21,7 +21,7 @@ fn a_rate_slows_work_that_fired_before_it_was_set() {
     while w.up < end {
         delivered += w.settle().len();
         let wake = w.d.next_wake().expect("the dispatcher wakes for the next delivery");
-        w.wait(wake.since(w.up).as_millis().max(1));
+        w.wait(wake.saturating_since(w.up).as_millis().max(1));
     }
     assert_eq!(delivered, 20);
 }
@@ -41,9 +41,9 @@ fn partitions_take_turns_after_a_pause() {
         let resumed = w.up;
         while w.settle().is_empty() {
             let wake = w.d.next_wake().expect("the dispatcher wakes for the delivery");
-            w.wait(wake.since(w.up).as_millis().max(1));
+            w.wait(wake.saturating_since(w.up).as_millis().max(1));
         }
-        w.up.since(resumed).as_millis()
+        w.up.saturating_since(resumed).as_millis()
     };
     assert_eq!([0, 1, 2, 3].map(first_delivery_ms), [0, 2_000, 1_000, 3_000]);
 }

@@ -113,7 +113,7 @@ impl Store {
             decided_at: self.watermark,
             executor: report.executor.clone(),
             attempt: report.attempt,
-            token: report.token,
+            fencing_token: report.fencing_token,
         }
     }
 
@@ -136,7 +136,7 @@ impl Store {
             return Reply::Superseded;
         }
         self.rows.remove(&(lane, position));
-        effects.push(Effect::Ended { lane, position });
+        effects.push(Effect::FiredRowEndedOrMoved { lane, position });
         live.attempt += 1;
         if last || live.attempt == ATTEMPTS_MAX {
             self.dead.push(position.generation);
@@ -146,7 +146,7 @@ impl Store {
             LaneId::new(lane.topic(), if lane.class().is_retry() { lane.class() } else { lane.class().retry_class() });
         let position = Position { due: self.watermark.after(BACKOFF), generation: position.generation };
         self.rows.insert((lane, position), live);
-        effects.push(Effect::Inserted { lane, position });
+        effects.push(Effect::RowInserted { lane, position });
         Reply::OutcomeDecided(self.receipt(position, reply::TriggerStatus::Retrying, report))
     }
 
@@ -162,7 +162,7 @@ impl Store {
                 };
                 let due = self.rows.remove(&(lane, position)).map_or(position.due, |live| live.due);
                 self.completed.push(position.generation);
-                effects.push(Effect::Ended { lane, position });
+                effects.push(Effect::FiredRowEndedOrMoved { lane, position });
                 Reply::OutcomeDecided(Receipt {
                     due,
                     ..self.receipt(position, reply::TriggerStatus::Completed, report)
@@ -180,7 +180,7 @@ impl Store {
                         Some(_) => {
                             self.completed.push(item.position.generation);
                             self.ended.insert((lane, item.position));
-                            effects.push(Effect::Ended { lane, position: item.position });
+                            effects.push(Effect::FiredRowEndedOrMoved { lane, position: item.position });
                         }
                         None => rejected.push(item.position),
                     }
@@ -202,7 +202,7 @@ impl Store {
                     *self.paced.entry(lane.topic()).or_default() += paced.count();
                     *released = to;
                     self.released.insert((lane, to), self.index);
-                    effects.push(Effect::LaneChanged { lane });
+                    effects.push(Effect::LaneOrTopicChanged { lane });
                 }
                 Reply::Done
             }
@@ -215,7 +215,7 @@ impl Store {
                     return Reply::Refused(Refusal::Invalid { field: "due", expected: "behind few rows" });
                 }
                 self.marks.get_mut(&lane).unwrap().floor = to;
-                effects.push(Effect::LaneChanged { lane });
+                effects.push(Effect::LaneOrTopicChanged { lane });
                 Reply::Done
             }
             CommandKind::ClearCompleted(clear) => {
@@ -237,14 +237,14 @@ impl Store {
                 };
                 self.rows.remove(&(lane, position));
                 self.dead.push(position.generation);
-                effects.push(Effect::Ended { lane, position });
+                effects.push(Effect::FiredRowEndedOrMoved { lane, position });
                 Reply::Ended(self.receipt(position, reply::TriggerStatus::DeadLettered, &report))
             }
             CommandKind::Abort(abort) => {
                 let found = self.rows.iter().find(|(_, live)| *live.id == *abort.id).map(|(&key, _)| key);
                 let Some((lane, position)) = found else { return Reply::Refused(Refusal::NotFound) };
                 self.rows.remove(&(lane, position));
-                effects.extend([Effect::Aborted { lane, position }, Effect::Ended { lane, position }]);
+                effects.extend([Effect::Aborted { lane, position }, Effect::FiredRowEndedOrMoved { lane, position }]);
                 let attempt = u32::from(abort.undelivered_generation != position.generation.number());
                 Reply::OutcomeDecided(self.receipt(
                     position,
@@ -309,7 +309,7 @@ impl RowSource for Store {
                 delay_by_links: live.blocked,
                 has_links: self.has_links,
                 has_concurrency_key: live.id.starts_with(KEYED),
-                value: Bytes::from(vec![0; live.bytes]),
+                encoded_trigger: Bytes::from(vec![0; live.bytes]),
             });
         }
         Ok(ScanProgress { last_scanned_position: last, has_more: false })

@@ -157,7 +157,7 @@ fn work_of_a_lost_poll_goes_to_the_next_poll_of_that_executor() {
         let hello = Hello {
             is_poll: true,
             process_or_poll_id: instance,
-            lost_polls,
+            lost_poll_ids: lost_polls,
             ..w.hello(executor, "shop", &["send"], 1)
         };
         let session = w.open_with(hello).session;
@@ -178,7 +178,7 @@ fn a_lost_poll_whose_session_is_still_open_gets_no_more_work() {
     let hello = Hello { is_poll: true, ..w.hello("e", "shop", &["send"], 100) };
     w.open_with(Hello { process_or_poll_id: 1, ..hello.clone() });
     let lost = w.poll();
-    let next = w.open_with(Hello { process_or_poll_id: 2, lost_polls: vec![1], ..hello }).session;
+    let next = w.open_with(Hello { process_or_poll_id: 2, lost_poll_ids: vec![1], ..hello }).session;
     assert_eq!(of(&w.poll(), next).len(), lost.len());
     assert_eq!(w.status().sessions.len(), 1);
 }

@@ -30,7 +30,7 @@ fn undelivered_work_is_withheld_until_the_log_has_completed_it() {
     w.refuse();
     w.wait(100);
     assert!(w.settle().is_empty());
-    assert_eq!((w.status().dispatched_unfinished, &w.store.completed), (0, &vec![generation]));
+    assert_eq!((w.status().unfinished_delivery_count, &w.store.completed), (0, &vec![generation]));
 }
 
 #[test]

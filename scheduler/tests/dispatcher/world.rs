@@ -6,8 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use scheduler::command::{CommandKind, TopicSettings};
 use scheduler::dispatcher::{
-    Action, Config, Delivery, Dispatcher, ExecutorLeaseRef, Hello, Marks, OutcomeResult, OutcomeSender, ProposalResult,
-    ProposalTicket, ReportedOutcome, SessionId, Status, TermStart, Topic, Welcome, WorkResult, shard_of,
+    Action, Config, Delivery, Dispatcher, ExecutorLeaseRef, Hello, Marks, OutcomeReporterId, OutcomeResult,
+    ProposalResult, ProposalTicket, ReportedOutcome, SessionId, Status, TermStart, Topic, Welcome, WorkResult,
+    shard_of,
 };
 use scheduler::lane::{Class, Generation, LaneId, Position, TopicId};
 use scheduler::reply::Effect;
@@ -31,7 +32,7 @@ pub struct World {
     /// Decisions that the dispatcher has not received.
     pub decisions: Vec<(ProposalTicket, ProposalResult)>,
     /// The verdicts sent, in order.
-    pub results: Vec<(OutcomeSender, OutcomeResult)>,
+    pub results: Vec<(OutcomeReporterId, OutcomeResult)>,
     /// The shard assignments sent, in order.
     pub assigned: Vec<(SessionId, Arc<str>, u32)>,
     /// The revocations sent, in order.
@@ -147,7 +148,7 @@ impl World {
         let live =
             Live { namespace, id: id.into(), shard, due, attempt: 0, skip_when_later, blocked: Delay::ZERO, bytes };
         self.store.rows.insert((lane, position), live);
-        self.d.handle_effects(self.now(), &[Effect::Inserted { lane, position }]);
+        self.d.handle_effects(self.now(), &[Effect::RowInserted { lane, position }]);
         generation
     }
 
@@ -162,7 +163,7 @@ impl World {
         self.store.index += 1;
         self.store.watermark = to;
         self.store.fired.insert(to, self.store.index);
-        self.wait(to.since(self.now).as_millis());
+        self.wait(to.saturating_since(self.now).as_millis());
         self.d.advance_watermark(to, lanes);
     }
 
@@ -213,9 +214,11 @@ impl World {
                     delivered.extend(deliveries.into_iter().map(|delivery| (session, delivery)));
                 }
                 Action::Propose { ticket, command } => self.proposals.push((ticket, command)),
-                Action::Results { to, results } => self.results.extend(results.into_iter().map(|result| (to, result))),
+                Action::SendVerdicts { to, results } => {
+                    self.results.extend(results.into_iter().map(|result| (to, result)))
+                }
                 Action::Revoke { session, lease } => self.revoked.push((session, lease)),
-                Action::Assigned { session, topic, owned_shards: owned, .. } => {
+                Action::SendShardAssignment { session, topic, owned_shards: owned, .. } => {
                     self.assigned.push((session, topic, owned))
                 }
             }
@@ -249,7 +252,7 @@ impl World {
             let reply = self.store.apply(&kind, &mut effects);
             self.d.handle_effects(self.now(), &effects);
             for effect in &effects {
-                if let Effect::LaneChanged { lane } = *effect {
+                if let Effect::LaneOrTopicChanged { lane } = *effect {
                     self.d.set_lane_marks(lane, self.store.marks[&lane]);
                 }
             }
@@ -295,7 +298,7 @@ impl World {
     pub fn report(&mut self, session: SessionId, deliveries: &[Delivery], result: WorkResult) {
         let executor: Arc<str> = format!("by-{}", session.0).into();
         let outcomes = deliveries.iter().map(|delivery| outcome(delivery, result.clone())).collect();
-        self.d.report_outcomes(self.now(), OutcomeSender::Session(session), &executor, outcomes);
+        self.d.report_outcomes(self.now(), OutcomeReporterId::Session(session), &executor, outcomes);
     }
 
     /// Reports success, and grants the credit again.
@@ -307,7 +310,7 @@ impl World {
 
 /// Returns a leader with a grace period of 500 ms, and no slack in its leases.
 pub fn world() -> World {
-    World::new(Config { grace: Delay::from_millis(500), lease_slack: Delay::ZERO, ..Config::default() })
+    World::new(Config { failover_grace: Delay::from_millis(500), lease_slack: Delay::ZERO, ..Config::default() })
 }
 
 /// Returns a [`world`] with the topic `send` of the namespace `shop`.

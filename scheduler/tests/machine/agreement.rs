@@ -29,7 +29,7 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
                 (view.lane.class(), view.position, view.first_attempt_class),
                 (trigger.place.0, trigger.place.1, trigger.class)
             );
-            prop_assert_eq!(view.created, trigger.first.decided_at);
+            prop_assert_eq!(view.first_scheduled_at, trigger.first.decided_at);
             prop_assert_eq!(view.content.is_none(), matches!(trigger.state, State::Ended { .. }));
         }
     }
@@ -47,7 +47,7 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
         let query = ListQuery { namespace: NAMESPACE.into(), limit: 2, ..ListQuery::default() };
         let page = read::list(store, &query, after).unwrap();
         ids.extend(page.items.into_iter().map(|view| view.id));
-        after = page.next;
+        after = page.next_cursor;
         if after.is_none() {
             break;
         }
@@ -101,7 +101,7 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
                 1 << 20,
             )
             .unwrap();
-            prop_assert_eq!(rows.next, None);
+            prop_assert_eq!(rows.next_after, None);
             let ready =
                 |id: &String| matches!(model.ids[id].state, State::Fired(_) | State::Retrying { ready: true, .. });
             let expected: Vec<_> = model.rows(topic, class).into_iter().filter(|(_, id)| ready(id)).collect();

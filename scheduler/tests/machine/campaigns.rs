@@ -68,7 +68,10 @@ fn triggers_of_an_earlier_level_are_counted_only_when_they_are_replaced() {
     let old = old.map(|(id, due)| CommandKind::Schedule(member(id, "spring", due)));
     replica.apply_bytes(1, entry_at_level(LEVEL_0_3, 1_000, old.into())).unwrap();
     replica.at(1_001, Vec::new());
-    assert_eq!(rows_of(&replica, &[keys::CAMPAIGN, keys::CAMPAIGN_EXPIRY, keys::IN_CAMPAIGNS_COUNT]), 0);
+    assert_eq!(
+        rows_of(&replica, &[keys::CAMPAIGN, keys::CAMPAIGN_EXPIRY, keys::UNFINISHED_CAMPAIGN_TRIGGERS_COUNT]),
+        0
+    );
 
     let fail = CommandKind::Fail(Fail { delivery: report("dead", Generation::new(1, 1), 1), error: "no".into() });
     let requeue =
@@ -88,7 +91,7 @@ fn a_skip_and_a_cancelled_dependency_are_counted() {
     let triggers = [schedule("first", 9_000), Schedule { links, ..member("then", "a", 0) }, member("due", "a", 0)];
     accepted(&mut replica, 1_000, triggers.into_iter().chain([member("nameless", "", 0)]).map(CommandKind::Schedule));
     assert_eq!((counts(&replica, "a"), campaigns(&replica.store).len()), ([2, 0, 0, 0, 0], 1));
-    let skip = CommandKind::Skip(Skip { namespace: NAMESPACE.into(), id: "due".into(), generation: 0 });
+    let skip = CommandKind::Skip(SkipToDeadLetters { namespace: NAMESPACE.into(), id: "due".into(), generation: 0 });
     let pause = set_topic(TopicSettings { paused: true, ..default_topic_settings() });
     accepted(&mut replica, 2_000, [pause, skip, cancel("first")]);
     assert_eq!(counts(&replica, "a"), [0, 1, 0, 0, 1]);

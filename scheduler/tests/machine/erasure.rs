@@ -14,7 +14,7 @@ fn reaching_level_four_counts_as_an_erasure_if_there_are_business_rows() {
     for (has_rows, expected) in [(true, Some(Timestamp::from_millis(2_000))), (false, None)] {
         let mut replica = Partition::default();
         if has_rows {
-            replica.store.write(vec![Write::Put { key: vec![keys::FIRST_DOMAIN_TAG + 2], value: Vec::new() }]);
+            replica.store.write(vec![Write::Put { key: vec![keys::FIRST_DOMAIN_TABLE_TAG + 2], value: Vec::new() }]);
         }
         for (index, level) in [(1, LEVEL_0_3), (2, LEVEL_0_4), (3, FEATURE_LEVEL)] {
             replica.apply_bytes(index, entry_at_level(level, index * 1_000, Vec::new())).unwrap();
@@ -40,5 +40,8 @@ fn only_the_large_lanes_of_callers_are_left_out() {
     let is_covered = |key: &Vec<u8>| ranges.iter().any(|range| range.contains(key));
     let triggers = replica.store.rows().keys().filter(|key| key[0] == keys::TRIGGER);
     assert_eq!(triggers.filter(|key| is_covered(key)).count(), 11_000);
-    assert_eq!([keys::ID, keys::FIRST_DOMAIN_TAG, 0xfe].map(|tag| is_covered(&vec![tag, 1])), [false, true, true]);
+    assert_eq!(
+        [keys::ID, keys::FIRST_DOMAIN_TABLE_TAG, 0xfe].map(|tag| is_covered(&vec![tag, 1])),
+        [false, true, true]
+    );
 }

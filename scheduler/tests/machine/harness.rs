@@ -98,7 +98,7 @@ pub fn report(id: &str, generation: Generation, attempt: u32) -> Option<Delivery
         namespace: NAMESPACE.into(),
         id: id.into(),
         generation: generation.number(),
-        token: token(attempt.into()),
+        fencing_token: token(attempt.into()),
         attempt,
         executor: "e1".into(),
     })
@@ -122,7 +122,7 @@ pub fn run(lane: u32, positions: &[Position]) -> CommandKind {
         lane,
         executors: vec!["e1".into()],
         executor_counts: vec![positions.len() as u32],
-        token: token(100),
+        first_fencing_token: token(100),
         token_counter_deltas: vec![1; positions.len().saturating_sub(1)],
         ..CompleteRun::default()
     };

@@ -120,7 +120,7 @@ proptest! {
         let is_ahead = |view: &&TriggerView| view.content.is_some() && view.position.due.as_millis() > 100_000;
         let not_due = |lane: LaneId| all.iter().filter(is_ahead).filter(|view| view.lane == lane).count() as u64;
         for (query, rows_max) in queries {
-            let is_wanted = |view: &&TriggerView| query.matches(view) && query.topic.iter().all(|it| *it == view.topic);
+            let is_wanted = |view: &&TriggerView| query.matches_except_namespace_and_topic(view) && query.topic.iter().all(|it| *it == view.topic);
             let mut expected: Vec<_> = all.iter().filter(is_wanted).collect();
             expected.sort_by_key(|view| {
                 let died = (view.lane.class() == Class::Dead).then_some(view.receipt.decided_at);
@@ -140,7 +140,7 @@ proptest! {
             loop {
                 let page = read::list(store, &query, after).unwrap();
                 found.extend(ids(&page.items));
-                after = page.next;
+                after = page.next_cursor;
                 if after.is_none() {
                     break;
                 }

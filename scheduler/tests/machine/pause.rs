@@ -12,14 +12,18 @@ fn namespace(name: &str, version: u64, paused: bool) -> CommandKind {
     CommandKind::SetNamespace(SetNamespace {
         namespace: name.into(),
         version,
-        pause: paused.then(Pause::default),
+        pause: paused.then(PauseDetails::default),
         ..SetNamespace::default()
     })
 }
 
 fn topic(name: &str, version: u64, paused: bool) -> CommandKind {
-    let settings =
-        TopicSettings { paused, pause: paused.then(Pause::default), lateness_target_ms: 5, ..default_topic_settings() };
+    let settings = TopicSettings {
+        paused,
+        pause: paused.then(PauseDetails::default),
+        lateness_target_ms: 5,
+        ..default_topic_settings()
+    };
     CommandKind::SetTopic(SetTopic {
         namespace: NAMESPACE.into(),
         topic: name.into(),
@@ -68,7 +72,7 @@ fn skip_takes_the_due_triggers_of_a_paused_topic() {
     replica.one(1_500, retry("retrying", replica.get("retrying").unwrap().generation, 1));
     let skips = ids.map(|id| {
         let generation = replica.get(id).unwrap().generation.number();
-        CommandKind::Skip(Skip { namespace: NAMESPACE.into(), id: id.into(), generation })
+        CommandKind::Skip(SkipToDeadLetters { namespace: NAMESPACE.into(), id: id.into(), generation })
     });
     replica.at(2_000, skips.to_vec());
     assert_eq!(states(&replica, ids), [Fired, TriggerStatus::Retrying, Scheduled, Scheduled]);
@@ -90,7 +94,12 @@ fn at_the_first_level_rows_are_those_of_the_first_release() {
 
 /// Returns a pause for an odd stamp, and a resume for an even one.
 fn stamped(topic: &str, stamp: u64) -> SetPause {
-    SetPause { namespace: NAMESPACE.into(), topic: topic.into(), stamp, pause: (stamp % 2 == 1).then(Pause::default) }
+    SetPause {
+        namespace: NAMESPACE.into(),
+        topic: topic.into(),
+        stamp,
+        pause: (stamp % 2 == 1).then(PauseDetails::default),
+    }
 }
 
 /// Returns a version of the settings that contains this pause or resume.

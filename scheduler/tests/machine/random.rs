@@ -123,7 +123,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> CommandKind {
     };
     let pick_one = |number: usize, lane: LaneId, pick: u64| -> Position {
         let mut all: Vec<Position> =
-            positions(number, lane).into_iter().flat_map(|position| [position, position.next()]).collect();
+            positions(number, lane).into_iter().flat_map(|position| [position, position.next_possible()]).collect();
         all.push(Position { due: Timestamp::from_millis(time), generation: Generation::new(0, 0) });
         all.push(Position::last_possible_at(Timestamp::from_millis(time.saturating_sub(1))));
         all[(pick % all.len() as u64) as usize]
@@ -137,7 +137,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> CommandKind {
                 when: Some(*when),
                 fingerprint: *fingerprint,
                 labels: if *fingerprint == 1 { Vec::new() } else { labels(&fingerprint.to_string()) },
-                skip_when_later_ms: if *skip { 1_000 } else { 0 },
+                dead_letter_lateness_ms: if *skip { 1_000 } else { 0 },
                 ..schedule(&id(number), 0)
             })
         }
@@ -282,7 +282,7 @@ fn written(log: &[(u64, Vec<Op>)]) -> Vec<(Bytes, Vec<Reply>, Model)> {
 proptest! {
     #![proptest_config(config())]
 
-    /// Fails if `FireRecordReader::entry_that_fired` does not raise the index to that of the generation, if
+    /// Fails if `FiringEntryFinder::entry_that_fired` does not raise the index to that of the generation, if
     /// `LaneMarks::has_fired` compares with `<` instead of `<=`, or if `remove_trigger_row` always decrements the
     /// minute counter.
     #[test]
@@ -299,8 +299,8 @@ proptest! {
             let now = applied.watermark;
             for effect in applied.effects {
                 let (lane, position, change) = match effect {
-                    Effect::Inserted { lane, position } => (lane, position, 1),
-                    Effect::Removed { lane, position } => (lane, position, -1),
+                    Effect::RowInserted { lane, position } => (lane, position, 1),
+                    Effect::UnfiredRowRemoved { lane, position } => (lane, position, -1),
                     _ => continue,
                 };
                 if position.due > now && lane.class() != Class::Dead {
@@ -458,7 +458,14 @@ fn wild_command() -> impl Strategy<Value = CommandKind> {
     let report = (text(), text(), number(), any::<u32>(), any::<bool>())
         .prop_map(|(namespace, id, generation, attempt, has)| {
             let token = if has { token(generation) } else { None };
-            has.then_some(DeliveryRef { namespace, id, generation, token, attempt, executor: "e".into() })
+            has.then_some(DeliveryRef {
+                namespace,
+                id,
+                generation,
+                fencing_token: token,
+                attempt,
+                executor: "e".into(),
+            })
         })
         .boxed();
     let request = || {
@@ -492,7 +499,7 @@ fn wild_command() -> impl Strategy<Value = CommandKind> {
                 when,
                 priority,
                 retry,
-                skip_when_later_ms,
+                dead_letter_lateness_ms: skip_when_later_ms,
                 ..Schedule::default()
             })
         ),
@@ -549,7 +556,7 @@ fn wild_command() -> impl Strategy<Value = CommandKind> {
                 generation_deltas: items.iter().map(|item| item.1).collect(),
                 executors: items.iter().map(|_| "e".to_owned()).collect(),
                 executor_counts: items.iter().map(|item| if has { 1 } else { item.3 }).collect(),
-                token: token(u64::MAX),
+                first_fencing_token: token(u64::MAX),
                 token_counter_deltas: items.iter().skip(1).map(|item| item.2).collect(),
                 ..CompleteRun::default()
             })),

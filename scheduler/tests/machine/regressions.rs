@@ -89,7 +89,7 @@ fn late_retry_beside_a_newer_attempt() {
     assert!(matches!(replica.one(31_000, CommandKind::Retry(expired.clone())), Reply::OutcomeDecided(_)));
     // The second attempt is in flight when the first executor finally reports, with its own token.
     let due = replica.get("a").unwrap().retry_at.unwrap().as_millis();
-    expired.delivery.as_mut().unwrap().token.as_mut().unwrap().counter = 99;
+    expired.delivery.as_mut().unwrap().fencing_token.as_mut().unwrap().counter = 99;
     expired.lease_expired = false;
     assert_eq!(replica.one(due + 1, CommandKind::Retry(expired)), Reply::Superseded);
     assert_eq!(replica.get("a").unwrap().failed_attempts, 1);
@@ -364,13 +364,9 @@ fn the_sweep_does_a_bounded_amount_per_entry() {
         }
     }
     assert_eq!((left, entries), (0, 4));
-    assert!(
-        !replica
-            .store
-            .rows()
-            .keys()
-            .any(|key| [scheduler::keys::EXPIRY, scheduler::keys::INDIVIDUALLY_ENDED_INDEX].contains(&key[0]))
-    );
+    assert!(!replica.store.rows().keys().any(|key| {
+        [scheduler::keys::ENDED_TRIGGER_EXPIRY, scheduler::keys::INDIVIDUALLY_ENDED_INDEX].contains(&key[0])
+    }));
 }
 
 /// The sweep of many runs before the floor is also spread over several entries.
@@ -460,7 +456,7 @@ fn empty_topics_give_their_number_to_others() {
     // The first trigger ends in a run, the second individually, and the third not at all.
     let lane = |number| LaneId::new(TopicId(number), Class::Normal);
     let position = at(2_000, Generation::new(1, 0));
-    let up_to = position.next();
+    let up_to = position.next_possible();
     let raise =
         RaiseFloor { lane: lane(0).number(), due: up_to.due.as_millis(), generation: up_to.generation.number() };
     replica.at(3_000, vec![run(lane(0).number(), &[position]), complete("id-1", Generation::new(1, 1), 1)]);
@@ -507,7 +503,10 @@ fn ids_of_an_entry_are_read_at_once() {
             assert_ne!(key[0], scheduler::keys::ID, "a single read of an id");
             self.0.get(key)
         }
-        fn get_many(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, scheduler::store::StoreError> {
+        fn get_batch_if_cheaper(
+            &self,
+            keys: &[Vec<u8>],
+        ) -> Result<Option<Vec<Option<Bytes>>>, scheduler::store::StoreError> {
             self.1.set(self.1.get() + 1);
             keys.iter().map(|key| self.0.get(key)).collect::<Result<_, _>>().map(Some)
         }
@@ -582,7 +581,7 @@ fn ids_do_not_end_faster_than_they_are_swept() {
             (0..500).flat_map(|n| [CommandKind::Schedule(schedule(&id(n), u64::from(u32::MAX))), cancel(&id(n))]);
         replica.at(minute * 60_000, commands.collect());
     }
-    let kept = replica.store.rows().keys().filter(|key| key[0] == scheduler::keys::EXPIRY).count();
+    let kept = replica.store.rows().keys().filter(|key| key[0] == scheduler::keys::ENDED_TRIGGER_EXPIRY).count();
     assert!(kept <= 1_000, "{kept} ids are kept");
 }
 

@@ -3,7 +3,9 @@
 use std::ops::Range;
 
 use scheduler::command::*;
-use scheduler::machine::{NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED_PER_NAMESPACE, TOPICS_SHARED_MAX};
+use scheduler::machine::{
+    NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_PER_PARTITION_SOFT_MAX, TOPICS_RESERVED_PER_NAMESPACE,
+};
 use scheduler::read;
 use scheduler::record::{Topic, default_topic_settings};
 use scheduler::reply::{Refusal, Reply, TriggerStatus};
@@ -32,7 +34,7 @@ fn refusals(replies: Vec<Reply>) -> Vec<Refusal> {
 }
 
 fn stored(replica: &Partition, name: &str) -> Option<Topic> {
-    read::find_topic(&replica.store, NAMESPACE, name).unwrap()
+    read::topic_by_name(&replica.store, NAMESPACE, name).unwrap()
 }
 
 fn sweep(replica: &mut Partition, time: u64) {
@@ -46,12 +48,12 @@ fn assert_verified(replica: &Partition) {
 #[test]
 fn full_namespaces_leave_a_reserve_and_the_built_in_topics() {
     let mut replica = Partition::default();
-    for number in 0..TOPICS_SHARED_MAX / TOPICS_PER_NAMESPACE_MAX {
+    for number in 0..TOPICS_PER_PARTITION_SOFT_MAX / TOPICS_PER_NAMESPACE_MAX {
         let replies = replica.at(1_000, triggers(&format!("n{number}"), 0..TOPICS_PER_NAMESPACE_MAX + 1));
         assert_eq!(refusals(replies), [Refusal::TooManyTopics { max: TOPICS_PER_NAMESPACE_MAX }]);
     }
     let replies = replica.at(1_000, triggers(NAMESPACE, 0..TOPICS_RESERVED_PER_NAMESPACE + 1));
-    assert_eq!(refusals(replies), [Refusal::TooManyTopics { max: TOPICS_SHARED_MAX }]);
+    assert_eq!(refusals(replies), [Refusal::TooManyTopics { max: TOPICS_PER_PARTITION_SOFT_MAX }]);
     for namespace in ["n0", NAMESPACE] {
         let built_in = ["gift.send", "operator.alert", "bosingak.series"].map(|topic| trigger(namespace, topic));
         assert_eq!(refusals(replica.at(1_000, built_in.into())), []);
@@ -114,7 +116,12 @@ fn only_newer_settings_and_pauses_bring_a_deleted_topic_back() {
         CommandKind::SetTopic(SetTopic { namespace: namespace(), topic: topic(), version, settings })
     };
     let pause = |stamp| {
-        CommandKind::SetPause(SetPause { namespace: namespace(), topic: topic(), stamp, pause: Some(Pause::default()) })
+        CommandKind::SetPause(SetPause {
+            namespace: namespace(),
+            topic: topic(),
+            stamp,
+            pause: Some(PauseDetails::default()),
+        })
     };
     let mut replica = Partition::default();
     // Each command, and then whether the topic is deleted, whether it is paused, and its limit.

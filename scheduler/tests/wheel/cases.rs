@@ -49,7 +49,7 @@ fn a_distant_trigger_needs_two_wake_ups() {
     let minute = (at(20, 37, 0, 0), false, at(20, 36, 58, 0));
     let second = (at(20, 37, 25, 0), false, at(20, 37, 23, 0));
     assert_eq!(looks, [minute, second, (due, true, due)]);
-    assert_eq!((next(&wheel), wheel.pending()), (None, 0));
+    assert_eq!((next(&wheel), wheel.not_yet_due_count()), (None, 0));
 }
 
 /// A cancellation between the snapshot and the end of the split reaches a slot that does not count the trigger yet.
@@ -80,7 +80,7 @@ fn a_trigger_cancelled_while_its_second_is_split_is_gone() {
     assert_eq!(wheel.finish_split(split, snapshot), CountDrift::default());
     let found = next(&wheel).unwrap();
     assert_eq!((found.at, found.is_exact, found.lanes.total()), (at(0, 0, 30, 550), true, 1));
-    assert_eq!(wheel.pending(), 2);
+    assert_eq!(wheel.not_yet_due_count(), 2);
 }
 
 /// Fails if `advance` keeps splits whose slot has passed. They would report a drift.
@@ -93,7 +93,7 @@ fn a_split_that_is_passed_before_it_is_finished_is_void() {
     assert!(wheel.begin_split(split));
     wheel.advance(at(0, 0, 30, 999));
     assert_eq!(wheel.finish_split(split, []), CountDrift::default());
-    assert_eq!((wheel.pending(), next(&wheel)), (0, None));
+    assert_eq!((wheel.not_yet_due_count(), next(&wheel)), (0, None));
     assert!(!wheel.begin_split(split), "there is nothing left to split");
 }
 
@@ -104,13 +104,13 @@ fn a_split_that_is_passed_before_it_is_finished_is_void() {
 fn a_loaded_wheel_separates_fired_triggers() {
     let rows = [at(9, 15, 10, 0), at(9, 15, 40, 500), at(9, 15, 40, 501), at(9, 15, 59, 0), at(11, 0, 0, 0)];
     let mut wheel = Wheel::new(at(9, 15, 40, 500));
-    wheel.load_minute(gift(), at(9, 14, 0, 0), 1_000);
-    wheel.load_minute(gift(), at(9, 15, 0, 0), 4);
-    wheel.load_minute(gift(), at(11, 0, 0, 0), 1);
+    wheel.load_minute_count(gift(), at(9, 14, 0, 0), 1_000);
+    wheel.load_minute_count(gift(), at(9, 15, 0, 0), 4);
+    wheel.load_minute_count(gift(), at(11, 0, 0, 0), 1);
     let first = next(&wheel).unwrap();
     assert_eq!((first.at, first.is_exact), (at(9, 15, 40, 501), false));
     settle(&mut wheel, &rows);
-    assert_eq!(wheel.pending(), 3);
+    assert_eq!(wheel.not_yet_due_count(), 3);
     let first = next(&wheel).unwrap();
     assert_eq!((first.at, first.is_exact), (at(9, 15, 40, 501), true));
 }
@@ -120,14 +120,14 @@ fn a_loaded_wheel_separates_fired_triggers() {
 fn a_recount_corrects_and_reports_a_drift() {
     let mut wheel = Wheel::new(at(0, 0, 0, 0));
     wheel.remove(gift(), at(0, 0, 30, 0));
-    assert_eq!(wheel.pending(), 0);
+    assert_eq!(wheel.not_yet_due_count(), 0);
     assert_eq!(next(&wheel).unwrap().at, at(0, 0, 30, 0), "not due later than the rows might say");
     wheel.advance(at(0, 0, 29, 0));
     let split = wheel.slots_to_split().next().unwrap();
     assert!(wheel.begin_split(split));
     let drift = wheel.finish_split(split, [(gift(), at(0, 0, 30, 17), 2)]);
     assert_eq!(drift, CountDrift(vec![(gift(), 3)]));
-    assert_eq!((wheel.pending(), next(&wheel).unwrap().at), (2, at(0, 0, 30, 17)));
+    assert_eq!((wheel.not_yet_due_count(), next(&wheel).unwrap().at), (2, at(0, 0, 30, 17)));
 }
 
 /// Advances by a year in one step, which visits only the slots in use.
@@ -141,7 +141,7 @@ fn a_year_passes_at_once() {
     wheel.insert(gift(), at(0, 59, 0, 0));
     let year = MIDNIGHT.after(Delay::from_days(365)).after(Delay::from_secs(3_600));
     assert_eq!(wheel.advance(year), 1, "tomorrow's trigger is within the next 24 hours");
-    assert_eq!(wheel.pending(), 35);
+    assert_eq!(wheel.not_yet_due_count(), 35);
     let next = next(&wheel).unwrap();
     assert_eq!((next.at, next.is_exact), (MIDNIGHT.after(Delay::from_days(366)), false));
 }
@@ -157,7 +157,7 @@ fn no_timestamp_is_too_far() {
     settle(&mut wheel, &[far]);
     assert_eq!(next(&wheel).map(|next| (next.at, next.is_exact)), Some((far, true)));
     wheel.advance(far);
-    assert_eq!(wheel.pending(), 0);
+    assert_eq!(wheel.not_yet_due_count(), 0);
 }
 
 #[test]
@@ -177,5 +177,5 @@ fn time_does_not_run_backwards() {
 fn a_wheel_in_use_is_not_loaded() {
     let mut wheel = Wheel::new(MIDNIGHT);
     wheel.insert(gift(), at(5, 0, 0, 0));
-    wheel.load_minute(gift(), at(5, 0, 0, 0), 1);
+    wheel.load_minute_count(gift(), at(5, 0, 0, 0), 1);
 }

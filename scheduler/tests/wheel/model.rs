@@ -108,7 +108,7 @@ impl World {
         }
         let mut wheel = Wheel::new(Timestamp::from_millis(now));
         for ((minute, lane), count) in per(MINUTE, &rows) {
-            wheel.load_minute(lane, Timestamp::from_millis(minute), count);
+            wheel.load_minute_count(lane, Timestamp::from_millis(minute), count);
         }
         World { wheel, now, rows, splits: Vec::new() }
     }
@@ -224,7 +224,7 @@ impl World {
         self.check_next_due(self.now + after);
         let whole = |split: SlotRange| split.from.as_millis() > self.now;
         let entered = !self.wheel.slots_to_split().all(whole) || !self.splits.iter().all(|(split, ..)| whole(*split));
-        assert!(self.wheel.pending() >= self.scheduled(self.now).map(|(_, count)| count as u64).sum::<u64>());
+        assert!(self.wheel.not_yet_due_count() >= self.scheduled(self.now).map(|(_, count)| count as u64).sum::<u64>());
         if !entered {
             self.check_pending();
         }
@@ -258,10 +258,10 @@ impl World {
         for ((_, lane), count) in self.scheduled(self.now) {
             *lanes.entry(lane).or_insert(0) += count as u64;
         }
-        assert_eq!(self.wheel.pending_by_lane().iter().collect::<BTreeMap<_, _>>(), lanes);
-        assert_eq!(self.wheel.pending(), lanes.values().sum::<u64>());
+        assert_eq!(self.wheel.not_yet_due_by_lane().iter().collect::<BTreeMap<_, _>>(), lanes);
+        assert_eq!(self.wheel.not_yet_due_count(), lanes.values().sum::<u64>());
         for (lane, count) in lanes {
-            assert_eq!(self.wheel.pending_in_lane(lane), count);
+            assert_eq!(self.wheel.not_yet_due_in_lane(lane), count);
         }
     }
 
@@ -332,7 +332,7 @@ impl World {
             assert_eq!(self.now, first);
         }
         assert_eq!(self.wheel.next_due(Timestamp::from_millis(self.now)), None);
-        assert_eq!(self.wheel.pending(), 0);
+        assert_eq!(self.wheel.not_yet_due_count(), 0);
     }
 
     fn first(&self, after: u64) -> Option<u64> {

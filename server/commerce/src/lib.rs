@@ -85,26 +85,27 @@ impl Commerce {
     /// is unreadable or malformed.
     pub fn new(node: &Node) -> anyhow::Result<Commerce> {
         // The vault holds the gift key. Without `gift.key_file`, the directory is not read.
-        let directory = node.config().kakao_address_book_file.as_deref().filter(|_| node.commerce_vault().is_ok());
+        let directory =
+            node.config().kakao_address_book_file.as_deref().filter(|_| node.require_commerce_vault().is_ok());
         let directory = KakaoDirectory::open(directory)?;
-        let sales = SaleHandler { node: node.clone(), memory: Arc::default() };
+        let sales = SaleHandler { node: node.clone(), in_memory_state: Arc::default() };
         let memory = Arc::new(users::UserMemory::new(node.partitions().len()));
         gift::register_queries(node);
         payment::register_queries(node);
         sale::register_queries(node);
         users::register_queries(node);
-        pagination::register_list::<product::ProductList>(node);
-        pagination::register_list::<shop::ShopList>(node);
+        pagination::register_list_query::<product::ProductList>(node);
+        pagination::register_list_query::<shop::ShopList>(node);
         node.queries().register::<subscription::NextChangeQuery>();
         Ok(Commerce {
             node: node.clone(),
             gifts: GiftHandler {
                 node: node.clone(),
-                kakao_directory: directory,
+                kakao_address_directory: directory,
                 products: ProductHandler { node: node.clone() },
                 settlement_pacer: Default::default(),
             },
-            users: UserHandler { node: node.clone(), memory, sales: sales.clone() },
+            users: UserHandler { node: node.clone(), in_memory_state: memory, sales: sales.clone() },
             steps: StepHandler { node: node.clone(), fences: Arc::default() },
             sales,
         })
@@ -114,8 +115,8 @@ impl Commerce {
     pub fn background_tasks(&self) -> Vec<BoxFuture<'static, ()>> {
         let mut tasks = Vec::new();
         for partition in self.node.partitions() {
-            tasks.push(steps::run(self.steps.clone(), partition.clone()).boxed());
-            tasks.push(users::run(self.users.clone(), partition.clone()).boxed());
+            tasks.push(steps::send_while_leader(self.steps.clone(), partition.clone()).boxed());
+            tasks.push(users::run_session_checks_and_erasures(self.users.clone(), partition.clone()).boxed());
             // Deletes ended gifts after their retention.
             tasks.push(gift::delete_ended(self.gifts.clone(), partition.clone()).boxed());
             // Stores links and codes in advance for the minutes in which many gifts are due.
@@ -199,7 +200,7 @@ impl Commerce {
     }
 
     pub fn reload_kakao_directory(&self) {
-        if let Err(error) = self.gifts.kakao_directory.reload() {
+        if let Err(error) = self.gifts.kakao_address_directory.reload() {
             tracing::error!(%error, "the Kakao directory is rejected; the previous one stays in use");
         }
     }

@@ -42,7 +42,7 @@ impl RecordSubscription {
         watch_id: String,
         row_key: Vec<u8>,
     ) -> RecordSubscription {
-        let local = RecordSubscription::local_only(node, partition, namespace, &watch_id);
+        let local = RecordSubscription::on_local_replica_only(node, partition, namespace, &watch_id);
         RecordSubscription {
             leader_query: Some(NextChangeQuery {
                 namespace: namespace.to_owned(),
@@ -63,7 +63,12 @@ impl RecordSubscription {
     }
 
     /// Subscribes to a record only while this node has a replica of it.
-    pub fn local_only(node: &Node, partition: &Partition, namespace: &str, watch_id: &str) -> RecordSubscription {
+    pub fn on_local_replica_only(
+        node: &Node,
+        partition: &Partition,
+        namespace: &str,
+        watch_id: &str,
+    ) -> RecordSubscription {
         let local_changes = partition.business_record_watchers().watch(namespace, watch_id);
         RecordSubscription {
             node: node.clone(),
@@ -81,7 +86,7 @@ impl RecordSubscription {
 
     /// Returns whether this node has a replica of the record.
     pub fn has_local_replica(&self) -> bool {
-        self.partition.usable_replica().is_some()
+        self.partition.member_replica_with_data().is_some()
     }
 
     /// Waits until the record may have changed since the previous call.
@@ -148,7 +153,7 @@ impl Query for NextChangeQuery {
 
 impl NextChangeQuery {
     fn digest(&self, replica: &Replica) -> Result<u64, Error> {
-        let hash = replica.small_read_local(|rows| {
+        let hash = replica.read_few_rows_local(|rows| {
             let mut hash = Sha256::new();
             for key in [&self.row_key, &self.second_row_key].into_iter().filter(|key| !key.is_empty()) {
                 hash.update(rows.get(key)?.unwrap_or_default());

@@ -64,7 +64,7 @@ impl LeaderHandler<v1::GetWalletRequest> for WalletHandler {
         domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
         let stored = leader
             .replica
-            .small_read_linearizable(|rows| wallet::get(rows, leader.namespace, &message.user_id))
+            .read_few_rows_linearizable(|rows| wallet::get(rows, leader.namespace, &message.user_id))
             .await?;
         Ok(v1::GetWalletResponse { wallet: Some(wallet_to_proto(stored)) })
     }
@@ -79,8 +79,8 @@ impl LeaderHandler<v1::DebitWalletRequest> for WalletHandler {
         require_wallets_enabled(&self.node)?;
         let mut v = Violations::new();
         // Only the audit log stores the reason and the operator.
-        v.check_and_normalize_name("reason", &message.reason, 1..=200);
-        v.check_and_normalize_name("operator", &message.operator, 0..=64);
+        v.check_and_normalize_single_line("reason", &message.reason, 1..=200);
+        v.check_and_normalize_single_line("operator", &message.operator, 0..=64);
         v.require(!message.request_id.is_empty(), "request_id", || {
             "expected a request id, so that a retry does not debit twice".into()
         });
@@ -113,7 +113,7 @@ impl LeaderHandler<v1::ListMovementsRequest> for WalletHandler {
         let after = v.into_result(after.unwrap_or(Cursor::START))?;
         // Read one extra movement to find out whether another page follows.
         let read = |rows: &dyn Read| wallet::history(rows, leader.namespace, &message.user_id, after, size + 1);
-        let stored = leader.replica.small_read_linearizable(read).await?;
+        let stored = leader.replica.read_few_rows_linearizable(read).await?;
         let next_page_token = if stored.len() > size { stored[size - 1].0.to_string() } else { String::new() };
         let movements = stored.into_iter().take(size).map(|(_, movement)| movement_to_proto(movement)).collect();
         Ok(v1::ListMovementsResponse { movements, next_page_token })

@@ -81,5 +81,5 @@ pub fn may_open_screen(caller: &Caller, name: &str) -> bool {
 
 /// Returns whether a caller's API key is valid for all namespaces.
 pub fn sees_all_namespaces(caller: &Caller) -> bool {
-    caller.key_scope().is_none_or(|scope| scope.namespaces.is_empty())
+    caller.api_key_scope().is_none_or(|scope| scope.namespaces.is_empty())
 }

@@ -1,7 +1,8 @@
 //! API calls in the name of the signed-in person.
 //!
 //! A screen calls in one of three ways: `call` is audited, `call_unaudited` belongs to an action that is audited
-//! already, and `call_cached` serves live panels. `read_list` and `retry` are loops around the first two.
+//! already, and `call_cached` serves live panels. `read_items_across_pages` and `retry_idempotent_call` are loops
+//! around the first two.
 //!
 //! A **live** page reloads its content by itself. Its **panels** are the parts that the role `reader` may see too, and
 //! their calls are not audited. The other calls of its refreshes are audited once an hour on each node.
@@ -51,7 +52,7 @@ impl Cx {
 
     /// Returns up to `count` items of a list, starting at the page `token`, and the page token of the rest.
     /// `build_request` gets a page token and a page size.
-    pub async fn read_list<R: Request, T: Send>(
+    pub async fn read_items_across_pages<R: Request, T: Send>(
         &self,
         (mut token, count): (String, u32),
         build_request: impl Fn(String, u32) -> R + Send,
@@ -84,7 +85,8 @@ impl Cx {
     ) -> Result<T, Error> {
         let namespace = if self.namespace.is_empty() { String::new() } else { format!("namespace={}", self.namespace) };
         let subject =
-            input::text::truncate(format!("{namespace} {subject}").trim(), AUDIT_SUBJECT_CHARS_MAX).to_owned();
+            input::text::truncate_to_code_points(format!("{namespace} {subject}").trim(), AUDIT_SUBJECT_CHARS_MAX)
+                .to_owned();
         let details = AuditEntry { method: method.to_owned(), subject, ..AuditEntry::default() };
         self.console.gateway.run_audited_action(self.caller()?, self.client_ip, details, action).await
     }
@@ -105,7 +107,7 @@ impl Cx {
         let caller = self.caller()?;
         let handler = gateway.find_handler_if_authorized(path, caller, &message)?;
         let call = CallContext::with_timeout(gateway.node.config().call_timeout);
-        let answer = match is_audited && !self.is_already_audited {
+        let answer = match is_audited && !self.is_refresh_already_audited {
             true => gateway.answer(handler, caller, self.client_ip, message, call).boxed(),
             false => gateway.answer_unaudited(handler, caller, message, call).boxed(),
         };
@@ -129,7 +131,7 @@ impl Cx {
 }
 
 /// Repeats an idempotent call while its error allows a retry, for at most `RETRY_TIME_MAX`.
-pub async fn retry<T, F: Future<Output = Result<T, Error>>>(call: impl Fn() -> F) -> Result<T, Error> {
+pub async fn retry_idempotent_call<T, F: Future<Output = Result<T, Error>>>(call: impl Fn() -> F) -> Result<T, Error> {
     let began = Instant::now();
     loop {
         match call().await {

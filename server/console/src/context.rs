@@ -17,9 +17,9 @@ use tokio::sync::Semaphore;
 
 use crate::access;
 use crate::cache::{ExpiringSet, SingleFlightCache};
+use crate::import_thread::ImportThread;
 use crate::upload::{UPLOADS_MAX, Upload};
 use crate::view::{Cell, Link, Page, Reply, Tone};
-use crate::worker::ImportThread;
 
 /// The state that all requests of a node share.
 pub struct Console {
@@ -33,7 +33,7 @@ pub struct Console {
     /// again.
     pub audited_pages: ExpiringSet,
     /// A node runs one import at a time.
-    pub import_worker: tokio::sync::Mutex<ImportThread>,
+    pub import_thread: tokio::sync::Mutex<ImportThread>,
     /// One permit for each uploaded file that the node may hold at once.
     pub upload_permits: Arc<Semaphore>,
 }
@@ -45,7 +45,7 @@ impl Console {
             panel_responses: SingleFlightCache::new(Duration::from_millis(1_500)),
             submitted_forms: SingleFlightCache::new(Duration::from_secs(600)),
             audited_pages: ExpiringSet::new(Duration::from_secs(3_600)),
-            import_worker: tokio::sync::Mutex::default(),
+            import_thread: tokio::sync::Mutex::default(),
             upload_permits: Arc::new(Semaphore::new(UPLOADS_MAX)),
         }
     }
@@ -68,7 +68,7 @@ pub struct Cx {
     pub uploaded_file: Arc<Upload>,
     pub is_post: bool,
     /// The request is an automatic refresh of a page whose calls are in the audit log already.
-    pub is_already_audited: bool,
+    pub is_refresh_already_audited: bool,
     pub csrf_token: String,
     /// The seconds until the sign-in expires, if there is one.
     pub expires_in_s: Option<u64>,
@@ -110,7 +110,7 @@ impl Cx {
     }
 
     /// Returns the named parameters, for a link or a form that keeps them.
-    pub fn params_named<'a>(&'a self, names: &[&'a str]) -> Vec<(&'a str, &'a str)> {
+    pub fn current_params_named<'a>(&'a self, names: &[&'a str]) -> Vec<(&'a str, &'a str)> {
         names.iter().flat_map(|name| self.param_values(name).into_iter().map(move |value| (*name, value))).collect()
     }
 
@@ -119,7 +119,7 @@ impl Cx {
         !self.node().config().console_shows_commerce && access::is_commerce_screen(screen)
     }
 
-    pub fn may_open(&self, screen: &str) -> bool {
+    pub fn may_open_screen(&self, screen: &str) -> bool {
         !self.is_screen_disabled(screen)
             && self.signed_in_caller.as_ref().is_some_and(|caller| access::may_open_screen(caller, screen))
     }
@@ -127,7 +127,7 @@ impl Cx {
     /// Returns the person's first screen.
     pub fn home_screen(&self) -> &'static str {
         let otherwise = if self.signed_in_caller.is_some() { "settings" } else { "sign-in" };
-        access::TABS.iter().map(|(_, name, ..)| *name).find(|name| self.may_open(name)).unwrap_or(otherwise)
+        access::TABS.iter().map(|(_, name, ..)| *name).find(|name| self.may_open_screen(name)).unwrap_or(otherwise)
     }
 
     /// Returns whether to offer the actions that need a right. The API enforces it.
@@ -156,7 +156,7 @@ impl Cx {
 
     /// Returns a link to a screen, if the person may open it.
     pub fn link_if_permitted(&self, text: impl Into<String>, screen: &str, params: &[(&str, &str)]) -> Option<Link> {
-        self.may_open(screen).then(|| Link::new(text, self.url(screen, params)))
+        self.may_open_screen(screen).then(|| Link::new(text, self.url(screen, params)))
     }
 
     /// Returns an id, which links to a screen if the person may open it.
@@ -170,7 +170,7 @@ impl Cx {
 
     /// Returns a link to the next page of this screen's list, with the same `filters`.
     pub fn next_page_link(&self, token: &str, filters: &[&str]) -> Option<Link> {
-        let params = [self.params_named(filters), vec![("page", token)]].concat();
+        let params = [self.current_params_named(filters), vec![("page", token)]].concat();
         self.link_if_permitted(self.t("다음 페이지", "Next page"), self.screen, &params).filter(|_| !token.is_empty())
     }
 
@@ -193,7 +193,7 @@ impl Cx {
     }
 
     /// Returns a count, which stands out with `tone` unless it is zero.
-    pub fn count_cell(&self, count: u64, tone: Tone) -> Cell {
+    pub fn count_cell_highlighted_if_nonzero(&self, count: u64, tone: Tone) -> Cell {
         Cell::Number(if count == 0 { Tone::Muted } else { tone }, format_with_commas(count))
     }
 }

@@ -47,7 +47,7 @@ impl Cx {
         buttons: &[(&'static str, &'static str, Tone)],
     ) -> Block {
         if let Block::Table(table) = &mut table
-            && self.may_open("selected")
+            && self.may_open_screen("selected")
         {
             table.selection = Some(CheckedRowsForm {
                 // Only the hidden fields of this form are used, so it needs no button text.
@@ -123,7 +123,7 @@ impl Cx {
         Error::invalid(name, self.t(korean, english))
     }
 
-    pub fn required_text(&self, name: &str) -> Result<String, Error> {
+    pub fn read_required_text(&self, name: &str) -> Result<String, Error> {
         let text = input::text::normalize_single_line(self.param(name));
         if text.is_empty() {
             Err(self.invalid_field(name, "필수 항목입니다.", "This field is required."))
@@ -132,8 +132,8 @@ impl Cx {
         }
     }
 
-    pub fn required_reason(&self) -> Result<String, Error> {
-        let reason = self.required_text("reason")?;
+    pub fn read_required_reason(&self) -> Result<String, Error> {
+        let reason = self.read_required_text("reason")?;
         if reason.chars().count() > REASON_CHARS_MAX {
             return Err(Error::invalid(
                 "reason",
@@ -143,7 +143,7 @@ impl Cx {
         Ok(reason)
     }
 
-    pub fn required_number<T: TryFrom<u64>>(&self, name: &str) -> Result<T, Error> {
+    pub fn read_required_number<T: TryFrom<u64>>(&self, name: &str) -> Result<T, Error> {
         // People may type a Korean counter word after the number: pieces, tickets, people or days.
         let number = input::number::parse_whole(self.param(name).trim_end_matches(['개', '장', '명', '일']))
             .and_then(|number| T::try_from(number).ok());
@@ -154,7 +154,7 @@ impl Cx {
 
     /// Reads a time in the person's zone, or one with an offset. An empty field is `None`. A text that could mean
     /// several times, or none, is rejected.
-    pub fn optional_time(&self, name: &str) -> Result<OptionalTime, Error> {
+    pub fn read_optional_time(&self, name: &str) -> Result<OptionalTime, Error> {
         let text = self.param(name);
         if text.is_empty() {
             return Ok(None);
@@ -194,13 +194,13 @@ impl Cx {
         }
     }
 
-    pub fn required_time(&self, name: &str) -> Result<OptionalTime, Error> {
-        self.required_text(name)?;
-        self.optional_time(name)
+    pub fn read_required_time(&self, name: &str) -> Result<OptionalTime, Error> {
+        self.read_required_text(name)?;
+        self.read_optional_time(name)
     }
 
     /// Reads a positive duration, such as `30m`, `30 minutes` or `1시간 30분`.
-    pub fn required_duration(&self, name: &str) -> Result<Duration, Error> {
+    pub fn read_required_duration(&self, name: &str) -> Result<Duration, Error> {
         let expected = self.t("30분 또는 1시간 30분과 같이 입력하세요.", "Enter a duration such as 30m or 1h 30m.");
         parse_duration(self.param(name)).ok_or_else(|| Error::invalid(name, expected))
     }

@@ -130,8 +130,8 @@ impl Cx {
     /// Translates an event or a problem of a gift or an order.
     pub fn translate_event(&self, stored: &str) -> String {
         match self.language {
-            Language::Korean => tables::events::to_korean(stored),
-            Language::English => tables::events::to_plain_english(stored),
+            Language::Korean => tables::events::stored_text_to_korean(stored),
+            Language::English => tables::events::stored_text_to_english(stored),
         }
     }
 

@@ -60,7 +60,7 @@ pub async fn load_navigation_frame(cx: &Cx) -> Option<NavigationFrame> {
     let caller = cx.signed_in_caller.as_ref()?;
     let current_tab = match access::find_screen_and_tab(cx.screen).and_then(|(_, tab)| tab) {
         // Marketers reach bulk changes from their campaigns.
-        Some(Tab::Triggers) if !cx.may_open("triggers") => Some(Tab::Campaigns),
+        Some(Tab::Triggers) if !cx.may_open_screen("triggers") => Some(Tab::Campaigns),
         tab => tab,
     };
     let namespaces = async {
@@ -76,7 +76,7 @@ pub async fn load_navigation_frame(cx: &Cx) -> Option<NavigationFrame> {
         Some(NavigationEntry {
             link,
             is_current: current_tab == Some(*tab),
-            count: tab_count(cx, *tab, topics.as_deref().unwrap_or(&[])),
+            count: tab_count_badge(cx, *tab, topics.as_deref().unwrap_or(&[])),
         })
     });
     Some(NavigationFrame {
@@ -100,7 +100,7 @@ pub async fn load_navigation_frame(cx: &Cx) -> Option<NavigationFrame> {
 }
 
 /// Returns the count beside a tab. It comes from the counters of the topics, and is left out if they are incomplete.
-fn tab_count(cx: &Cx, tab: Tab, topics: &[Topic]) -> Option<(String, Tone, String)> {
+fn tab_count_badge(cx: &Cx, tab: Tab, topics: &[Topic]) -> Option<(String, Tone, String)> {
     let sum =
         |counter: fn(TopicCounts) -> u64| topics.iter().filter_map(|topic| topic.counts).map(counter).sum::<u64>();
     let (count, tone, name) = match tab {

@@ -39,6 +39,7 @@ mod context;
 mod failure;
 mod format;
 mod forms;
+mod import_thread;
 mod labels;
 mod layout;
 mod screens;
@@ -46,7 +47,6 @@ mod serve;
 mod session;
 mod upload;
 mod view;
-mod worker;
 
 use std::sync::Arc;
 

@@ -15,7 +15,7 @@ use axum::response::{Html, IntoResponse, Redirect, Response};
 use futures::FutureExt;
 use node::error::Error;
 use node::ports::meter::{BodyRejection, body_memory_full_error};
-use node::ports::{BodyMeter, CallerTrust};
+use node::ports::{BodyMemoryMeter, CallerTrust};
 use node::security::api_keys::Role;
 use node::validate::Violations;
 use node::wire::RetryHorizon;
@@ -109,7 +109,7 @@ impl<'a> RequestHandler<'a> {
             params: parse_params(head.uri.query().unwrap_or_default().as_bytes()),
             uploaded_file: Arc::default(),
             is_post: head.method == Method::POST,
-            is_already_audited: false,
+            is_refresh_already_audited: false,
             csrf_token: session::csrf_token(&session),
             expires_in_s: sign_ins.first().map(|sign_in| sign_in.expires_in_s),
             form_error: None,
@@ -138,7 +138,7 @@ impl<'a> RequestHandler<'a> {
         // The node limits the memory for request bodies by how much it trusts the caller, and reserves a part for
         // `Essential` callers, such as operators. The local caller has no key and so no role, and counts as an
         // operator.
-        if let Some((person, meter)) = cx.signed_in_caller.as_ref().zip(head.extensions.get::<BodyMeter>()) {
+        if let Some((person, meter)) = cx.signed_in_caller.as_ref().zip(head.extensions.get::<BodyMemoryMeter>()) {
             let is_operator = person.role().is_none_or(|role| role == Role::Operator);
             meter.set_trust(if is_operator { CallerTrust::Essential } else { CallerTrust::ApiKey });
         }
@@ -166,7 +166,7 @@ impl<'a> RequestHandler<'a> {
             };
             return Ok(Some(cx.url("sign-in", &[param])));
         }
-        if cx.signed_in_caller.is_some() && !cx.may_open(screen_name) {
+        if cx.signed_in_caller.is_some() && !cx.may_open_screen(screen_name) {
             let why = tr!(cx, "이 키로는 열 수 없는 화면입니다.", "This key cannot open this screen.");
             return Err(Error::ResourceDenied { why });
         }
@@ -181,7 +181,7 @@ impl<'a> RequestHandler<'a> {
     async fn read_posted_form(&mut self, body: Body) -> Result<(), Error> {
         let head = self.head;
         let cx = &mut self.cx;
-        let forged = Error::ResourceDenied {
+        let forged_form_error = Error::ResourceDenied {
             why: cx
                 .t(
                     "만료되었거나 다른 사이트에서 온 양식입니다. 페이지를 다시 열어 주세요.",
@@ -190,16 +190,16 @@ impl<'a> RequestHandler<'a> {
                 .into(),
         };
         if head.headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin") {
-            return Err(forged);
+            return Err(forged_form_error);
         }
-        let meter = head.extensions.get::<BodyMeter>();
+        let meter = head.extensions.get::<BodyMemoryMeter>();
         (cx.params, cx.uploaded_file) =
-            read_form(cx, head, body).await.map_err(|error| match meter.and_then(BodyMeter::rejection) {
+            read_form(cx, head, body).await.map_err(|error| match meter.and_then(BodyMemoryMeter::rejection) {
                 Some(BodyRejection::BodyMemoryFull) => body_memory_full_error(),
                 _ => error,
             })?;
         if cx.param("csrf") != cx.csrf_token {
-            return Err(forged);
+            return Err(forged_form_error);
         }
         self.read_preferences()
     }
@@ -228,7 +228,7 @@ impl<'a> RequestHandler<'a> {
                 ));
             }
         }
-        let scope = cx.signed_in_caller.as_ref().and_then(Caller::key_scope).cloned().unwrap_or_default();
+        let scope = cx.signed_in_caller.as_ref().and_then(Caller::api_key_scope).cloned().unwrap_or_default();
         cx.namespace = scope.namespaces.first().map_or("default", String::as_str).to_owned();
         if !cx.has_non_empty_param("ns") {
             return Ok(());
@@ -254,15 +254,15 @@ impl<'a> RequestHandler<'a> {
         // An automatic refresh of a live page is not audited again. But any caller can send the header, so this node
         // must also have audited the same page for this sign-in.
         let page_key = cache::hash_parts([self.session_secret.as_bytes(), url.as_bytes()]);
-        self.cx.is_already_audited = is_refresh && self.cx.console.audited_pages.contains(&page_key);
+        self.cx.is_refresh_already_audited = is_refresh && self.cx.console.audited_pages.contains(&page_key);
         let (reply, frame) = tokio::join!(screens::show(&self.cx), layout::load_navigation_frame(&self.cx));
-        if !self.cx.is_already_audited && matches!(&reply, Ok(Reply::Page(page)) if page.refresh_url == url) {
+        if !self.cx.is_refresh_already_audited && matches!(&reply, Ok(Reply::Page(page)) if page.refresh_url == url) {
             self.cx.console.audited_pages.insert(page_key);
         }
         // The success message of a form arrives in a cookie. Show it once, and delete the cookie.
-        let name = session::notice_cookie_name(&self.session_secret);
-        let notice = session::cookie(self.head, &name).filter(|_| !is_refresh).map(|text| {
-            self.response_cookies.push(session::set_cookie_header(self.head, &name, "", 0));
+        let notice_cookie_name = session::notice_cookie_name(&self.session_secret);
+        let notice = session::cookie(self.head, &notice_cookie_name).filter(|_| !is_refresh).map(|text| {
+            self.response_cookies.push(session::set_cookie_header(self.head, &notice_cookie_name, "", 0));
             Notice::new(Tone::Good, text, Vec::<NoticeLine>::new())
         });
         match reply {
@@ -302,14 +302,14 @@ impl<'a> RequestHandler<'a> {
     }
 
     /// Deletes the cookies of all sign-ins, sets the new one unless its value is empty, and redirects to `url`.
-    fn replace_session(&mut self, session: &str, url: String) -> Reply {
+    fn replace_session(&mut self, new_cookie_value: &str, url: String) -> Reply {
         self.response_cookies
             .extend(self.sign_ins.iter().map(|old| session::set_cookie_header(self.head, &old.cookie_name, "", 0)));
-        if !session.is_empty() {
+        if !new_cookie_value.is_empty() {
             self.response_cookies.push(session::set_cookie_header(
                 self.head,
                 &session::session_cookie_name(self.head),
-                session,
+                new_cookie_value,
                 session::SIGN_IN_LIFETIME_S,
             ));
         }

@@ -10,7 +10,7 @@ use axum::body::{Body, HttpBody};
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use node::error::Error;
-use node::ports::BodyMeter;
+use node::ports::BodyMemoryMeter;
 use pages::Language;
 use sha2::{Digest, Sha256};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -57,7 +57,7 @@ pub async fn receive(
     body: Body,
     boundary: String,
     permits: &Arc<Semaphore>,
-    meter: Option<&BodyMeter>,
+    meter: Option<&BodyMemoryMeter>,
     language: Language,
 ) -> Result<(Vec<(String, String)>, Upload), Error> {
     let length = body.size_hint().exact().map_or(FILE_BYTES_MAX, |length| FILE_BYTES_MAX.min(length as usize));
@@ -96,7 +96,7 @@ pub async fn receive(
                 if upload.is_discarded {
                     // Release the bytes read so far from the node's budget for request bodies, by moving them to a
                     // guard that is dropped at once. They would otherwise crowd out the files that have a permit.
-                    drop(meter.map(BodyMeter::retain_message));
+                    drop(meter.map(BodyMemoryMeter::keep_newest_message_counted));
                 } else {
                     hash.update(&chunk);
                     upload.bytes.extend_from_slice(&chunk);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use scheduler::command::{IfExists, NamespaceSettings, Schedule};
-use scheduler::machine::remembers_request;
+use scheduler::machine::is_duplicate_request_id;
 use scheduler::read;
 use scheduler::record::ALERT_TOPIC;
 use scheduler::reply::TriggerStatus;
@@ -86,7 +86,7 @@ impl<'a> NamespaceAdmission<'a> {
         };
         // These two rules leave an existing trigger unchanged.
         if matches!(command.if_exists(), IfExists::Same | IfExists::Keep)
-            && self.partition.small_read_local(find)?.is_some()
+            && self.partition.read_few_rows_local(find)?.is_some()
         {
             return Ok(());
         }
@@ -126,7 +126,7 @@ impl<'a> NamespaceAdmission<'a> {
         let Some(key) = self.encrypt_payload_if_configured(&command.id, &mut command.payload)? else { return Ok(()) };
         let plain_fingerprint = command.fingerprint;
         let now = self.partition.current_time();
-        if !self.partition.small_read_local(|rows| {
+        if !self.partition.read_few_rows_local(|rows| {
             read::has_fingerprint(rows, &command.namespace, &command.id, plain_fingerprint, now)
         })? {
             command.fingerprint = key.keyed_fingerprint(plain_fingerprint);
@@ -160,7 +160,7 @@ impl<'a> NamespaceAdmission<'a> {
             queries: node.queries(),
             clock: node.clock(),
             partitions: node.partitions(),
-            partition,
+            replica: partition,
             namespace,
             settings,
         };
@@ -205,5 +205,5 @@ fn adds_trigger(rows: &dyn Read, command: &Schedule, request_id: &[u8], now: Tim
     let is_pending =
         matches!(existing.state, TriggerStatus::Scheduled | TriggerStatus::Fired | TriggerStatus::Retrying);
     let restarts = !is_pending && command.if_exists() == IfExists::Restart;
-    Ok(restarts && !remembers_request(rows, namespace, id, request_id, now)?)
+    Ok(restarts && !is_duplicate_request_id(rows, namespace, id, request_id, now)?)
 }

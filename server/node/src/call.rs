@@ -120,7 +120,7 @@ impl CallContext {
 
     /// Returns the address to which the call should be forwarded after this error, or `None` if the caller gets the
     /// error.
-    pub fn forwarding_address(&self, error: &Error) -> Option<String> {
+    pub fn forwarding_address_after_error(&self, error: &Error) -> Option<String> {
         match error {
             Error::NotLeader { leader: Some(leader), .. } if !self.forwarded => Some(leader.clone()),
             _ => None,

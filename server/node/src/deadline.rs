@@ -110,9 +110,9 @@ impl Read for InterruptibleRows<'_> {
         self.rows.get(key)
     }
 
-    fn get_many(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, StoreError> {
+    fn get_batch_if_cheaper(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, StoreError> {
         self.fail_if_caller_gone()?;
-        self.rows.get_many(keys)
+        self.rows.get_batch_if_cheaper(keys)
     }
 
     fn scan(

@@ -68,7 +68,7 @@ pub fn background_tasks(node: &Node) -> Vec<BoxFuture<'static, ()>> {
             .boxed()
     };
     let mut tasks: Vec<_> = node.partitions().iter().map(run_partition).collect();
-    tasks.extend(node.partitions().iter().map(|partition| partition.clone().free_memory_after_removal().boxed()));
+    tasks.extend(node.partitions().iter().map(|partition| partition.clone().free_memory_of_removed_replicas().boxed()));
     let initial_members = node.config().initial_members.clone();
     tasks.extend([
         peers::poll_clocks(node.clone()).boxed(),
@@ -90,11 +90,11 @@ pub fn background_tasks(node: &Node) -> Vec<BoxFuture<'static, ()>> {
         watch::run(node.clone()).boxed(),
         manual_review::keep_counts_current(node.clone()).boxed(),
         quota::send_reports(node.cluster().quotas.clone(), node.raft().clone()).boxed(),
-        peers::shares::run(node.clone()).boxed(),
+        peers::shares::report_and_coordinate(node.clone()).boxed(),
         monitor_disk_space(node.clone()).boxed(),
         keep_store_files_reserved(node.clone()).boxed(),
         settings_sync::reconcile_periodically(node.clone()).boxed(),
-        pause_sync::run(node.clone()).boxed(),
+        pause_sync::keep_in_sync(node.clone()).boxed(),
     ]);
     let config = node.config();
     if config.api_keys_file.is_some() {
@@ -135,7 +135,7 @@ async fn keep_store_files_reserved(node: Node) {
 async fn monitor_disk_space(node: Node) {
     loop {
         node.disk().measure(&node.config().data_dir);
-        node.raft().set_disk_nearly_full(node.disk().check_free_space().is_err());
+        node.raft().set_disk_nearly_full(node.disk().require_free_space().is_err());
         node.raft().set_spare_disk_bytes(node.disk().free_bytes_above_minimum());
         sleep_until_process_wide_tick(DISK_CHECK_EVERY).await;
     }

@@ -33,7 +33,7 @@ impl Barcodes {
 }
 
 fn draw_code128(number: &str, digits_only: bool) -> Result<SvgDrawing, String> {
-    let code = Code128::new(character_sets(number, digits_only)).map_err(|error| error.to_string())?;
+    let code = Code128::new(with_character_set_markers(number, digits_only)).map_err(|error| error.to_string())?;
     let modules: Vec<bool> = code.encode().into_iter().map(|module| module == 1).collect();
     let height = 1;
     Ok(SvgDrawing { width: modules.len() + 2 * BARS_QUIET_ZONE, height, path: draw_row(&modules, BARS_QUIET_ZONE, 0) })
@@ -41,7 +41,7 @@ fn draw_code128(number: &str, digits_only: bool) -> Result<SvgDrawing, String> {
 
 /// Selects the Code 128 character sets. Set C (Ć) encodes two digits per symbol. Set B (Ɓ) encodes everything else,
 /// including a final odd digit.
-fn character_sets(number: &str, digits_only: bool) -> String {
+fn with_character_set_markers(number: &str, digits_only: bool) -> String {
     if !digits_only {
         return format!("\u{181}{number}");
     }

@@ -55,11 +55,11 @@ fn format_in_zones(time: Timestamp, zone: &TimeZone, language: Language, is_dead
 }
 
 fn format_in_zone(time: Timestamp, zone: TimeZone, language: Language, is_deadline: bool) -> FormattedTime {
-    let name = if is_korea(&zone) { None } else { zone.iana_name().map(str::to_owned) };
+    let non_korean_zone_name = if is_korea(&zone) { None } else { zone.iana_name().map(str::to_owned) };
     let zoned = time.to_zoned(zone);
     FormattedTime {
         text: if is_deadline { deadline_text(&zoned, language) } else { day_and_time(&zoned, language) },
-        zone: zone_label(&zoned, name.as_deref(), language),
+        zone: zone_label(&zoned, non_korean_zone_name.as_deref(), language),
         datetime: zoned.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string(),
     }
 }

@@ -52,7 +52,9 @@ pub use check::{
 };
 pub use language::{Language, negotiate_language};
 pub use page::Page;
-pub use render::{redirect_to_gift, render_failure, render_gift, render_transfer_confirmation, render_transfer_form};
+pub use render::{
+    redirect_to_gift, render_error_page, render_gift, render_transfer_confirmation, render_transfer_form,
+};
 pub use view::{
     CodeView, ConfirmTransferView, ErrorPageKind, FieldError, FieldProblem, GiftState, GiftView, NoChangeNotice,
     ProductView, TransferField, TransferView,

@@ -111,7 +111,7 @@ pub fn render_transfer_confirmation(view: &ConfirmTransferView) -> Result<Page, 
 }
 
 /// Renders an error page.
-pub fn render_failure(seller: &str, language: Language, failure: ErrorPageKind) -> Page {
+pub fn render_error_page(seller: &str, language: Language, failure: ErrorPageKind) -> Page {
     let texts = Texts::of(language);
     let (status, heading, text, retry_after_s) = match failure {
         ErrorPageKind::NotFound => (404, texts.not_found, texts.not_found_text, None),
@@ -132,9 +132,9 @@ pub fn render_failure(seller: &str, language: Language, failure: ErrorPageKind) 
 }
 
 /// Returns the redirect to the gift page that follows a successful POST. Fails if the token is malformed.
-pub fn redirect_to_gift(base: &str, token: &str, language: Language) -> Result<Page, Error> {
+pub fn redirect_to_gift(base_url: &str, token: &str, language: Language) -> Result<Page, Error> {
     check::url_safe_token("token", token)?;
-    Ok(Page::see_other(paths::gift_url(base, token, language)))
+    Ok(Page::see_other(paths::gift_url(base_url, token, language)))
 }
 
 // ---- gift states ----
@@ -280,7 +280,7 @@ fn error_text(error: FieldError, texts: &'static Texts) -> String {
         (TransferField::Name, FieldProblem::Missing) => texts.name_missing.to_owned(),
         (TransferField::Contact, FieldProblem::Missing) => texts.contact_missing.to_owned(),
         (_, FieldProblem::TooLong { max }) => fill_placeholders(texts.too_long, &[("max", &max.to_string())]),
-        (_, FieldProblem::NotAContact) => texts.not_a_contact.to_owned(),
+        (_, FieldProblem::NeitherPhoneNorEmail) => texts.not_a_contact.to_owned(),
         // The person who has the gift has entered their own name or address.
         (TransferField::Name, FieldProblem::CurrentHolder) => texts.own_name.to_owned(),
         (TransferField::Contact, FieldProblem::CurrentHolder) => texts.own_contact.to_owned(),

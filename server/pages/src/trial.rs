@@ -16,7 +16,7 @@ pub const CONTENT_SECURITY_POLICY: &str = "default-src 'self'; img-src data:; ba
 /// The route that draws a ticket's QR code. The code is a secret, so it is the body of a POST and not part of the URL.
 pub const QR_PATH: &str = "/try/qr";
 /// The maximum size of that body.
-pub const QR_BYTES_MAX: usize = 64;
+pub const QR_REQUEST_BYTES_MAX: usize = 64;
 
 /// Returns the width of a QR code in squares, and the SVG path of its dark squares. Returns `None` if the text is too
 /// long for a QR code.
@@ -24,7 +24,7 @@ pub fn qr_width_and_svg_path(code: &str) -> Option<(usize, String)> {
     crate::barcodes::draw_qr(code).ok().map(|drawing| (drawing.width, drawing.path))
 }
 
-pub const FILES: &[StaticFile] = &[
+pub const STATIC_FILES: &[StaticFile] = &[
     StaticFile { path: "/try", content_type: "text/html; charset=utf-8", text: include_str!("../trial/index.html") },
     StaticFile { path: "/try/", content_type: "text/html; charset=utf-8", text: include_str!("../trial/index.html") },
     StaticFile {

@@ -174,7 +174,7 @@ pub enum FieldProblem {
     /// More than `max` characters.
     TooLong { max: usize },
     /// Neither a phone number nor an e-mail address.
-    NotAContact,
+    NeitherPhoneNorEmail,
     /// The input names the gift's current holder.
     CurrentHolder,
 }

@@ -68,7 +68,7 @@ fn all() -> Vec<Page> {
         ErrorPageKind::TooManyRequests { retry_after_s: 7 },
         ErrorPageKind::Unavailable { retry_after_s: 7 },
     ] {
-        pages.push(pages::render_failure("달빛 <상점>", Language::Korean, failure));
+        pages.push(pages::render_error_page("달빛 <상점>", Language::Korean, failure));
     }
     pages
 }
@@ -83,7 +83,7 @@ fn every_page_names_the_seller() {
     for page in all() {
         assert!(page.body.contains(r#"class="seller">달빛 "#) && !page.body.contains("<상점>"), "{}", page.body);
     }
-    let unnamed = pages::render_failure("", Language::Korean, ErrorPageKind::NotFound);
+    let unnamed = pages::render_error_page("", Language::Korean, ErrorPageKind::NotFound);
     assert!(!unnamed.body.contains(r#"class="seller""#));
 }
 
@@ -259,7 +259,7 @@ fn an_error_is_shown_beside_its_field_with_the_expected_value() {
     form.contact = "열둘".into();
     form.errors = vec![
         FieldError { field: TransferField::Name, problem: FieldProblem::TooLong { max: 100 } },
-        FieldError { field: TransferField::Contact, problem: FieldProblem::NotAContact },
+        FieldError { field: TransferField::Contact, problem: FieldProblem::NeitherPhoneNorEmail },
     ];
     let page = pages::render_transfer_form(&form).unwrap();
     assert_eq!(page.status, 422);
@@ -275,7 +275,7 @@ fn an_error_is_shown_beside_its_field_with_the_expected_value() {
             for problem in [
                 FieldProblem::Missing,
                 FieldProblem::TooLong { max: 9 },
-                FieldProblem::NotAContact,
+                FieldProblem::NeitherPhoneNorEmail,
                 FieldProblem::CurrentHolder,
             ] {
                 let view = TransferView { language, errors: vec![FieldError { field, problem }], ..transfer() };
@@ -294,7 +294,7 @@ fn failures_have_their_status_and_retry_after() {
             (ErrorPageKind::TooManyRequests { retry_after_s: 30 }, 429, Some("30")),
             (ErrorPageKind::Unavailable { retry_after_s: 5 }, 503, Some("5")),
         ] {
-            let page = pages::render_failure("달빛 <상점>", language, failure);
+            let page = pages::render_error_page("달빛 <상점>", language, failure);
             assert_eq!((page.status, page.header("retry-after")), (status, retry_after));
             assert!(retry_after.is_none_or(|seconds| page.body.contains(seconds)), "{failure:?}");
             assert_eq!(page.header("content-language"), Some(language.tag()));

@@ -24,7 +24,7 @@ use node::Node;
 use node::call::CallContext;
 use node::cluster::forward::{CALLS_IN_FLIGHT_MAX, ForwardedCall, ForwardedReply};
 use node::error::Error;
-use node::ports::{BodyMeter, FORWARD_PATH};
+use node::ports::{BodyMemoryMeter, FORWARD_PATH};
 use node::security::api_keys::{CallerIdentity, intern_key_id};
 use prost::Message;
 use tokio::task::{AbortHandle, JoinError, JoinSet};
@@ -49,7 +49,7 @@ type HandlersByPath = HashMap<&'static [u8], Arc<CallHandler>>;
 #[derive(Clone, Default)]
 pub(crate) struct ConnectionDrain {
     /// Cancelled when the connection begins to close.
-    pub begun: CancellationToken,
+    pub shutdown_begun: CancellationToken,
     /// The calls for which the connection waits.
     pub running_calls: TaskTracker,
 }
@@ -78,7 +78,7 @@ struct ForwardedStream {
     node_authorization: Option<HeaderValue>,
     address: Option<IpAddr>,
     /// Charges the stream's items to the memory budget for request bodies.
-    meter: BodyMeter,
+    meter: BodyMemoryMeter,
     drain_begun: Pin<Box<WaitForCancellationFutureOwned>>,
     connection_calls: TaskTracker,
     /// `None` after the last item.
@@ -106,7 +106,8 @@ impl ForwardedStream {
             // The calls on the stream are not authorized or audited again, so not even an operator may send them.
             _ => return Err(Error::ResourceDenied { why: "only a node may forward calls".into() }),
         };
-        let (Some(meter), Some(drain)) = (extensions.remove::<BodyMeter>(), extensions.remove::<ConnectionDrain>())
+        let (Some(meter), Some(drain)) =
+            (extensions.remove::<BodyMemoryMeter>(), extensions.remove::<ConnectionDrain>())
         else {
             return Err(Error::Internal("a stream of forwarded calls has not passed the listener".into()));
         };
@@ -116,7 +117,7 @@ impl ForwardedStream {
             handlers,
             node_authorization,
             meter,
-            drain_begun: Box::pin(drain.begun.cancelled_owned()),
+            drain_begun: Box::pin(drain.shutdown_begun.cancelled_owned()),
             connection_calls: drain.running_calls,
             items: Some(items),
             last_started_id: 0,
@@ -166,7 +167,7 @@ impl ForwardedStream {
             self.items = None;
             return self.begin_closing();
         };
-        if item.is_cancelled {
+        if item.is_cancellation {
             match self.abort_handles.remove(&item.id) {
                 Some(task) => task.abort(),
                 None => self.unsent_remainders.retain(|rest| rest.id != item.id),
@@ -180,13 +181,13 @@ impl ForwardedStream {
     /// Starts a call, or returns `None` if this stream cannot take it.
     fn try_start_call(&mut self, item: ForwardedCall) -> Option<()> {
         let node: &Node = &self.gateway.node;
-        if !node.is_member() || self.running.len() + self.unsent_remainders.len() >= CALLS_IN_FLIGHT_MAX {
+        if !node.is_cluster_member() || self.running.len() + self.unsent_remainders.len() >= CALLS_IN_FLIGHT_MAX {
             return None;
         }
         let handler: Arc<CallHandler> = self.handlers.get(&item.path[..])?.clone();
         // `check_repeated_field_limits` returns the memory that decoding adds. A request whose lists are too long is
         // charged 0 bytes for it, because the gateway rejects that request before decoding.
-        let meter: BodyMeter = self
+        let meter: BodyMemoryMeter = self
             .meter
             .move_message_to_own_meter(
                 node::ports::check_repeated_field_limits(handler.declaration.request, &item.request).unwrap_or(0),

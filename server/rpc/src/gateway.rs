@@ -37,7 +37,7 @@ const GIFT_LINK_TOPICS: &[&str] =
 pub struct Gateway {
     pub node: Node,
     pub handlers: Vec<Arc<CallHandler>>,
-    pub commerce: Arc<dyn CommerceLookups>,
+    pub commerce_lookups: Arc<dyn CommerceLookups>,
     pub(crate) user_rate_limits: UserRateLimits,
     pub(crate) audit: AuditLog,
 }
@@ -45,12 +45,12 @@ pub struct Gateway {
 impl Gateway {
     /// Returns a gateway for `handlers`, to which it adds those of the audit log's own calls. Panics if a declared call
     /// has no handler, because no [`handler!`](crate::handler) names its service.
-    pub fn new(node: Node, commerce: Arc<dyn CommerceLookups>, mut calls: Vec<Arc<CallHandler>>) -> Arc<Gateway> {
+    pub fn new(node: Node, commerce: Arc<dyn CommerceLookups>, mut handlers: Vec<Arc<CallHandler>>) -> Arc<Gateway> {
         let audit = AuditLog::new(node.clone(), commerce.clone());
-        calls.extend(audit.calls());
+        handlers.extend(audit.calls());
         for declared in proto::calls::CALLS {
             assert!(
-                calls.iter().any(|handler| handler.declaration.path == declared.path),
+                handlers.iter().any(|handler| handler.declaration.path == declared.path),
                 "{} has no handler",
                 declared.path
             );
@@ -58,8 +58,8 @@ impl Gateway {
         Arc::new(Gateway {
             user_rate_limits: UserRateLimits::new(node.config()),
             node,
-            handlers: calls,
-            commerce,
+            handlers,
+            commerce_lookups: commerce,
             audit,
         })
     }
@@ -75,11 +75,11 @@ impl Gateway {
         call: CallContext,
     ) -> Result<Bytes, Error> {
         node::ports::check_repeated_field_limits(handler.declaration.request, &message)?;
-        check_scope(caller, handler, &message)?;
-        check_content(caller, handler, &message)?;
+        check_namespace_and_topic_access(caller, handler, &message)?;
+        check_content_allowed_for_role(caller, handler, &message)?;
         // An end user is a signed-in user, or an anonymous caller in a public namespace.
         if caller.is_end_user() {
-            message = self.commerce.restrict_to_own_records(caller, handler.declaration.name, message).await?;
+            message = self.commerce_lookups.restrict_to_own_records(caller, handler.declaration.name, message).await?;
         }
         // An old client does not send the settings that were added later, and would otherwise reset them.
         if handler.declaration.name == PutSaleRequest::METHOD {
@@ -106,7 +106,7 @@ impl Gateway {
         message: Bytes,
         call: CallContext,
     ) -> Result<Bytes, Error> {
-        let details = self.audit.describe_request(handler, message.clone(), &self.handlers, call).await;
+        let details = self.audit.build_entry_for_request(handler, message.clone(), &self.handlers, call).await;
         let entry = self.audit.entry_with_caller_and_node(
             caller,
             address,
@@ -115,7 +115,7 @@ impl Gateway {
         let answer = self.run_handler(handler, caller, message, call);
         match caller.role() {
             // `ReturnVoucher` is the only audited call of this role.
-            Some(Role::Shop) => self.audit.run_audited_shop_return(entry, call, answer).await,
+            Some(Role::Shop) => self.audit.run_audited_shop_voucher_return(entry, call, answer).await,
             _ => self.audit.run_audited(entry, call, answer).await,
         }
     }
@@ -154,8 +154,8 @@ impl Gateway {
             return Err(Error::RoleDenied { role: role.name(), method: path.trim_start_matches('/').into() });
         }
         node::ports::check_repeated_field_limits(handler.declaration.request, message)?;
-        check_scope(caller, handler, message)?;
-        check_content(caller, handler, message)?;
+        check_namespace_and_topic_access(caller, handler, message)?;
+        check_content_allowed_for_role(caller, handler, message)?;
         Ok(handler)
     }
 
@@ -192,14 +192,14 @@ impl Gateway {
                 let why = "the key was removed or has fewer rights now";
                 Some(key.revoked.clone().cancelled_owned().map(move |()| Error::Unauthenticated { why }).boxed())
             }
-            Caller::User(token) => Some(self.commerce.wait_for_session_end(token.clone())),
+            Caller::User(token) => Some(self.commerce_lookups.wait_for_session_end(token.clone())),
             Caller::Public(_) | Caller::NoKeyRequired | Caller::Node(_) => None,
         }
     }
 }
 
 /// Rejects a request whose content the caller's role does not allow.
-fn check_content(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Result<(), Error> {
+fn check_content_allowed_for_role(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Result<(), Error> {
     match caller.role() {
         Some(Role::Reader) => reader_role::check_request(handler.declaration.name, message),
         _ if caller.is_marketer_or_support() => staff::check_request(caller, handler.declaration, message),
@@ -217,15 +217,17 @@ fn restrict_response(caller: &Caller, handler: &CallHandler, response: Bytes) ->
 }
 
 /// Rejects a declared call outside the caller's namespaces and topics.
-fn check_scope(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Result<(), Error> {
-    if caller.key_scope().is_none() && !caller.is_end_user() {
+fn check_namespace_and_topic_access(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Result<(), Error> {
+    if caller.api_key_scope().is_none() && !caller.is_end_user() {
         return Ok(());
     }
     match handler.declaration.name {
-        GetLinkRequest::METHOD => caller.check_allows_any_topic(GIFT_LINK_TOPICS)?,
-        BeginSendRequest::METHOD | ReportMailRequest::METHOD => caller.check_allows_any_topic(&[GIFT_SEND_TOPIC])?,
+        GetLinkRequest::METHOD => caller.check_allows_one_of_topics(GIFT_LINK_TOPICS)?,
+        BeginSendRequest::METHOD | ReportMailRequest::METHOD => {
+            caller.check_allows_one_of_topics(&[GIFT_SEND_TOPIC])?
+        }
         BatchBeginSendRequest::METHOD => {
-            caller.check_allows_any_topic(&[GIFT_SEND_TOPIC])?;
+            caller.check_allows_one_of_topics(&[GIFT_SEND_TOPIC])?;
             // The handler rejects a message that cannot be decoded.
             let batch = BatchBeginSendRequest::decode(message.clone()).unwrap_or_default();
             return batch.items.iter().try_for_each(|item| caller.check_namespace_access(&item.namespace));

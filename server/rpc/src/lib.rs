@@ -42,4 +42,4 @@ pub mod rate_limit;
 pub mod response_size;
 pub mod routes;
 
-pub use audit::{AuditedStreamTotals, RequestAudit, copy_pending_entries as copy_pending_audit};
+pub use audit::{AuditedStreamTotals, RequestAudit, copy_pending_between_data_dirs as copy_pending_audit};

@@ -18,7 +18,7 @@ use crate::calls::{CallHandler, decode_request};
 /// with only `state` comes from an old client. The expected version ensures that the settings are still the stored ones
 /// when the request is applied.
 pub(crate) async fn keep_unknown_sale_settings(
-    calls: &[Arc<CallHandler>],
+    handlers: &[Arc<CallHandler>],
     message: Bytes,
     call: CallContext,
 ) -> Result<Bytes, Error> {
@@ -27,10 +27,10 @@ pub(crate) async fn keep_unknown_sale_settings(
     let is_from_old_client =
         |sale: &&mut Sale| request.expected_version != 0 && sale.state != 0 && sale.availability == 0;
     let Some(sale) = request.sale.as_mut().filter(is_from_old_client) else { return Ok(message) };
-    let get = CallHandler::find::<GetSaleRequest>(calls);
+    let get_sale_handler = CallHandler::find::<GetSaleRequest>(handlers);
     let get_request =
         GetSaleRequest { namespace: request.namespace.clone(), sale_id: sale.id.clone(), ..Default::default() };
-    let response = match get.answer_without_caller_check(get_request.encode_to_vec().into(), call).await {
+    let response = match get_sale_handler.answer_without_caller_check(get_request.encode_to_vec().into(), call).await {
         // PutSale has its own errors for these.
         Err(error) if Reason::NotFound.matches(&error) || Reason::InvalidField.matches(&error) => return Ok(message),
         response => GetSaleResponse::decode(response?).map_err(|error| Error::Internal(error.to_string()))?,

@@ -28,7 +28,7 @@ const PARALLEL_QUERIES_MAX: usize = 16;
 pub struct PageStart {
     pub partition: u32,
     /// The key of the last row before the page, in a form that the list chooses. Empty at the start of a partition.
-    pub after: String,
+    pub after_key: String,
 }
 
 impl PageStart {
@@ -39,7 +39,7 @@ impl PageStart {
         }
         let page = token.split_once('.').and_then(|(number, after)| {
             let partition = number.parse::<u32>().ok().filter(|number| (*number as usize) < partitions)?;
-            Some(PageStart { partition, after: after.to_owned() })
+            Some(PageStart { partition, after_key: after.to_owned() })
         });
         if page.is_none() {
             violations.push(field, "expected the next_page_token of the previous page");
@@ -50,7 +50,7 @@ impl PageStart {
 
 /// Returns the token of a page.
 pub fn page_token_of(page: &PageStart) -> String {
-    format!("{}.{}", page.partition, page.after)
+    format!("{}.{}", page.partition, page.after_key)
 }
 
 /// The filter of a list that spans partitions. It is sent to other nodes, like a [`Query`].
@@ -71,7 +71,7 @@ pub trait PagedList: Message + Clone + Debug + Default + 'static {
 pub struct ListSource<'a> {
     pub rows: &'a dyn Read,
     /// The partition's time for expiry checks, for items whose state depends on the time.
-    pub now: Timestamp,
+    pub log_time: Timestamp,
     pub replica: &'a Replica,
 }
 
@@ -79,14 +79,14 @@ pub struct ListSource<'a> {
 pub type ScannedRows<T> = Vec<(String, Option<T>)>;
 
 /// Lets the other nodes read this list. Call it once, when the handlers are created.
-pub fn register_list<L: PagedList>(node: &Node) {
+pub fn register_list_query<L: PagedList>(node: &Node) {
     node.queries().register::<PagePartQuery<L>>();
 }
 
 /// Returns a page of a list, and the token of the next page, which is empty after the last one. The page has every
 /// write that was acknowledged before the call. It ends early after `SKIPPED_ROWS_MAX` rows that do not match, or when
 /// the call is running out of time. `only_partition` restricts the list to one partition, which this node must lead.
-pub async fn list<L: PagedList>(
+pub async fn read_page<L: PagedList>(
     node: &Node,
     list: L,
     only_partition: Option<u32>,
@@ -126,7 +126,11 @@ pub async fn list<L: PagedList>(
         for partition in &remaining_partitions[..query_count] {
             let query = PagePartQuery {
                 list: list.clone(),
-                after: if partition.number() == position.partition { position.after.clone() } else { String::new() },
+                after: if partition.number() == position.partition {
+                    position.after_key.clone()
+                } else {
+                    String::new()
+                },
                 items_left: budget.items_left as u64,
                 bytes_left: budget.bytes_left as u64,
                 skipped_rows: skipped,
@@ -140,16 +144,16 @@ pub async fn list<L: PagedList>(
                     return Ok((items, page_token_of(&position)));
                 }
                 items.push(item);
-                position.after = key;
+                position.after_key = key;
                 if budget.items_left == 0 {
                     return Ok((items, page_token_of(&position)));
                 }
             }
             if let Some(after) = part.stopped_after {
-                return Ok((items, page_token_of(&PageStart { after, ..position })));
+                return Ok((items, page_token_of(&PageStart { after_key: after, ..position })));
             }
             skipped += part.skipped_rows;
-            position = PageStart { partition: position.partition + 1, after: String::new() };
+            position = PageStart { partition: position.partition + 1, after_key: String::new() };
         }
         remaining_partitions = &remaining_partitions[query_count..];
         queries_max = (queries_max * 2).min(PARALLEL_QUERIES_MAX);
@@ -204,8 +208,8 @@ impl<L: PagedList> Query for PagePartQuery<L> {
             // Read larger batches when few rows match.
             let rows_max = budget.items_left.max((self.skipped_rows + part.skipped_rows).min(1_000) as usize);
             let now = replica.time_for_expiry_checks();
-            let scanned =
-                replica.read_local(|rows| self.list.read(ListSource { rows, now, replica }, &after, rows_max))?;
+            let scanned = replica
+                .read_local(|rows| self.list.read(ListSource { rows, log_time: now, replica }, &after, rows_max))?;
             let count = scanned.len();
             for (key, item) in scanned {
                 match item {
@@ -237,7 +241,7 @@ mod tests {
 
     #[test]
     fn tokens_are_read_back_and_others_refused() {
-        let page = PageStart { partition: 3, after: "a.b".into() };
+        let page = PageStart { partition: 3, after_key: "a.b".into() };
         let mut violations = Violations::new();
         assert_eq!(PageStart::parse_token(&mut violations, "page_token", &page_token_of(&page), 4), page);
         assert!(violations.into_result(()).is_ok());

@@ -53,7 +53,7 @@ impl PageBudget {
 }
 
 /// Splits items into lists that each fit into a response. Returns no list if there are no items.
-pub fn split_to_fit<T: Message>(items: Vec<T>) -> Vec<Vec<T>> {
+pub fn split_by_response_size<T: Message>(items: Vec<T>) -> Vec<Vec<T>> {
     let mut parts: Vec<Vec<T>> = Vec::new();
     // A budget with no room left makes the first item start the first list.
     let mut budget = PageBudget::new(0);
@@ -82,14 +82,14 @@ mod tests {
         let items: Vec<HeldLease> = (1..=40_000)
             .map(|generation| HeldLease { id: "x".repeat(128), generation, ..Default::default() })
             .collect();
-        let parts = split_to_fit(items.clone());
+        let parts = split_by_response_size(items.clone());
         assert_eq!(parts.concat(), items);
         assert_eq!(parts.len(), 2);
         for extended in parts {
             let message = ExtendResults { extended, lost: Vec::new() };
             assert!(message.encoded_len() < 3 << 20, "{}", message.encoded_len());
         }
-        assert!(split_to_fit(Vec::<HeldLease>::new()).is_empty());
+        assert!(split_by_response_size(Vec::<HeldLease>::new()).is_empty());
     }
 
     /// Fails if the page after one that reached its byte limit skips an item.

@@ -130,7 +130,7 @@ impl Scheduling {
     }
 
     /// Adds the gRPC methods that are not declared: the watch of triggers, batches and the unary calls of executors.
-    pub fn add_grpc(&self, routes: &mut RoutesBuilder) {
+    pub fn add_undeclared_grpc_methods(&self, routes: &mut RoutesBuilder) {
         let size = self.triggers.node.config().message_bytes_max;
         routes.add_service(with_gzip!(SchedulerServiceServer::new(self.triggers.clone()), size));
         routes.add_service(with_gzip!(ExecutorServiceServer::new(self.executors.clone()), size));
@@ -160,7 +160,7 @@ impl Scheduling {
             .merge(routes::BATCH_SCHEDULE.router(triggers::http_batch::schedule, &triggers))
             .merge(routes::BATCH_CANCEL.router(triggers::http_batch::cancel, &triggers))
             .merge(routes::POLL_WORK.router(executors::http::poll, &executors))
-            .merge(routes::EXTEND_WORK.router(executors::http::extend, &executors))
+            .merge(routes::EXTEND_LEASES.router(executors::http::extend, &executors))
             .merge(routes::COMPLETE_WORK.router(executors::http::complete, &executors))
     }
 }

@@ -23,11 +23,11 @@ pub(crate) async fn advance_clock_for_unblocked(node: Node, partition: Partition
         dispatcher_changes.mark_unchanged();
         let advance_while_leading = async {
             let Some(replica) = partition.replica_if_leader() else { return };
-            let mut progress = replica.published_state().watch_progress();
+            let mut progress = replica.published_state().watch_apply_progress();
             loop {
                 let now = node.clock().wall_time();
                 if has_just_unblocked_trigger(&replica, now) {
-                    node.clock().advance_if_virtual(now.after(UNBLOCK_DELAY));
+                    node.clock().advance_to_if_virtual(now.after(UNBLOCK_DELAY));
                 }
                 if progress.changed().await.is_err() {
                     return;

@@ -42,16 +42,16 @@ const UNRESOLVED_LOGGED_MAX: u64 = 100;
 /// Runs a pass in each term that this node leads, until one has run while all nodes had the same zone data.
 pub(crate) async fn run(node: Node, partition: Partition) {
     let mut dispatcher_changes = partition.watch_dispatcher();
-    let mut handled_agreement = None;
+    let mut agreement_at_last_pass = None;
     loop {
         // A partition has a dispatcher on this node only while this node leads it.
         let leads = dispatcher_changes.borrow_and_update().is_some();
         // The token is `None` unless all nodes have this node's zone data, and it changes if a node has reported other
         // data meanwhile. One pass in a term is enough, because only the leader resolves local times.
         let agreement = node::health::warnings::tzdb_agreement_token(&node);
-        if leads && (agreement.is_none() || agreement != handled_agreement) {
+        if leads && (agreement.is_none() || agreement != agreement_at_last_pass) {
             tokio::select! {
-                () = run_pass_with_retry(&node, &partition) => handled_agreement = agreement,
+                () = run_pass_with_retry(&node, &partition) => agreement_at_last_pass = agreement,
                 Ok(()) = dispatcher_changes.changed() => continue,
             }
         }

@@ -7,7 +7,7 @@ use node::error::Error;
 use node::health::report::{self, HealthReport, LONG_SURVEY_TIMEOUT};
 use node::health::{alarms, forwarding};
 use node::partition::Partition;
-use raft::{CallError, ChangeError, Member};
+use raft::{GroupChangeError, Member, PeerCallError};
 
 use super::AdminHandler;
 use super::cluster::membership_change_error;
@@ -21,7 +21,7 @@ impl AdminHandler {
         let has_new_peer_address = existing.as_ref().is_some_and(|existing| existing.peer_endpoint != *peer_endpoint);
         let report = match self.probe_candidate(member).await {
             Ok(report) => report,
-            Err(CallError::Refused(reason)) => {
+            Err(PeerCallError::Refused(reason)) => {
                 return Err(wrong_state_error(0, format!("cannot add node {node} at {peer_endpoint}: {reason}")));
             }
             Err(error) => {
@@ -39,7 +39,7 @@ impl AdminHandler {
                 });
             }
         };
-        if let Some(mismatch) = forwarding::describe_wrong_responder(&self.node, member).await {
+        if let Some(mismatch) = forwarding::describe_client_address_mismatch(&self.node, member).await {
             let expected =
                 format!("expected the client port of node {node}, got {}: {mismatch}", member.client_endpoint);
             return Err(Error::invalid("endpoint", expected));
@@ -60,24 +60,25 @@ impl AdminHandler {
         self.correct_addresses(member).await
     }
 
-    /// Returns the report of the node at a member's address. The error is [`CallError::Refused`] if it can never join.
-    async fn probe_candidate(&self, member: &Member) -> Result<HealthReport, CallError> {
+    /// Returns the report of the node at a member's address. The error is [`PeerCallError::Refused`] if it can never
+    /// join.
+    async fn probe_candidate(&self, member: &Member) -> Result<HealthReport, PeerCallError> {
         let raft = self.node.raft();
         raft.probe_connection(member, LONG_SURVEY_TIMEOUT).await?;
         let level = self.node.partitions().iter().map(Partition::feature_level_for_writes).max().unwrap_or(0);
         if let Some(reason) = self.node.cluster().feature_levels.reason_not_to_join(raft, member, level).await {
-            return Err(CallError::Refused(reason));
+            return Err(PeerCallError::Refused(reason));
         }
         let report = protocol::GET_HEALTH.ask_at_address(raft, member, &(), LONG_SURVEY_TIMEOUT).await;
-        let report = report.map_err(|error| CallError::Unreachable(error.to_string()))?;
+        let report = report.map_err(|error| PeerCallError::Unreachable(error.to_string()))?;
         if report.node != member.node {
-            return Err(CallError::Refused(format!("the node there has node.id = {}", report.node)));
+            return Err(PeerCallError::Refused(format!("the node there has node.id = {}", report.node)));
         }
         let cluster_partitions = self.node.partitions().len();
         // The report has an item for every partition, even without a replica of it.
-        let candidate_partitions = report.replicas.len();
+        let candidate_partitions = report.replicas_by_partition.len();
         if cluster_partitions != candidate_partitions {
-            return Err(CallError::Refused(format!(
+            return Err(PeerCallError::Refused(format!(
                 "it has cluster.partitions = {candidate_partitions}, and the cluster has {cluster_partitions}. \
                  Start it with that number and an empty data directory"
             )));
@@ -92,7 +93,9 @@ impl AdminHandler {
             return Ok(());
         }
         let survey = report::survey_all_nodes(&self.node, LONG_SURVEY_TIMEOUT).await;
-        match alarms::lost_replicas(&report::group_statuses(&self.node, &survey), member.node, report).as_slice() {
+        match alarms::partitions_with_lost_replica(&report::group_statuses(&self.node, &survey), member.node, report)
+            .as_slice()
+        {
             [] => Ok(()),
             lost_partitions => Err(needs_replacement_error(
                 member,
@@ -105,7 +108,7 @@ impl AdminHandler {
     async fn correct_addresses(&self, member: &Member) -> Result<(), Error> {
         self.node.raft().change_member_address(member.clone()).await.map_err(|error| match error {
             // The member itself announces other addresses than those in the request.
-            ChangeError::Permanent(reason) => wrong_state_error(
+            GroupChangeError::Permanent(reason) => wrong_state_error(
                 0,
                 format!(
                     "{reason}. Use those, or change listen.advertise_client and listen.advertise_peers on that node"

@@ -21,7 +21,7 @@ const FIRST_ATTEMPT_CLASSES: [Class; 3] = [Class::High, Class::Normal, Class::Lo
 pub(super) async fn count_triggers(partition: &Partition) -> Option<TopicCounts> {
     let replica = partition.local_replica()?;
     let wheel =
-        replica.read_wheel_with_snapshot(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
+        replica.read_wheel_with_snapshot(|wheel| wheel.not_yet_due_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
     match tokio::time::timeout(WHEEL_TIMEOUT, wheel).await {
         Ok(wheel) => {
             let (not_due, topics, snapshot) = wheel.ok()?;

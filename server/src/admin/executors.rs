@@ -51,8 +51,11 @@ impl Query for ExecutorsQuery {
 
     async fn run(&self, replica: &Replica) -> Result<ExecutorsResponse, Error> {
         let dispatcher_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader_error())?;
-        let sessions =
-            dispatcher_state.dispatcher.sessions.iter().filter(|session| !canary::is_built_in_session(session));
+        let sessions = dispatcher_state
+            .dispatcher_snapshot
+            .sessions
+            .iter()
+            .filter(|session| !canary::is_built_in_session(session));
         let mut executors = Vec::<ExecutorStatus>::new();
         let mut index_by_process = HashMap::<_, usize>::new();
         for session in sessions {

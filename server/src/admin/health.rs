@@ -29,7 +29,7 @@ impl Health for AdminHandler {
     type WatchStream = MessageStream<HealthCheckResponse>;
 
     async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
-        match status(&self.node, &request.get_ref().service) {
+        match serving_status(&self.node, &request.get_ref().service) {
             ServingStatus::ServiceUnknown => Err(Status::not_found("there is no such service")),
             status => Ok(Response::new(HealthCheckResponse { status: status.into() })),
         }
@@ -37,7 +37,7 @@ impl Health for AdminHandler {
 
     async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
         let (events, stream) = mpsc::channel(4);
-        tokio::spawn(send_changes(self.node.clone(), request.into_inner().service, events));
+        tokio::spawn(send_status_changes(self.node.clone(), request.into_inner().service, events));
         Ok(Response::new(Box::pin(ReceiverStream::new(stream))))
     }
 }
@@ -50,7 +50,7 @@ pub(crate) fn peer_probe_route(node: &Node) -> axum::Router {
     })
 }
 
-async fn send_changes(
+async fn send_status_changes(
     node: Node,
     service: String,
     events: mpsc::Sender<Result<HealthCheckResponse, Status>>,
@@ -58,7 +58,7 @@ async fn send_changes(
     let mut last_sent = None;
     let mut is_stopping = false;
     while !events.is_closed() {
-        let status = status(&node, &service);
+        let status = serving_status(&node, &service);
         if last_sent.replace(status) != Some(status) {
             events.send(Ok(HealthCheckResponse { status: status.into() })).await.ok()?;
         }
@@ -70,7 +70,7 @@ async fn send_changes(
     None
 }
 
-fn status(node: &Node, service: &str) -> ServingStatus {
+fn serving_status(node: &Node, service: &str) -> ServingStatus {
     let is_serving = match service {
         // The empty name means the whole server. A liveness probe must not restart a drained node, and an operator has
         // to reach it.
@@ -78,7 +78,7 @@ fn status(node: &Node, service: &str) -> ServingStatus {
         "bosingak.v1.ExecutorService" => {
             let can_deliver = node.has_caught_up() && node.partitions().iter().any(Partition::has_confirmed_leader);
             // A node wants calls unless it is drained or shutting down.
-            Some(can_deliver && node.wants_calls() && node.fitness().is_fit())
+            Some(can_deliver && node.is_neither_drained_nor_stopping() && node.fitness().is_fit())
         }
         // For the other services, the node is available if load balancers should send calls to it.
         name if protojson::DESCRIPTOR_POOL.get_service_by_name(name).is_some() => Some(node.is_available()),

@@ -147,9 +147,10 @@ impl AdminHandler {
         message: v1::DrainNodeRequest,
         call: CallContext,
     ) -> Result<v1::DrainNodeResponse, Status> {
-        // `forwarding_address` reads the target from a `NotLeader` error, so build one that names the member.
+        // `forwarding_address_after_error` reads the target from a `NotLeader` error, so build one that names the
+        // member.
         let error = Error::NotLeader { partition: 0, leader: Some(member.client_endpoint.clone()) };
-        let Some(endpoint) = call.forwarding_address(&error) else {
+        let Some(endpoint) = call.forwarding_address_after_error(&error) else {
             return Err(Error::UnknownNode { node: message.node }.into());
         };
         let mut client = ClusterServiceClient::new(self.node.forwarder().channel(&endpoint)?);
@@ -226,7 +227,8 @@ fn choose_new_leader(status: &raft::GroupStatus, own_id: u64, to: u64, survey: &
     let unfit_reason = |node: u64| Some(survey.get(&node)?.as_ref().ok()?.reason_not_to_lead.as_str());
     let is_fit = |node: u64| unfit_reason(node) == Some("");
     // `None` unless the node reports that its replica is catching up.
-    let unapplied_entries = |node: u64| survey.get(&node)?.as_ref().ok()?.replica(status.partition)?.entries_behind;
+    let unapplied_entries =
+        |node: u64| survey.get(&node)?.as_ref().ok()?.replica(status.partition)?.entries_behind_if_catching_up;
     let voters = || status.replicas.iter().filter(|replica| replica.is_voter);
     let target = match to {
         0 => voters()

@@ -30,8 +30,10 @@ impl MoveTargets {
     pub(super) fn from_survey(survey: &Survey, accepts_drained: bool) -> MoveTargets {
         let mut targets = MoveTargets { nodes: BTreeMap::new(), partition_bytes: Vec::new() };
         for (node, report) in survey.iter().filter_map(|(node, report)| Some((*node, report.as_ref().ok()?))) {
-            targets.partition_bytes.resize(targets.partition_bytes.len().max(report.replica_bytes.len()), 0);
-            for (size, reported) in targets.partition_bytes.iter_mut().zip(&report.replica_bytes) {
+            targets
+                .partition_bytes
+                .resize(targets.partition_bytes.len().max(report.replica_bytes_by_partition.len()), 0);
+            for (size, reported) in targets.partition_bytes.iter_mut().zip(&report.replica_bytes_by_partition) {
                 *size = (*size).max(*reported);
             }
             let unfit_reason = match report.halted_partitions.first() {
@@ -39,7 +41,7 @@ impl MoveTargets {
                 None if report.drained && accepts_drained => String::new(),
                 None => report.reason_not_to_lead.clone(),
             };
-            let has_replica = report.replicas.iter().map(|replica| !replica.has_no_replica).collect();
+            let has_replica = report.replicas_by_partition.iter().map(|replica| !replica.has_no_replica).collect();
             targets
                 .nodes
                 .insert(node, TargetNode { unfit_reason, spare_bytes: report.spare_disk_bytes(), has_replica });
@@ -113,11 +115,11 @@ mod tests {
             vacant.map(|vacant| ReplicaReport { has_no_replica: vacant, ..ReplicaReport::default() }).into()
         };
         let first = HealthReport {
-            replicas: replicas([false; 3]),
-            replica_bytes: vec![100 * MIB; 3],
+            replicas_by_partition: replicas([false; 3]),
+            replica_bytes_by_partition: vec![100 * MIB; 3],
             ..HealthReport::default()
         };
-        let second = HealthReport { replicas: replicas([false, true, true]), ..second };
+        let second = HealthReport { replicas_by_partition: replicas([false, true, true]), ..second };
         MoveTargets::from_survey(&Survey::from([(1, Ok(first)), (2, Ok(second))]), true)
     }
 

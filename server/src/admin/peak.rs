@@ -24,7 +24,7 @@ const FORECAST_SPAN: Delay = Delay::from_secs(121 * 60);
 const MINUTE: Delay = Delay::from_secs(60);
 
 /// Lets other nodes query this node's backlog. Returns the handler of `Forecast`, which must be among `calls`.
-pub(super) fn register_query_and_get_forecast(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<CallHandler> {
+pub(super) fn register_and_find_forecast_handler(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<CallHandler> {
     node.queries().register::<BacklogQuery>();
     calls
         .iter()
@@ -40,7 +40,7 @@ pub(super) async fn describe_current_or_upcoming(
     forecast: &CallHandler,
     call: CallContext,
 ) -> Result<Option<String>, Error> {
-    let threshold = node.config().peak_threshold_per_minute;
+    let threshold = node.config().peak_triggers_per_minute;
     // The empty topic means all topics. Each cell of the response is one minute.
     let request = ForecastRequest {
         topic: String::new(),
@@ -68,8 +68,8 @@ impl Query for BacklogQuery {
     type Response = u64;
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
-        let wheel =
-            replica.read_wheel_with_snapshot(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
+        let wheel = replica
+            .read_wheel_with_snapshot(|wheel| wheel.not_yet_due_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
         let (not_due, topics, snapshot) = wheel.await?;
         replica.read_snapshot(&snapshot, |rows| {
             let mut backlog = 0;

@@ -25,7 +25,7 @@ use proto::admin::v1;
 use rpc::calls::{AnyNodeHandler, CallHandler, LeaderContext, LeaderHandler};
 use tokio::sync::Mutex;
 
-use super::cluster::{MEMBERSHIP_CHANGE_TIMEOUT, has_lost_data, membership_change_error};
+use super::cluster::{MEMBERSHIP_CHANGE_TIMEOUT, membership_change_error, runs_with_empty_data_dir};
 use super::move_targets::MoveTargets;
 use super::{AdminHandler, peak};
 use crate::placement::planner::{self, Goal, Host};
@@ -72,7 +72,7 @@ impl ReplicaMover {
     pub(crate) fn new(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<ReplicaMover> {
         Arc::new(ReplicaMover {
             // This also registers the query with which other nodes read this node's backlog.
-            forecast_handler: peak::register_query_and_get_forecast(node, calls),
+            forecast_handler: peak::register_and_find_forecast_handler(node, calls),
             state: Mutex::default(),
         })
     }
@@ -259,7 +259,7 @@ impl AdminHandler {
         let (moves, wanted, short_of_zones, placement) =
             planning.await.map_err(|panic| Error::Internal(panic.to_string()))?;
 
-        let removed_node_is_empty = has_lost_data(&survey, without);
+        let removed_node_is_empty = runs_with_empty_data_dir(&survey, without);
         let loses_replicas = |partition: &u32| {
             let before = placement[*partition as usize].voters.len();
             let after = wanted[*partition as usize].len();
@@ -315,7 +315,7 @@ async fn move_replica(node: Node, next_move: v1::ReplicaMove) -> Result<MoveProg
     match node.raft().move_partition(partition, &voters).await {
         Ok(()) => Ok(MoveProgress::Finished),
         // An earlier leader of partition 0 may have started the same move.
-        Err(raft::ChangeError::Busy) => {
+        Err(raft::GroupChangeError::Busy) => {
             tokio::time::sleep(BUSY_PAUSE).await;
             Ok(MoveProgress::Unfinished)
         }

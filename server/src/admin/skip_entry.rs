@@ -4,7 +4,7 @@ use hex::FromHex;
 use node::call::CallContext;
 use node::error::Error;
 use proto::admin::v1::{SkipEntryRequest, SkipEntryResponse};
-use raft::ChangeError;
+use raft::GroupChangeError;
 use rpc::calls::AnyNodeHandler;
 
 use super::AdminHandler;
@@ -26,8 +26,8 @@ impl AnyNodeHandler<SkipEntryRequest> for AdminHandler {
         // will skip the entry.
         let reason = match self.node.raft().skip_entry(partition, message.index, digest, &message.without).await {
             Ok(nodes) => return Ok(SkipEntryResponse { nodes }),
-            Err(ChangeError::UnknownNode(node)) => return Err(Error::UnknownNode { node }),
-            Err(ChangeError::Unavailable(reason)) => {
+            Err(GroupChangeError::UnknownNode(node)) => return Err(Error::UnknownNode { node }),
+            Err(GroupChangeError::Unavailable(reason)) => {
                 format!("{reason}: start it, or name it with --without if it is lost for good")
             }
             Err(error) => error.to_string(),

@@ -56,7 +56,7 @@ impl AdminHandler {
             )),
             Some(Target::To(to)) => {
                 let to = wire::timestamp_from_proto(&mut violations, "to", &to);
-                violations.require(to.since(clock.wall_time()).as_millis() <= ADVANCE_MS_MAX, "to", || {
+                violations.require(to.saturating_since(clock.wall_time()).as_millis() <= ADVANCE_MS_MAX, "to", || {
                     format!("expected a time at most 20 years from now, got {}", wire::timestamp_to_proto(to))
                 });
                 to
@@ -74,7 +74,7 @@ impl AdminHandler {
                 Some(Target::By(by)) => {
                     wire::delay_from_proto(&mut Violations::new(), "by", &by, DurationBoundsMs(0, ADVANCE_MS_MAX))
                 }
-                _ => target.since(clock.wall_time()),
+                _ => target.saturating_since(clock.wall_time()),
             };
             if !clock.try_reduce_lag(by) {
                 let expected =
@@ -91,7 +91,7 @@ impl AdminHandler {
             if now >= target {
                 break;
             }
-            clock.advance_if_virtual(next.map_or(target, |next| next.min(target)));
+            clock.advance_to_if_virtual(next.map_or(target, |next| next.min(target)));
         }
         let fired = unfired_before.saturating_sub(self.unfired_count());
         Ok(v1::AdvanceClockResponse { now: Some(wire::timestamp_to_proto(clock.wall_time())), fired })
@@ -138,12 +138,12 @@ impl AdminHandler {
         let dispatchers =
             futures::future::join_all(leaders.iter().map(|replica| backlog::dispatch_status(replica))).await;
         let next_share_move =
-            node::peers::shares::sync_and_get_move_times(&self.node, &leaders).await?.into_iter().min();
+            node::peers::shares::sync_and_get_rebalance_times(&self.node, &leaders).await?.into_iter().min();
         // Work in one partition can schedule work in another, so the statuses are valid only if no partition has
         // applied an entry since its dispatcher reported.
         let states = leaders.iter().zip(dispatchers).map(|(partition, dispatcher)| {
             let next = partition.published_state().next_entry_needed();
-            let index = partition.published_state().watch_progress().borrow().index;
+            let index = partition.published_state().watch_apply_progress().borrow().index;
             dispatcher.filter(|dispatcher| dispatcher.applied_index == index).map(|dispatcher| (dispatcher, next))
         });
         Some((states.collect::<Option<_>>()?, next_share_move))
@@ -168,7 +168,7 @@ fn next_stop(
     let mut stops = Vec::new();
     let mut statuses = Vec::new();
     let mut is_idle = true;
-    let mut renewals = 0;
+    let mut lease_renewals = 0;
     for (dispatcher, next) in states {
         match next {
             NextEntry::At(at) => stops.push(at),
@@ -178,16 +178,16 @@ fn next_stop(
         }
         // The token bucket of a rate limit holds only 100 ms of its rate. After a longer step, fewer triggers would be
         // delivered than the rate allows.
-        if dispatcher.dispatcher.lanes.iter().any(|lane| lane.wait_cause == Some(WaitCause::RateLimit)) {
+        if dispatcher.dispatcher_snapshot.lanes.iter().any(|lane| lane.wait_cause == Some(WaitCause::RateLimit)) {
             stops.extend(dispatcher.next_wake);
         }
         // An outcome is undecided from the executor's report until its command is applied.
-        is_idle &= !dispatcher.is_proposing && dispatcher.dispatcher.undecided_outcomes == 0;
-        renewals += dispatcher.unary_renewal_count;
-        statuses.push(dispatcher.dispatcher);
+        is_idle &= !dispatcher.is_proposing && dispatcher.dispatcher_snapshot.undecided_outcome_count == 0;
+        lease_renewals += dispatcher.unary_renewal_count;
+        statuses.push(dispatcher.dispatcher_snapshot);
     }
-    let abandoned = absent_executors.abandoned_work(&statuses, renewals, now, real_elapsed);
-    is_idle &= statuses.iter().map(|status| status.dispatched_unfinished).sum::<usize>() == abandoned.count;
+    let abandoned = absent_executors.abandoned_work(&statuses, lease_renewals, now, real_elapsed);
+    is_idle &= statuses.iter().map(|status| status.unfinished_delivery_count).sum::<usize>() == abandoned.count;
     // Work that waits for time or for an operator does not stop the clock. `Grace` is a new leader's wait for executors
     // to report their leases.
     is_idle &= statuses.iter().flat_map(|status| &status.lanes).all(|lane| match lane.wait_cause {
@@ -215,15 +215,15 @@ impl AbsentExecutors {
     fn abandoned_work(
         &mut self,
         statuses: &[Status],
-        renewals: u64,
+        lease_renewals: u64,
         now: Timestamp,
         real_elapsed: Duration,
     ) -> SessionlessWork {
-        let disconnected = sum(statuses.iter().map(|status| status.disconnected_work));
+        let disconnected = sum(statuses.iter().map(|status| status.work_of_disconnected_executors));
         let polled = sum(statuses.iter().map(|status| status.polled_work));
         self.disconnected.observe(disconnected.count as u64, now, real_elapsed);
         self.polls.observe(
-            statuses.iter().map(|status| status.poll_deliveries).sum::<u64>() + renewals,
+            statuses.iter().map(|status| status.poll_deliveries).sum::<u64>() + lease_renewals,
             now,
             real_elapsed,
         );
@@ -285,13 +285,13 @@ mod tests {
         [Status {
             sessions: Vec::new(),
             lanes: Vec::new(),
-            undecided_outcomes: 0,
-            dispatched_unfinished: left + polled,
-            disconnected_work: SessionlessWork { count: left, first_lease_expiry: until(left) },
+            undecided_outcome_count: 0,
+            unfinished_delivery_count: left + polled,
+            work_of_disconnected_executors: SessionlessWork { count: left, first_lease_expiry: until(left) },
             polled_work: SessionlessWork { count: polled, first_lease_expiry: until(polled) },
             ready_bytes: 0,
             in_failover_grace: false,
-            delivered: 99,
+            delivery_count: 99,
             poll_deliveries: polls,
             lost_lease_count: 0,
         }]
@@ -347,7 +347,7 @@ mod tests {
                 let (lateness, targets) = Default::default();
                 (
                     DispatchStatus {
-                        dispatcher: status,
+                        dispatcher_snapshot: status,
                         recently_polled_topics: Vec::new(),
                         lateness,
                         lateness_targets: targets,

@@ -32,8 +32,8 @@ struct CheckpointAddress {
 impl CheckpointHandle {
     /// Takes a checkpoint that contains the entry `index`: on this node if it has a replica, and else on the leader.
     pub async fn take(node: &Node, partition: &Partition, index: u64) -> Result<CheckpointHandle, Error> {
-        let has_local_replica = partition.usable_replica().is_some();
-        let leader = partition.leader();
+        let has_local_replica = partition.member_replica_with_data().is_some();
+        let leader = partition.leader_node_id();
         let keeper_node_id = if has_local_replica { Some(node.raft().id()) } else { leader }.ok_or_else(|| {
             Error::NoQuorum { partition: partition.number(), reason: "this node does not know its leader".into() }
         })?;

@@ -19,7 +19,7 @@ impl AnyNodeHandler<FencePartitionRequest> for AdminHandler {
         message: FencePartitionRequest,
         call: CallContext,
     ) -> Result<FencePartitionResponse, Error> {
-        let number = message.partition;
+        let partition_number = message.partition;
         let partition = self.node.partition(message.partition)?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
@@ -27,15 +27,15 @@ impl AnyNodeHandler<FencePartitionRequest> for AdminHandler {
         let current_term = || partition.raft_group().watch_leadership().borrow().term;
         if message.action() == Action::Release {
             // `None` if the hold has already ended.
-            let term_of_hold = self.step_fences.release(number, message.hold);
+            let term_of_hold = self.step_fences.release(partition_number, message.hold);
             partition.read_barrier().await?;
             if term_of_hold != Some(current_term()) {
                 let reason = "its leader changed during the backup, or the checkpoints took too long".into();
-                return Err(Error::NoQuorum { partition: number, reason });
+                return Err(Error::NoQuorum { partition: partition_number, reason });
             }
         } else {
             if message.action() == Action::Hold {
-                self.step_fences.clone().hold_for_backup(number, message.hold, current_term()).await;
+                self.step_fences.clone().hold_for_backup(partition_number, message.hold, current_term()).await;
             }
             // Commit a command that does nothing. When it is applied, so is every step that was queued before it.
             super::commit_recovery_command(partition, Command::default()).await?;

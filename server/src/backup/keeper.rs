@@ -200,7 +200,7 @@ async fn take_checkpoint(partition: &Partition, index: u64) -> Result<LocalCheck
         .map_err(|_| unavailable(too_far_behind))?
         .map_err(|_| Error::ShuttingDown)?;
     let take = move || {
-        let checkpoint = group.checkpoint()?;
+        let checkpoint = group.take_checkpoint()?;
         io::Result::Ok(LocalCheckpoint { files: checkpoint.files()?, checkpoint, is_renewed: AtomicBool::new(false) })
     };
     let local = tokio::task::spawn_blocking(take).await.map_err(backup_error)?.map_err(backup_error)?;

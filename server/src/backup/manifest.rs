@@ -62,9 +62,9 @@ impl Manifest {
             cluster: node.config().cluster_name.clone(),
             cluster_id: node.raft().cluster_id().map(format_cluster_id),
             feature_level,
-            time: rfc3339(time_ms),
+            time: format_rfc3339(time_ms),
             time_ms,
-            gift_key_fingerprint: node.commerce_vault().ok().map(gift_key_fingerprint),
+            gift_key_fingerprint: node.require_commerce_vault().ok().map(gift_key_fingerprint),
             partitions,
             ..Manifest::default()
         }
@@ -138,7 +138,7 @@ pub(crate) fn gift_key_fingerprint(vault: &Vault) -> String {
     vault.signature_of(&["backup"])
 }
 
-pub(crate) fn rfc3339(unix_ms: u64) -> String {
+pub(crate) fn format_rfc3339(unix_ms: u64) -> String {
     jiff::Timestamp::from_millisecond(unix_ms.cast_signed())
         .map_or_else(|_| format!("{unix_ms} ms"), |time| time.to_string())
 }

@@ -49,7 +49,8 @@ impl LeaderHandler<RecordBackupRequest> for AdminHandler {
         let time = message.time.ok_or_else(|| Error::invalid("time", "expected the time of the backup"))?;
         let backup_at =
             Violations::run_checks(|violations| timestamp_from_proto(violations, "time", &time))?.as_millis();
-        commit_recovery_command(context.replica, Command { backup_at, ..Command::default() }).await?;
+        commit_recovery_command(context.replica, Command { completed_backup_time: backup_at, ..Command::default() })
+            .await?;
         Ok(RecordBackupResponse {})
     }
 }

@@ -61,14 +61,16 @@ impl RecoveryService for AdminHandler {
 
 async fn take_and_send_backup(handler: &AdminHandler, parts: &PartSender) -> Result<(), Error> {
     let checkpoints = cut::take_consistent_checkpoints(handler).await?;
-    let descriptions = request_all(&checkpoints, CheckpointAction::Describe(())).await?;
+    let descriptions = request_from_each_checkpoint(&checkpoints, CheckpointAction::Describe(())).await?;
     let feature_level = descriptions.iter().map(|description| description.feature_level).max().unwrap_or(0);
     let partitions = descriptions.iter().map(|description| manifest::PartitionLastEntry {
         index: description.log_index,
         time_ms: description.watermark_ms,
     });
     let mut manifest = Manifest::new(&handler.node, feature_level, partitions.collect());
-    for accounts in request_all(&checkpoints, CheckpointAction::SumLedgerAccountsAsOf(manifest.time_ms)).await? {
+    for accounts in
+        request_from_each_checkpoint(&checkpoints, CheckpointAction::SumLedgerAccountsAsOf(manifest.time_ms)).await?
+    {
         manifest.accounts.merge(serde_json::from_slice(&accounts.data).map_err(backup_error)?);
     }
     for (partition, (checkpoint, description)) in (0..).zip(checkpoints.into_iter().zip(descriptions)) {
@@ -87,7 +89,7 @@ async fn take_and_send_backup(handler: &AdminHandler, parts: &PartSender) -> Res
     send(parts, Part::Manifest(manifest_part)).await
 }
 
-async fn request_all(
+async fn request_from_each_checkpoint(
     checkpoints: &[CheckpointHandle],
     action: CheckpointAction,
 ) -> Result<Vec<keeper::CheckpointResponse>, Error> {

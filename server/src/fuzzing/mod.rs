@@ -56,7 +56,10 @@ fn fuzz_local_time(input: &[u8]) -> bool {
             true
         }
         Err(error) => {
-            assert!(error.to_string().len() < 1_024 && !error.field().is_empty(), "an error that can be told");
+            assert!(
+                error.to_string().len() < 1_024 && !error.invalid_field_name().is_empty(),
+                "an error that can be told"
+            );
             false
         }
     }

@@ -110,8 +110,8 @@ pub(super) fn fuzz_writes(input: &[u8]) -> bool {
         9 => {
             return decode_checked::<v1::HeldLease>(bytes).is_some_and(|lease| {
                 let Some(held) = accepted_value(convert::parse_lease(lease, "held[0]")) else { return false };
-                let round_trip =
-                    convert::parse_lease(convert::lease_to_proto(held.clone()), "").expect("what was accepted");
+                let round_trip = convert::parse_lease(convert::lease_to_proto_without_progress(held.clone()), "")
+                    .expect("what was accepted");
                 // A lease in a response does not carry the job's progress.
                 assert_eq!(round_trip, scheduler::dispatcher::ExecutorLeaseRef { progress: None, ..held });
                 true
@@ -208,13 +208,18 @@ pub(super) fn fuzz_reads(input: &[u8]) -> bool {
 fn parse_page_token<C: Copy + PartialEq + std::fmt::Debug>(
     violations: &mut Violations,
     text: &str,
-    read: impl Fn(&[u8]) -> Option<C>,
-    write: impl FnOnce(C) -> Vec<u8>,
+    decode_page_cursor: impl Fn(&[u8]) -> Option<C>,
+    encode_page_cursor: impl FnOnce(C) -> Vec<u8>,
 ) -> PageToken<C> {
-    let token = PageToken::parse(violations, "page_token", text, PARTITIONS as usize, &read);
+    let token = PageToken::parse(violations, "page_token", text, PARTITIONS as usize, &decode_page_cursor);
     assert!(token.partition < PARTITIONS);
-    let round_trip =
-        PageToken::parse(&mut Violations::new(), "page_token", &token.encode(write), PARTITIONS as usize, &read);
+    let round_trip = PageToken::parse(
+        &mut Violations::new(),
+        "page_token",
+        &token.encode(encode_page_cursor),
+        PARTITIONS as usize,
+        &decode_page_cursor,
+    );
     assert_eq!(round_trip, token);
     token
 }
@@ -233,9 +238,11 @@ fn fuzz_list(request: v1::ListRequest) -> bool {
     let mut after = token.after;
     for _ in 0..100 {
         let page = read::list(&*SAMPLE_STORE, &query, after).expect("rows can be read");
-        assert!(page.items.len() <= limit && page.items.iter().all(|view| query.matches(view)));
-        assert!(page.next.is_none_or(|next| Some(next) != after), "a page that goes nowhere");
-        after = page.next;
+        assert!(
+            page.items.len() <= limit && page.items.iter().all(|view| query.matches_except_namespace_and_topic(view))
+        );
+        assert!(page.next_cursor.is_none_or(|next| Some(next) != after), "a page that goes nowhere");
+        after = page.next_cursor;
         if after.is_none() {
             return true;
         }
@@ -275,7 +282,7 @@ fn fuzz_watch(request: v1::WatchRequest) -> bool {
         return false;
     }
     let page = read::list(&*SAMPLE_STORE, &query, None).expect("rows can be read");
-    assert!(page.items.iter().all(|view| query.matches(view)));
+    assert!(page.items.iter().all(|view| query.matches_except_namespace_and_topic(view)));
     true
 }
 

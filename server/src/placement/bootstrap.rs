@@ -43,8 +43,8 @@ pub(crate) async fn run(node: &Node, own_member: raft::Member) -> anyhow::Result
             Some(replicas) => {
                 // The layout waits for all members. Meanwhile, fail as soon as one of them knows that this node has
                 // lost its data.
-                let member_check = raft.check_initial_member_data(&members).err_into::<anyhow::Error>();
-                Some(tokio::try_join!(calculate_layout(node, &members, replicas).err_into(), member_check)?.0)
+                let data_loss_check = raft.fail_if_own_data_lost(&members).err_into::<anyhow::Error>();
+                Some(tokio::try_join!(calculate_layout(node, &members, replicas).err_into(), data_loss_check)?.0)
             }
             None => None,
         };
@@ -53,10 +53,10 @@ pub(crate) async fn run(node: &Node, own_member: raft::Member) -> anyhow::Result
     }
     let replicas = match first_layout {
         Some(first_layout) => {
-            raft.init_with_placement(&members, &first_layout.voters).await.map(|()| Some(first_layout.replicas))?
+            raft.bootstrap_with_placement(&members, &first_layout.voters).await.map(|()| Some(first_layout.replicas))?
         }
         None => {
-            raft.init(&members).await?;
+            raft.bootstrap(&members).await?;
             // A restored cluster has one node, and gets its replica count here.
             if config.initial_replica_count.is_some() && is_only_member(node).await {
                 config.initial_replica_count

@@ -10,7 +10,7 @@ use node::cluster::shares::settings_with_even_share;
 use node::partition::commands::wrap_business_command;
 use node::security::vault::Vault;
 use node::validate::DEFAULT_NAMESPACE;
-use scheduler::command::{CommandKind, DeleteTopic, Pause, SetPause, SetTopic};
+use scheduler::command::{CommandKind, DeleteTopic, PauseDetails, SetPause, SetTopic};
 use scheduler::read;
 use scheduler::record::Topic;
 use scheduler::time::Timestamp;
@@ -19,7 +19,7 @@ use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 use super::Error;
 use super::replica::RestoredReplica;
 use super::report::{ClosedSale, LostKeyEffects};
-use crate::backup::manifest::rfc3339;
+use crate::backup::manifest::format_rfc3339;
 
 const ALL_NAMESPACES: &str = "*";
 
@@ -46,7 +46,7 @@ pub(super) fn pause_all_namespaces(
     global_settings.version += 1;
     // `true` marks the stamp as that of a pause, not of a resume.
     global_settings.pause_stamp = SetPause::stamp_after(highest_stamp.unwrap_or(0), now, true);
-    global_settings.pause = Some(Pause {
+    global_settings.pause = Some(PauseDetails {
         reason: format!("restored from cluster {old_cluster}"),
         since: now.as_millis(),
         api_key_id: String::new(),
@@ -66,7 +66,7 @@ pub(super) fn merge_topics_into_partition_zero(replicas: &mut [RestoredReplica])
     let Some((partition_zero, others)) = replicas.split_first_mut() else { return Ok(()) };
     for replica in others {
         for topic in read::topics(&replica.rows())? {
-            let existing = read::find_topic(&partition_zero.rows(), &topic.namespace, &topic.name)?;
+            let existing = read::topic_by_name(&partition_zero.rows(), &topic.namespace, &topic.name)?;
             if topic.settings_version <= existing.map_or(0, |existing| existing.settings_version) {
                 continue;
             }
@@ -121,8 +121,8 @@ pub(super) fn close_sales(replica: &mut RestoredReplica) -> Result<Vec<ClosedSal
             sales.push(ClosedSale {
                 namespace,
                 sale: sale.id,
-                opens_at: rfc3339(sale.opens_at),
-                closes_at: rfc3339(sale.closes_at),
+                opens_at: format_rfc3339(sale.opens_at),
+                closes_at: format_rfc3339(sale.closes_at),
             });
         }
         ControlFlow::Continue(())
@@ -192,6 +192,6 @@ pub(super) fn mark_gifts_with_lost_key(
 pub(super) fn record_backup_time(partition_zero: &mut RestoredReplica, backup_at: u64) -> Result<(), Error> {
     partition_zero.apply_command(wrap_business_command::<BackupRestoreBusiness>(
         DEFAULT_NAMESPACE,
-        &recovery::Command { backup_at, ..Default::default() },
+        &recovery::Command { completed_backup_time: backup_at, ..Default::default() },
     ))
 }

@@ -37,7 +37,7 @@ use scheduler::time::Timestamp;
 pub use placement::PlacementOptions;
 pub use report::Report;
 
-use crate::backup::manifest::rfc3339;
+use crate::backup::manifest::format_rfc3339;
 use replica::RestoredReplica;
 use sources::Sources;
 
@@ -125,14 +125,14 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
         )));
     }
     if planned {
-        planned::check_sources(&sources)?;
+        planned::reject_mixed_sources(&sources)?;
     }
     // There is a manifest only if one of the sources is a backup.
-    if let Some(manifest) = sources.manifest().filter(|_| !gift_key_lost) {
+    if let Some(manifest) = sources.backup_manifest().filter(|_| !gift_key_lost) {
         gift_key::check_fingerprint(config, manifest)?;
     }
     let is_key_lost =
-        gift_key_lost && !sources.manifest().is_some_and(|manifest| gift_key::matches_backup(config, manifest));
+        gift_key_lost && !sources.backup_manifest().is_some_and(|manifest| gift_key::matches_backup(config, manifest));
 
     let old_partition_count = sources.newest_copy_by_partition.len() as u32;
     let partitions = split::new_partition_count(partitions, old_partition_count)?;
@@ -154,12 +154,12 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
         } else {
             target.copy_partition(partition, source)
         }?;
-        replicas.push(RestoredReplica::open(partition, store, source)?);
+        replicas.push(RestoredReplica::open_and_replay_log(partition, store, source)?);
     }
     let newest_watermark = replicas.iter().map(RestoredReplica::watermark).max().unwrap_or(Timestamp::MIN);
     if now < newest_watermark {
-        let now = rfc3339(now.as_millis());
-        let newest_watermark = rfc3339(newest_watermark.as_millis());
+        let now = format_rfc3339(now.as_millis());
+        let newest_watermark = format_rfc3339(newest_watermark.as_millis());
         return Err(Error::InvalidUsage(format!(
             "this machine's clock ({now}) is behind the newest data ({newest_watermark}): set the clock"
         )));
@@ -171,7 +171,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
             replicas.iter().zip(&sources.newest_copy_by_partition).filter(|(_, (_, copy))| !copy.is_backup);
         gift_key::check_decrypts_stored_secrets(config, from_survivors.map(|(replica, _)| replica))?;
     }
-    if sources.manifest().is_some() && planned {
+    if sources.backup_manifest().is_some() && planned {
         planned::check_backup_was_paused(&replicas)?;
     }
     let wallet_differences =
@@ -206,7 +206,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
             report.gifts_in_doubt += changes::mark_possibly_sent_gifts(replica, vault.as_ref(), level, now)?;
         }
     }
-    if let (Some(manifest), Some(partition_zero)) = (sources.manifest(), replicas.first_mut()) {
+    if let (Some(manifest), Some(partition_zero)) = (sources.backup_manifest(), replicas.first_mut()) {
         changes::record_backup_time(partition_zero, manifest.time_ms)?;
     }
     for survivor in sources.survivor_dirs() {
@@ -227,7 +227,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
             report.set_layout(&layout);
             target.finish_with_layout(term, stores, &layout)?;
         }
-        None => target.finish(term, stores)?,
+        None => target.finish_as_single_node(term, stores)?,
     }
     Ok(report)
 }

@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 
 use super::Error;
 use super::sources::Sources;
-use crate::backup::manifest::rfc3339;
+use crate::backup::manifest::format_rfc3339;
 use crate::placement::planner::{self, Goal, Host};
 
 /// An older `--time` is probably a mistake. Gifts that fell due after it would not be marked as possibly sent, and
@@ -36,7 +36,7 @@ impl PlacementOptions {
         config: &Config,
         sources: &Sources,
         partitions: u32,
-        planned: bool,
+        source_has_every_write: bool,
         is_gift_key_lost: bool,
     ) -> Result<RestoredClusterLayout, Error> {
         let replicas = config
@@ -64,7 +64,7 @@ impl PlacementOptions {
             &sources.old_cluster_name,
             last_entries,
             self.time.as_millis(),
-            planned,
+            source_has_every_write,
             is_gift_key_lost,
             ids,
             &voters,
@@ -82,7 +82,7 @@ impl PlacementOptions {
         if (newest..=now).contains(&self.time) && self.time.after(RESTORE_TIME_AGE_MAX) >= now {
             return Ok(self.time);
         }
-        let [newest, now, given] = [newest, now, self.time].map(|time| rfc3339(time.as_millis()));
+        let [newest, now, given] = [newest, now, self.time].map(|time| format_rfc3339(time.as_millis()));
         Err(Error::InvalidUsage(format!(
             "--time: expected a time of the last 24 hours between the newest data ({newest}) and this machine's clock \
              ({now}), got {given}"

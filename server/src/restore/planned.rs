@@ -14,8 +14,8 @@ use super::replica::RestoredReplica;
 use super::sources::Sources;
 
 /// Rejects a backup together with data directories. If either had every write, the other would not be needed.
-pub(super) fn check_sources(sources: &Sources) -> Result<(), Error> {
-    if sources.manifest().is_some() && sources.has_data_directories() {
+pub(super) fn reject_mixed_sources(sources: &Sources) -> Result<(), Error> {
+    if sources.backup_manifest().is_some() && sources.has_data_directories() {
         return Err(Error::InvalidUsage(
             "--planned: expected a backup alone, or only data directories; after a failure, restore without --planned"
                 .into(),
@@ -52,7 +52,7 @@ pub(super) fn keep_login_sessions(replica: &RestoredReplica, epoch: u64) -> Resu
         user.sessions.iter_mut().for_each(|session| session.cluster_epoch = epoch);
         let mut batch = Batch::default();
         batch.put(&keys::user(&namespace, &user.id), &stored::encode(&user));
-        write_result = replica.write(batch);
+        write_result = replica.write_rows_directly(batch);
         if write_result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
     write_result

@@ -1,7 +1,7 @@
 //! The state machine of a partition during a restore. It runs without Raft, over a copy of the source's rows.
 
 use bytes::Bytes;
-use domain::Domains;
+use domain::AllBusinesses;
 use node::replica::machine::{self, StoreReadAdapter};
 use prost::Message;
 use raft::restore::PartitionSource;
@@ -19,7 +19,7 @@ use super::Error;
 pub(super) struct RestoredReplica {
     pub partition: u32,
     store: Store,
-    machine: Machine<Domains>,
+    machine: Machine<AllBusinesses>,
     last_index: u64,
     /// Whether only other nodes will store this partition. Its rows are then read from the source, and changes are
     /// ignored.
@@ -28,7 +28,11 @@ pub(super) struct RestoredReplica {
 
 impl RestoredReplica {
     /// Opens the copy of a source's rows, and applies the rest of the source's log.
-    pub fn open(partition: u32, store: Store, source: &PartitionSource) -> Result<RestoredReplica, Error> {
+    pub fn open_and_replay_log(
+        partition: u32,
+        store: Store,
+        source: &PartitionSource,
+    ) -> Result<RestoredReplica, Error> {
         let mut replica = RestoredReplica::new(partition, store, source.last_term_and_index().1)?;
         for entry in source.unapplied_entries() {
             let entry = entry?;
@@ -39,7 +43,7 @@ impl RestoredReplica {
 
     /// Opens rows whose last entry has this index.
     pub fn new(partition: u32, store: Store, last_index: u64) -> Result<RestoredReplica, Error> {
-        let machine = Machine::open(Domains, &StoreReadAdapter(&store))?;
+        let machine = Machine::open(AllBusinesses, &StoreReadAdapter(&store))?;
         Ok(RestoredReplica { partition, store, machine, last_index, is_read_only: false })
     }
 
@@ -54,7 +58,7 @@ impl RestoredReplica {
 
     /// Changes rows without a command. Use it only for rows that the state machine does not cache, because it would not
     /// see the change.
-    pub fn write(&self, batch: Batch) -> Result<(), Error> {
+    pub fn write_rows_directly(&self, batch: Batch) -> Result<(), Error> {
         if self.is_read_only {
             return Ok(());
         }
@@ -85,7 +89,7 @@ impl RestoredReplica {
         let meta = Meta { epoch, ..scheduler::read::meta(&self.rows())? };
         let mut batch = Batch::default();
         batch.put(&scheduler::keys::meta(), &meta.to_value());
-        self.write(batch)?;
+        self.write_rows_directly(batch)?;
         self.last_index = self.last_index.max(index);
         Ok(self.machine.reload_from_store(&StoreReadAdapter(&self.store))?)
     }

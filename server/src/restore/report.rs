@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::replica::RestoredReplica;
 use super::sources::Sources;
 use super::wallets::WalletDifference;
-use crate::backup::manifest::rfc3339;
+use crate::backup::manifest::format_rfc3339;
 
 #[derive(Debug, Serialize)]
 pub struct Report {
@@ -91,8 +91,8 @@ impl Report {
                 PartitionReport {
                     partition: replica.partition,
                     last_index: source.last_term_and_index().1,
-                    time: rfc3339(replica.watermark().as_millis()),
-                    age_ms: now.since(replica.watermark()).as_millis(),
+                    time: format_rfc3339(replica.watermark().as_millis()),
+                    age_ms: now.saturating_since(replica.watermark()).as_millis(),
                     from: copy.dir.display().to_string(),
                     from_backup: copy.is_backup,
                     parent: (replicas.len() > old_count).then_some(replica.partition % old_count as u32),

@@ -74,7 +74,7 @@ impl Sources {
     }
 
     /// Returns the manifest of the backup, if there is one.
-    pub fn manifest(&self) -> Option<&Manifest> {
+    pub fn backup_manifest(&self) -> Option<&Manifest> {
         self.directories.iter().find_map(SourceDirectory::manifest)
     }
 
@@ -93,7 +93,7 @@ impl Sources {
 impl SourceDirectory {
     fn open(path: &Path) -> Result<SourceDirectory, Error> {
         let report = crate::verify::verify(path).map_err(|error| Error::InvalidUsage(format!("--from: {error}")))?;
-        if !report.is_fine() {
+        if !report.is_intact_and_consistent() {
             return Err(Error::Failed(report.text().trim_end().to_owned()));
         }
         let content = match report.manifest {

@@ -48,7 +48,7 @@ pub(super) fn verify(dir: &Path) -> Result<Report, Error> {
             report.file_summary.table_bytes += file.bytes;
         }
     }
-    if report.is_fine() {
+    if report.is_intact_and_consistent() {
         check_rows_and_accounts(&manifest, &mut report);
     }
     Ok(Report { manifest: Some(manifest), ..report })
@@ -56,7 +56,7 @@ pub(super) fn verify(dir: &Path) -> Result<Report, Error> {
 
 fn check_rows_and_accounts(manifest: &Manifest, report: &mut Report) {
     let mut accounts = AccountTotals::default();
-    for (number, partition) in (0..).zip(&manifest.partitions) {
+    for (number, last_entry) in (0..).zip(&manifest.partitions) {
         let path = manifest::partition_folder(number);
         let mut check = || -> anyhow::Result<()> {
             let store = raft::backup::verify_and_open(&report.dir.join(&path))?;
@@ -64,7 +64,7 @@ fn check_rows_and_accounts(manifest: &Manifest, report: &mut Report) {
                 number,
                 path: &path,
                 store: &store,
-                applied_index: partition.index,
+                applied_index: last_entry.index,
             }));
             Ok(accounts.add_partition_ledger(&StoreReadAdapter(&store), manifest.time_ms)?)
         };
@@ -72,7 +72,7 @@ fn check_rows_and_accounts(manifest: &Manifest, report: &mut Report) {
             report.file_findings.push(damage_finding(path, error));
         }
     }
-    if report.is_fine() && accounts != manifest.accounts {
+    if report.is_intact_and_consistent() && accounts != manifest.accounts {
         report.file_findings.push(damage_finding(MANIFEST_FILE, "its account totals do not match the rows"));
     }
 }

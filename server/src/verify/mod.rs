@@ -103,9 +103,9 @@ fn check_partition(partition: &PartitionRows<'_>) -> PartitionCheck {
     let result = scheduler::verify::check_rows(&StoreReadAdapter(partition.store), &mut record_problem).and_then(
         |mut summary| {
             // Series are checked against their triggers, so those must be consistent first.
-            if summary.problems == 0 {
+            if summary.problem_count == 0 {
                 domain::series::verify(&StoreReadAdapter(partition.store), &mut |problem| {
-                    summary.problems += 1;
+                    summary.problem_count += 1;
                     record_problem(problem);
                 })?;
             }
@@ -118,10 +118,10 @@ fn check_partition(partition: &PartitionRows<'_>) -> PartitionCheck {
     };
     // The scheduler's meta row and Raft each store an applied index. The scheduler's must not be ahead.
     if summary.applied_index > partition.applied_index {
-        summary.problems += 1;
+        summary.problem_count += 1;
         record_problem(Problem {
             key: Vec::new(),
-            row: "the record about the partition".to_owned(),
+            row_description: "the record about the partition".to_owned(),
             message: format!(
                 "says entry {} is applied, and the replica is at {}",
                 summary.applied_index, partition.applied_index
@@ -134,10 +134,10 @@ fn check_partition(partition: &PartitionRows<'_>) -> PartitionCheck {
 
 impl Report {
     /// Returns whether nothing is damaged and all rows are consistent.
-    pub fn is_fine(&self) -> bool {
+    pub fn is_intact_and_consistent(&self) -> bool {
         // A finding without damage is harmless.
         self.file_findings.iter().all(|finding| finding.damage_kind.is_none())
-            && self.partitions.iter().all(PartitionCheck::is_fine)
+            && self.partitions.iter().all(PartitionCheck::is_intact_and_consistent)
     }
 
     /// Formats the report as text: one line for each healthy part, and a few lines for each problem.
@@ -176,7 +176,7 @@ impl Report {
                 completed_in_runs,
                 ended_individually: ended,
                 rows,
-                problems,
+                problem_count: problems,
                 ..
             } = partition.summary;
             write!(
@@ -192,7 +192,7 @@ impl Report {
             }
         }
         self.write_problems(out)?;
-        let verdict = match (self.is_fine(), self.is_backup) {
+        let verdict = match (self.is_intact_and_consistent(), self.is_backup) {
             (true, _) => "fine",
             (false, true) => "not fine: this backup cannot be restored",
             (false, false) => "not fine: do not start a node on this directory",
@@ -217,15 +217,19 @@ impl Report {
                 writeln!(out, "\nDAMAGE: {}: rows cannot be read: {reason}", partition.path.display())?;
             }
             for problem in &partition.problems {
-                writeln!(out, "\nWRONG: partition {}, {}: {}", partition.number, problem.row, problem.message)?;
+                writeln!(
+                    out,
+                    "\nWRONG: partition {}, {}: {}",
+                    partition.number, problem.row_description, problem.message
+                )?;
                 writeln!(out, "  means: {}", problem.consequence)?;
             }
-            let omitted_count = partition.summary.problems.saturating_sub(partition.problems.len() as u64);
+            let omitted_count = partition.summary.problem_count.saturating_sub(partition.problems.len() as u64);
             if omitted_count > 0 {
                 writeln!(out, "\npartition {}: {omitted_count} more problems", partition.number)?;
             }
         }
-        if !self.partitions.iter().all(PartitionCheck::is_fine) {
+        if !self.partitions.iter().all(PartitionCheck::is_intact_and_consistent) {
             writeln!(out, "\ninconsistent rows, to do: {ROWS_REMEDY}")?;
         }
         Ok(())
@@ -246,7 +250,7 @@ impl Report {
         let node_identity = self.file_summary.node_identity.as_ref();
         json!({
             "dir": self.dir.display().to_string(),
-            "fine": self.is_fine(),
+            "fine": self.is_intact_and_consistent(),
             "owner": node_identity.map(|(cluster, node, partitions)| {
                 json!({ "cluster": cluster, "node": node, "partitions": partitions })
             }),
@@ -266,13 +270,13 @@ impl Report {
 }
 
 impl PartitionCheck {
-    fn is_fine(&self) -> bool {
-        self.read_error.is_none() && self.summary.problems == 0
+    fn is_intact_and_consistent(&self) -> bool {
+        self.read_error.is_none() && self.summary.problem_count == 0
     }
 
     fn json(&self) -> Value {
         let problems = self.problems.iter().map(|problem| {
-            json!({ "key": hex::encode(&problem.key), "row": problem.row, "wrong": problem.message, "means": problem.consequence })
+            json!({ "key": hex::encode(&problem.key), "row": problem.row_description, "wrong": problem.message, "means": problem.consequence })
         });
         json!({
             "partition": self.number,
@@ -286,7 +290,7 @@ impl PartitionCheck {
             "completed_in_runs": self.summary.completed_in_runs,
             "ended": self.summary.ended_individually,
             "unreadable": self.read_error,
-            "problems_total": self.summary.problems,
+            "problems_total": self.summary.problem_count,
             "problems": problems.collect::<Vec<_>>(),
         })
     }

@@ -117,7 +117,7 @@ async fn settings_go_with_their_topic(nodes: &Guarded) {
     assert_eq!(topic["version"], "4");
     for replica in nodes.cluster.servers().iter().flat_map(|server| server.node().led_replicas()) {
         let stored =
-            replica.read_linearizable(|rows| scheduler::read::find_topic(rows, "shop", "mail")).await.expect("read");
+            replica.read_linearizable(|rows| scheduler::read::topic_by_name(rows, "shop", "mail")).await.expect("read");
         let settings = stored.filter(|topic| !topic.deleted).expect("a topic").settings;
         assert_eq!((settings.paused, settings.concurrency_total, settings.rate_per_second_total), (false, 0, 5));
     }

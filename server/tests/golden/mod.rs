@@ -108,7 +108,7 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
     new.push(schedule("held", "held", now));
     new.push(Schedule { local_time: local, labels, retry, ..schedule("waits", "mail", later) });
     new.push(Schedule { priority: 0, shard_key: "customer-9".into(), ..schedule("high", "mail", later + 1) });
-    new.push(Schedule { priority: 2, skip_when_later_ms: 60_000, ..schedule("low", "mail", later + 2) });
+    new.push(Schedule { priority: 2, dead_letter_lateness_ms: 60_000, ..schedule("low", "mail", later + 2) });
     let replies =
         propose(node, partition, time, new.iter().cloned().map(CommandKind::Schedule).collect()).await.replies;
     let position = |id: &str| match &replies[new.iter().position(|one| one.id == id).expect("scheduled")] {
@@ -123,7 +123,7 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
             namespace: namespace(),
             id: id.into(),
             generation: position(id).generation.number(),
-            token,
+            fencing_token: token,
             attempt: 1,
             executor: "e-1".into(),
         })
@@ -211,13 +211,13 @@ async fn triggers(node: &Node<PartitionMachine>) -> String {
         while group.read_barrier().await.is_err() {
             assert!(begun.elapsed() < LIMIT, "nobody leads partition {partition}");
         }
-        let store = group.store().expect("there");
+        let store = group.store_if_open().expect("there");
         let query = ListQuery { namespace: "shop".into(), ..ListQuery::default() };
         let mut after = None;
         loop {
             let page = read::list(&StoreReadAdapter(&store), &query, after).expect("rows can be read");
             page.items.iter().for_each(|view| line(&mut text, partition, view));
-            after = page.next;
+            after = page.next_cursor;
             if after.is_none() {
                 break;
             }
@@ -295,7 +295,7 @@ async fn a_directory_of_format_1_is_read_and_written() {
     unpack(&fs::read_to_string(directory).expect("kept"), dir.path());
 
     let report = verify(dir.path()).expect("it can be looked through");
-    assert!(report.is_fine(), "{}", report.text());
+    assert!(report.is_intact_and_consistent(), "{}", report.text());
     assert!((0..PARTITIONS).all(|partition| tables(dir.path(), partition) > 0), "tables are part of it");
     assert!(is_cut(dir.path()), "and a log whose beginning is gone");
 
@@ -310,7 +310,7 @@ async fn a_directory_of_format_1_is_read_and_written() {
             vec![CommandKind::Schedule(schedule("new", "mail", 0))],
         );
         assert_eq!(answers.await.replies.len(), 1);
-        let store = node.group(partition).expect("there").store().expect("there");
+        let store = node.group(partition).expect("there").store_if_open().expect("there");
         let state = |id: &str| {
             read::get_trigger(&StoreReadAdapter(&store), "shop", id).expect("readable").map(|view| view.state)
         };
@@ -325,5 +325,5 @@ async fn a_directory_of_format_1_is_read_and_written() {
     }
     close(node).await;
     let report = verify(dir.path()).expect("it can be looked through");
-    assert!(report.is_fine(), "{}", report.text());
+    assert!(report.is_intact_and_consistent(), "{}", report.text());
 }

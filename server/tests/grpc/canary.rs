@@ -133,22 +133,22 @@ async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
     let started: Vec<_> = one
         .partitions()
         .iter()
-        .map(|partition| *replica(partition).published_state().watch_progress().borrow())
+        .map(|partition| *replica(partition).published_state().watch_apply_progress().borrow())
         .collect();
     for (partition, started) in one.partitions().into_iter().zip(started) {
         for _ in 0..5 {
             comes_through(partition).await;
         }
-        let index = replica(partition).published_state().watch_progress().borrow().index;
+        let index = replica(partition).published_state().watch_apply_progress().borrow().index;
         let changes = replica(partition).published_state().changes_after(started.index, |_| true).expect("kept");
         let mut told = 0;
         for change in &changes {
             match &change.kind {
-                ChangeKind::Trigger { namespace, id } => {
+                ChangeKind::TriggerChanged { namespace, id } => {
                     assert!(**namespace == *NAMESPACE && id.starts_with(TOPIC), "{namespace}/{id}");
                     told += u64::from(change.index <= index);
                 }
-                ChangeKind::Released { .. } => panic!("{change:?}"),
+                ChangeKind::OverdueTriggersFired { .. } => panic!("{change:?}"),
             }
         }
         // A canary needs up to four entries: to schedule it, fire it, complete it and raise the floor.
@@ -189,7 +189,7 @@ async fn canaries_follow_a_virtual_clock_and_leave_nothing_behind() {
     };
     let rows = |partition: &Partition| {
         let mut rows = 0;
-        let store = partition.raft_group().store().expect("open");
+        let store = partition.raft_group().store_if_open().expect("open");
         let count = &mut |_: &[u8], _: &[u8]| {
             rows += 1;
             std::ops::ControlFlow::Continue(())

@@ -111,7 +111,7 @@ async fn a_call_keeps_its_context_and_its_error_and_may_be_large() {
 
     let taken = send(&stream, call, &after("a", "other", HOUR)).await.expect("started").expect_err("taken");
     assert!(Reason::AlreadyExists.matches(&taken), "{taken:?}");
-    assert!(status::to_status_message(taken).details.iter().any(|detail| detail.type_url.ends_with(".Receipt")));
+    assert!(status::to_status_proto(taken).details.iter().any(|detail| detail.type_url.ends_with(".Receipt")));
 
     let code: String = rpc::codes::generate(domain::product::CodeForm::Base32, 0);
     let voucher = sale::v1::UseVoucherRequest { code, ..Default::default() };
@@ -135,7 +135,7 @@ async fn a_slow_call_is_overtaken_and_can_be_cancelled() {
     let secret: String = "a".repeat(32);
     leader.set_secrets(&[&secret]);
     let (slow, invalid) = (item(1, &after("", "t", HOUR)), item(2, &get("")));
-    let cancel = ForwardedCall { id: 1, is_cancelled: true, ..ForwardedCall::default() };
+    let cancel = ForwardedCall { id: 1, is_cancellation: true, ..ForwardedCall::default() };
     for (items, expected) in [([slow.clone(), invalid], &[2, 1][..]), ([slow, cancel], &[])] {
         let answered = async || leader.open(&format!("node.{secret}")).await.expect("open").finish(&items).await;
         until(async || (answered().await == expected).then_some(())).await;

@@ -78,7 +78,7 @@ async fn a_slow_watcher_misses_nothing_and_a_page_reads_a_bounded_number_of_rows
         let read = async { partition.read_local(|rows| read::list(rows, &query, cursor)) };
         let page = deadline::with_page_deadline(Duration::ZERO, read).await.unwrap();
         sizes.push(page.items.len());
-        cursor = page.next;
+        cursor = page.next_cursor;
     }
     assert!(sizes.iter().sum::<usize>() == 1_000 && sizes.iter().all(|size| *size < 1_000), "{sizes:?}");
 
@@ -169,10 +169,10 @@ async fn a_read_ends_with_its_caller_and_a_list_without_time_returns_short_pages
     }
     assert_eq!(within(events.recv()).await, Some("interrupted"));
 
-    pagination::register_list::<Numbers>(node);
+    pagination::register_list_query::<Numbers>(node);
     let (mut pages, mut token) = (Vec::new(), String::new());
     while pages.is_empty() || !token.is_empty() {
-        let page = pagination::list(node, Numbers {}, None, CallContext::with_timeout(HOUR), 10, &token);
+        let page = pagination::read_page(node, Numbers {}, None, CallContext::with_timeout(HOUR), 10, &token);
         let (numbers, next) = deadline::with_page_deadline(Duration::ZERO, page).await.unwrap();
         pages.push(numbers);
         token = next;

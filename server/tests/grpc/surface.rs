@@ -34,7 +34,7 @@ async fn every_item_of_a_stream_is_answered() {
                 assert!(accepted.insert(answer.sequence));
             }
             v1::schedule_stream_response::Result::Error(error) => {
-                assert_eq!(node::wire::status::reason_of_status_message(&error).as_deref(), Some("INVALID_FIELD"));
+                assert_eq!(node::wire::status::reason_of_status_proto(&error).as_deref(), Some("INVALID_FIELD"));
                 assert!(refused.insert(answer.sequence));
             }
         }
@@ -80,7 +80,7 @@ async fn items_of_a_batch_have_their_own_results() {
     else {
         panic!("{results:?}");
     };
-    assert_eq!(node::wire::status::reason_of_status_message(&error).as_deref(), Some("INVALID_FIELD"));
+    assert_eq!(node::wire::status::reason_of_status_proto(&error).as_deref(), Some("INVALID_FIELD"));
     assert!(error.message.contains("items[1].id"), "{}", error.message);
 
     let cancel = |id: &str| v1::CancelRequest { id: id.into(), ..Default::default() };
@@ -89,7 +89,7 @@ async fn items_of_a_batch_have_their_own_results() {
     let reasons = results.results.iter().map(|item| match &item.result {
         Some(v1::batch_cancel_result::Result::Ok(_)) => "ok".to_string(),
         Some(v1::batch_cancel_result::Result::Error(error)) => {
-            node::wire::status::reason_of_status_message(error).expect("a reason")
+            node::wire::status::reason_of_status_proto(error).expect("a reason")
         }
         None => "none".into(),
     });
@@ -510,7 +510,7 @@ async fn one_bad_item_on_a_work_stream_has_its_own_answer() {
         // Executors of every release treat this verdict as final.
         assert_eq!(result.verdict(), v1::OutcomeVerdict::Error);
         let error = result.error.as_ref().expect("why");
-        assert_eq!(node::wire::status::reason_of_status_message(error).as_deref(), Some("INVALID_FIELD"));
+        assert_eq!(node::wire::status::reason_of_status_proto(error).as_deref(), Some("INVALID_FIELD"));
         assert!(error.message.contains("retry.retry_after: expected 0s to 1d, got"), "{}", error.message);
         // The executor still holds the lease, and may report another outcome.
         let lease = held_lease(delivery);

@@ -4,7 +4,7 @@ mod input;
 mod order;
 mod stories;
 
-use node::wire::status::from_status_message;
+use node::wire::status::from_status_proto;
 use proto::v1;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use serde_json::Value;
@@ -25,7 +25,7 @@ pub async fn batch(channel: &Channel, items: Vec<v1::ScheduleRequest>) -> Vec<Re
     let results = within(client.batch_schedule(v1::BatchScheduleRequest { items })).await.unwrap().into_inner().results;
     let result = |item: v1::BatchScheduleResult| match item.result.unwrap() {
         Item::Ok(response) => Ok(response),
-        Item::Error(error) => Err(from_status_message(error)),
+        Item::Error(error) => Err(from_status_proto(error)),
     };
     results.into_iter().map(result).collect()
 }

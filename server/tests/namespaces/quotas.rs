@@ -55,7 +55,7 @@ async fn the_quota_is_exact() {
     for number in 1..=100 {
         schedule(&one, request(number)).await.unwrap();
     }
-    let index = || replica(one.partition_of("{tag}")).published_state().watch_progress().borrow().index;
+    let index = || replica(one.partition_of("{tag}")).published_state().watch_apply_progress().borrow().index;
     let before = index();
     assert_eq!(exceeded(schedule(&one, request(101)).await), "pending_max: 100 of 100");
     assert_eq!(index(), before, "a refusal costs no entry");

@@ -35,7 +35,11 @@ async fn a_backup_through_any_node_restores_into_a_placed_cluster() {
     for stopped in old.stop().await {
         // The directory stays locked until the last task of its node has ended.
         let report = until(async || server::verify::verify(&stopped.path().join("data")).ok()).await;
-        assert!(report.is_fine() && !report.text().contains("not a Bosingak file"), "{}", report.text());
+        assert!(
+            report.is_intact_and_consistent() && !report.text().contains("not a Bosingak file"),
+            "{}",
+            report.text()
+        );
     }
 
     let mut planned = plan(&key, &["cluster.name=restored", "cluster.replicas=3"]).await;

@@ -36,7 +36,7 @@ async fn a_campaign_continues_in_more_partitions() {
     let options = Options { partitions: Some(8), ..Options::default() };
     restored(&[backup], &config, options, Clock::real().wall_time()).await.expect("restored");
     let report = server::verify::verify(&config.data_dir).expect("verified");
-    assert!(report.is_fine(), "{}", report.text());
+    assert!(report.is_intact_and_consistent(), "{}", report.text());
 
     let new = One::single(new_dir, Clock::real(), as_new).await;
     assert_eq!(campaign(&new).await, before);

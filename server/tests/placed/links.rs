@@ -50,7 +50,7 @@ async fn keys_chains_and_a_parent_continue_in_sixteen_partitions() {
     let options = Options { partitions: Some(16), ..Options::default() };
     restored(&[backup], &config, options, Clock::real().wall_time()).await.expect("restored");
     let report = server::verify::verify(&config.data_dir).expect("verified");
-    assert!(report.is_fine(), "{}", report.text());
+    assert!(report.is_intact_and_consistent(), "{}", report.text());
 
     let new = One::single(new_dir, Clock::real(), as_new).await;
     let client = connect(&new).await;

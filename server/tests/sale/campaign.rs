@@ -97,7 +97,7 @@ async fn a_thousand_vouchers_expire_together_silently() {
     // 2027-01-16T00:00:00Z.
     let end = 1_800_057_600_000;
     for (now, state) in [(end - 1, v1::VoucherState::Issued), (end, v1::VoucherState::Expired)] {
-        one.server.node().clock().advance_if_virtual(moment(now));
+        one.server.node().clock().advance_to_if_virtual(moment(now));
         for number in [0, 500, 999] {
             let request = v1::GetVoucherRequest { code: code(number), ..Default::default() };
             let found = client.send(request).await.expect("found");

@@ -230,7 +230,7 @@ async fn a_stream_follows_a_user_to_the_end_of_the_line() {
     };
     assert_eq!(next().await, json!(["PLACE_STATE_ACTIVE", 0]));
     let clock = shop.world.one.server.node().clock();
-    assert!(clock.advance_if_virtual(clock.wall_time().after(scheduler::time::Delay::from_secs(10))));
+    assert!(clock.advance_to_if_virtual(clock.wall_time().after(scheduler::time::Delay::from_secs(10))));
     assert_eq!(next().await, json!(["PLACE_STATE_WAITING", 1]));
     assert_eq!(shop.with_key(Method::POST, "spring/line/join", json!({ "userId": "kim" })).await.json["token"], kim);
     shop.world.one.stop().await;

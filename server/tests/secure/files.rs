@@ -54,7 +54,7 @@ fn a_node_rejects_invalid_or_accidentally_open_settings() {
     for (settings, said) in cases {
         match files.config(1, settings).and_then(|config| {
             preflight::check_key_and_certificate_files(&config)
-                .and(preflight::reject_accidentally_open_bootstrap(&config))
+                .and(preflight::reject_accidentally_insecure_bootstrap(&config))
         }) {
             Err(error) if !said.is_empty() => assert_mentions(error, said),
             outcome => assert!(outcome.is_ok() && said.is_empty(), "{settings:?}: {outcome:?}"),
@@ -76,7 +76,7 @@ async fn every_node_reports_files_that_differ_for_a_minute() {
         nodes.servers.iter().flat_map(|server| of(server.node())).filter(|text| text.contains(part)).collect()
     };
     let advance = |seconds: u64| {
-        nodes.clock.advance_if_virtual(nodes.clock.wall_time().after(Delay::from_millis(seconds * 1_000)))
+        nodes.clock.advance_to_if_virtual(nodes.clock.wall_time().after(Delay::from_millis(seconds * 1_000)))
     };
     // Nine warnings mean that each node has the reports of all three.
     until(async || (all(warnings, "other users can read tls.private_key_file").len() == 9).then_some(())).await;
@@ -98,7 +98,7 @@ async fn every_node_reports_files_that_differ_for_a_minute() {
 /// Nodes of different builds exchange these bytes.
 #[test]
 fn a_report_keeps_its_bytes() {
-    let report = node::cluster::protocol::WarningReport {
+    let report = node::cluster::protocol::WarningAndConfigReport {
         api_keys_hash: "k".into(),
         gift_key_hash: "g".into(),
         warnings: vec!["w".into()],

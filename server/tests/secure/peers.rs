@@ -110,7 +110,7 @@ async fn a_peer_is_the_node_that_its_certificate_names() {
     until(served).await;
 
     // The connecting node checks the certificate too, and does not fall back to plain text even in `migrate` mode.
-    let caller = Tls::open(&files.config(2, &[("tls.mode", "migrate")]).unwrap()).unwrap();
+    let caller = Tls::load_certificates(&files.config(2, &[("tls.mode", "migrate")]).unwrap()).unwrap();
     for address in [port.to_string(), nodes.first().to_string()] {
         assert!(caller.connect(1, &address).await.is_ok());
         assert_mentions(caller.connect(3, &address).await.err().unwrap(), &["node-3.bosingak.internal", NODE_1]);

@@ -23,8 +23,8 @@ fn rule(mut fields: Value) -> Value {
 /// Returns the due time of the stored next date, which is that of the timer.
 fn stored_next(node: &node::Node, id: &str) -> Option<u64> {
     let found =
-        node.partition_of("default", id).local_replica()?.small_read_local(|rows| series::get(rows, "default", id));
-    Some(found.ok()??.next_date?.at)
+        node.partition_of("default", id).local_replica()?.read_few_rows_local(|rows| series::get(rows, "default", id));
+    Some(found.ok()??.next_date?.due_ms)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -63,12 +63,12 @@ fn check(line: &str) {
             (year, moment) = (&moment[..4], &moment[5..]);
         }
         assert_eq!(
-            (date.at, date.is_rejected_for_clock_change),
+            (date.due_ms, date.is_rejected_for_clock_change),
             (ms(&format!("{year}-{moment}Z")), word.ends_with('!')),
             "{line}: {date:?}"
         );
-        assert!(name.is_empty() || name == date.name, "{line}: {date:?}");
-        before = date.at;
+        assert!(name.is_empty() || name == date.local_time, "{line}: {date:?}");
+        before = date.due_ms;
     }
 }
 
@@ -87,7 +87,7 @@ fn days_with_a_clock_change_are_shorter_and_longer() {
         let calendar = calendar(job(rule, "America/New_York")).expect("a rule");
         let dates: Vec<Occurrence> = calendar.occurrences_after(ms(from) - 1, ms(to) - 1).collect();
         assert_eq!(dates.len(), count, "{rule} from {from}");
-        assert!(dates.is_sorted_by(|one, next| one.date.at < next.date.at));
+        assert!(dates.is_sorted_by(|one, next| one.date.due_ms < next.date.due_ms));
     }
 }
 

@@ -99,7 +99,7 @@ fn a_date_on_an_election_day_runs_once_while_leaders_of_two_releases_alternate()
         let election = vec!["2028-04-12".to_owned()];
         let old = start(calendar::CommandKind::Update(Update {
             remove: election.clone(),
-            built_in: election,
+            built_in_holiday_dates: election,
             ..Update::default()
         }));
         let old = CalendarSnapshot::read(&old.store, NAMESPACE, &old.series().settings.rule).expect("read");
@@ -148,7 +148,7 @@ fn a_date_that_is_due_during_a_change_of_the_days_off_runs_once() {
 #[test]
 fn an_excluded_day_stays_excluded_when_it_moves_past_several_holidays() {
     let mut world = World::with(with("0 9,18 6 * *", DayOff::Next), "01T00:00");
-    let date = Date { name: "2027-02-06".into(), at: at("07T00:00") - 1, ..Date::default() };
+    let date = Date { local_time: "2027-02-06".into(), due_ms: at("07T00:00") - 1, ..Date::default() };
     world.ask(CommandKind::Exclude(Exclude { date, undo: false })).expect("excluded");
     world.until("28T00:00");
     assert_eq!((world.ran().len(), world.series().counts.excluded), (0, 2));
@@ -207,7 +207,7 @@ fn an_older_copy_of_a_calendar_is_ignored() {
 fn an_excluded_day_is_a_day_in_the_zone_of_the_series() {
     for rule in ["0 3,15 * * *", "every 43200"] {
         let mut world = World::with(Series { start: "2027-02-01T03:00".into(), ..job(rule, "Asia/Seoul") }, "14T12:00");
-        let date = Date { name: "2027-02-15".into(), at: at("16T00:00") - 1, ..Date::default() };
+        let date = Date { local_time: "2027-02-15".into(), due_ms: at("16T00:00") - 1, ..Date::default() };
         world.ask(CommandKind::Exclude(Exclude { date, undo: false })).expect("excluded");
         world.until("16T12:00");
         assert_eq!((world.starts(), world.series().counts.excluded), (vec![at("14T15:00"), at("16T03:00")], 2));

@@ -2,9 +2,9 @@
 
 use domain::calendar::{self, Calendar, CalendarBusiness};
 use domain::series::{
-    Advance, Answer, Command, CommandKind, Date, DateCountsByResult, DaysOff, Exclude, ManualRun, MissedDatePolicy,
-    MoveNextDate, NotRunDate, NotRunReason, OverlapPolicy, Put, Resume, Rule, RunNow, RunResult, Series,
-    SeriesBusiness, Settings, State, WorkTemplate,
+    AdvanceSeries, Answer, Command, CommandKind, Date, DateCountsByResult, DaysOff, Exclude, ManualRun,
+    ManualRunResult, MissedDatePolicy, MoveNextDate, NotRunDate, NotRunReason, OverlapPolicy, PutSeries, Resume, Rule,
+    RunNow, Series, SeriesBusiness, Settings, State, WorkTemplate,
 };
 use domain::{BusinessCommand, keys, stored};
 use golden::Golden;
@@ -13,7 +13,7 @@ use scheduler::command::{Label, RetryPolicy};
 
 fn date(day: u64) -> Date {
     let (name, at) = (format!("2027-02-{day}T00:00"), 1_801_321_200_000 + day * 86_400_000);
-    Date { name, at, is_rejected_for_clock_change: day == 13, ..Date::default() }
+    Date { local_time: name, due_ms: at, is_rejected_for_clock_change: day == 13, ..Date::default() }
 }
 
 fn settings() -> Settings {
@@ -27,7 +27,7 @@ fn settings() -> Settings {
         priority: 2,
         retry: Some(RetryPolicy { max_attempts: 3, ..RetryPolicy::default() }),
     };
-    let rule = Rule { cron, every_s: 90, rrule, zone, start, clock_change: 4, ..Rule::default() };
+    let rule = Rule { cron, every_s: 90, rrule, zone, start, clock_change_policy: 4, ..Rule::default() };
     Settings { rule, missed: MissedDatePolicy::All.into(), overlap: OverlapPolicy::BufferOne.into(), template }
 }
 
@@ -56,19 +56,19 @@ fn golden_bytes_of_series() {
         version: 2,
         dates_revision: 3,
         state: State::Ended.into(),
-        handled_until: date(14).at,
-        last_handled_date_name: date(14).name,
+        handled_until: date(14).due_ms,
+        last_handled_date_name: date(14).local_time,
         next_date: Some(date(16)),
         due_date_of_previous_rule: Some(date(15)),
         timer_id: timer.clone(),
         latest_work_trigger_id: "bosingak.series.{nightly}.2027-02-12T00:00".into(),
         date_awaiting_previous_work: Some(date(14)),
-        overlap_wait_started_at: date(14).at + 4,
+        overlap_wait_started_at: date(14).due_ms + 4,
         catch_up_runs_in_a_row: 7,
         excluded_dates: vec![date(20)],
         counts,
         recent_not_run_dates: not_run.clone(),
-        ended_at: date(21).at,
+        ended_at: date(21).due_ms,
         ..Series::default()
     };
     golden.value("series", series.clone(), stored::encode, |bytes| stored::decode("series", &bytes).expect("a row"));
@@ -77,31 +77,35 @@ fn golden_bytes_of_series() {
         "series-traced",
         &stored::encode(&Series { traceparent: traceparent.clone(), ..Series::default() }),
     );
-    golden.assert_matches_and_read("put-traced", &Put { traceparent, ..Put::default() }.encode_to_vec());
+    golden.assert_matches_and_read("put-traced", &PutSeries { traceparent, ..PutSeries::default() }.encode_to_vec());
     let request = bytes::Bytes::from_static(&[7; 16]);
-    let run = ManualRun { request_id: request.clone(), result: RunResult::Skipped.into(), work_id: "w".into() };
+    let run = ManualRun {
+        request_id: request.clone(),
+        result: ManualRunResult::Skipped.into(),
+        started_or_blocking_work_id: "w".into(),
+    };
     let manual = Series { skipped_in_a_row: 3, manual_runs: vec![run.clone()], ..Series::default() };
     golden.assert_matches_and_read("series-run-manually", &stored::encode(&manual));
     golden.assert_matches_and_read("answer-run-now", &Answer { series: None, manual_run: Some(run) }.encode_to_vec());
     golden.assert_matches_and_read("key-skipping", &domain::keys::series_that_keeps_skipping("shop", "nightly"));
     let answer = Answer { series: Some(series), manual_run: None };
     golden.value("answer", answer, Message::encode_to_vec, |bytes| Answer::decode(bytes).expect("an answer"));
-    let put = Put {
+    let put = PutSeries {
         settings: settings(),
         expected_version: 1,
-        effective_since: date(14).at,
+        effective_since: date(14).due_ms,
         first_date: Some(date(15)),
-        ..Put::default()
+        ..PutSeries::default()
     };
     let (run, next) = (Some(date(14)), Some(date(15)));
-    let occur = Advance {
+    let occur = AdvanceSeries {
         timer_id: timer.clone(),
-        revision: 3,
+        dates_revision: 3,
         not_run_counts: counts,
-        not_run,
+        newest_not_run_dates: not_run,
         date_to_run: run,
         is_catch_up: true,
-        next,
+        next_date: next,
         calendar_change_count: 0,
     };
     for (name, kind) in [
@@ -116,7 +120,7 @@ fn golden_bytes_of_series() {
             "move",
             CommandKind::MoveNextDate(MoveNextDate {
                 timer_id: timer,
-                revision: 3,
+                dates_revision: 3,
                 next: date(16),
                 calendar_change_count: 0,
             }),
@@ -145,11 +149,17 @@ fn days_off(golden: &mut Golden) {
     let passed = DateCountsByResult { day_off: 1, ..DateCountsByResult::default() };
     golden.assert_matches_and_read(
         "occur-day-off",
-        &Advance { not_run_counts: passed, not_run, calendar_change_count: 5, ..Advance::default() }.encode_to_vec(),
+        &AdvanceSeries {
+            not_run_counts: passed,
+            newest_not_run_dates: not_run,
+            calendar_change_count: 5,
+            ..AdvanceSeries::default()
+        }
+        .encode_to_vec(),
     );
     golden.assert_matches_and_read(
         "put-with-calendars",
-        &Put { calendar_change_count: 5, ..Put::default() }.encode_to_vec(),
+        &PutSeries { calendar_change_count: 5, ..PutSeries::default() }.encode_to_vec(),
     );
     golden.assert_matches_and_read(
         "move-with-calendars",
@@ -175,10 +185,14 @@ fn calendars(golden: &mut Golden) {
     };
     golden.value("calendar", row.clone(), stored::encode, |bytes| stored::decode("calendar", &bytes).expect("a row"));
     for (name, kind) in [
-        ("put", calendar::CommandKind::Put(calendar::Put { days: days.clone(), expected_version: 1 })),
+        ("put", calendar::CommandKind::Put(calendar::PutCalendar { days: days.clone(), expected_version: 1 })),
         (
             "update",
-            calendar::CommandKind::Update(calendar::Update { add: days, remove: dates.clone(), built_in: dates }),
+            calendar::CommandKind::Update(calendar::Update {
+                add: days,
+                remove: dates.clone(),
+                built_in_holiday_dates: dates,
+            }),
         ),
         ("delete", calendar::CommandKind::Delete(())),
         ("copy", calendar::CommandKind::StoreIfNewer(row)),

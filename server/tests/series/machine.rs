@@ -338,8 +338,10 @@ fn new_zone_data_moves_the_timer_and_runs_nothing_twice() {
 fn verify_finds_a_series_without_a_timer_and_a_timer_without_a_series() {
     let problems = |world: &World| {
         let mut found = Vec::new();
-        series::verify(&world.store, &mut |problem| found.push(format!("{} {}", problem.row, problem.message)))
-            .expect("read");
+        series::verify(&world.store, &mut |problem| {
+            found.push(format!("{} {}", problem.row_description, problem.message))
+        })
+        .expect("read");
         found.join("\n")
     };
     let mut world = World::with(seoul("0 9 * * *"), "15T00:00");

@@ -1,8 +1,10 @@
 //! One in-memory partition with one series and a manual clock. The tests act as caller, leader and executor.
 
 use domain::calendar::{self, CalendarBusiness};
-use domain::series::{self, Advance, Command, CommandKind, Date, Exclude, NotRunReason, Rule, Series, SeriesBusiness};
-use domain::{BusinessCommand, Domains, Refusal};
+use domain::series::{
+    self, AdvanceSeries, Command, CommandKind, Date, Exclude, NotRunReason, Rule, Series, SeriesBusiness,
+};
+use domain::{AllBusinesses, BusinessCommand, Refusal};
 use node::time::zones::TimeZones;
 use prost::Message;
 use proto::series::v1;
@@ -18,7 +20,7 @@ use super::ms;
 pub const NAMESPACE: &str = "shop";
 
 pub struct World {
-    machine: Machine<Domains>,
+    machine: Machine<AllBusinesses>,
     pub store: MemoryStore,
     pub now: u64,
     /// The duration of each job, in seconds.
@@ -53,7 +55,7 @@ fn body(kind: CommandKind) -> bytes::Bytes {
 impl World {
     /// Creates a partition, and puts the series at `time`.
     pub fn with(series: v1::Series, time: &str) -> World {
-        let (machine, store, now) = (Machine::new(Domains), MemoryStore::default(), at(time));
+        let (machine, store, now) = (Machine::new(AllBusinesses), MemoryStore::default(), at(time));
         let (runs, running) = (Vec::new(), Vec::new());
         let mut world = World { machine, store, now, work_s: 10, runs, running, timers: 0, leader_calendars: None };
         world.put(series);
@@ -125,7 +127,7 @@ impl World {
     }
 
     pub fn exclude(&mut self, time: &str, undo: bool) -> Result<bool, Refusal> {
-        let date = Date { name: format!("2027-02-{time}"), at: at(time), ..Date::default() };
+        let date = Date { local_time: format!("2027-02-{time}"), due_ms: at(time), ..Date::default() };
         self.ask(CommandKind::Exclude(Exclude { date, undo }))
     }
 
@@ -151,7 +153,7 @@ impl World {
         self.completion_with(plan::advance_command(&self.series(), &calendar, self.now))
     }
 
-    pub fn completion_with(&self, occur: Advance) -> Proposed {
+    pub fn completion_with(&self, occur: AdvanceSeries) -> Proposed {
         let report = report(&self.timer().expect("a timer"));
         Proposed::Complete(Complete {
             delivery: report,
@@ -205,12 +207,12 @@ impl World {
 
     /// Returns the times at which the jobs were scheduled.
     pub fn starts(&self) -> Vec<u64> {
-        self.runs.iter().map(|work| work.created.as_millis()).collect()
+        self.runs.iter().map(|work| work.first_scheduled_at.as_millis()).collect()
     }
 
     /// Returns the dates that did not run for this reason.
     pub fn not_run(&self, why: NotRunReason) -> Vec<String> {
         let listed = self.series().recent_not_run_dates.into_iter().filter(|one| one.why() == why);
-        listed.map(|one| one.date.name.replace("2027-02-", "")).collect()
+        listed.map(|one| one.date.local_time.replace("2027-02-", "")).collect()
     }
 }

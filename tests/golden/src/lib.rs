@@ -35,7 +35,7 @@ impl Golden {
 
     /// Returns the golden bytes of `name`. If the file is missing, writes `today` to it when `GOLDEN=write` is set, and
     /// panics otherwise.
-    pub fn recorded_bytes(&mut self, name: &str, today: &[u8]) -> Vec<u8> {
+    pub fn read_without_comparing(&mut self, name: &str, today: &[u8]) -> Vec<u8> {
         let file = format!("{name}.1.hex");
         let path = self.dir.join(&file);
         if std::env::var_os("GOLDEN").is_some_and(|value| value == "write") && !path.exists() {
@@ -48,7 +48,7 @@ impl Golden {
 
     /// Asserts that `today`, the current encoding, equals the golden bytes, and returns them.
     pub fn assert_matches_and_read(&mut self, name: &str, today: &[u8]) -> Vec<u8> {
-        let kept = self.recorded_bytes(name, today);
+        let kept = self.read_without_comparing(name, today);
         assert_eq!(hex(today), hex(&kept), "{name}: what is written today differs from what was");
         kept
     }

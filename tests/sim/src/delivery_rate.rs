@@ -34,7 +34,7 @@ impl DeliveryRates {
             return true;
         }
         let last = self.0.get(&topic.id).filter(|last| last.version == version);
-        let left = last.map_or(0, |last| last.amount.saturating_sub(rate * now.since(last.at).as_millis()));
+        let left = last.map_or(0, |last| last.amount.saturating_sub(rate * now.saturating_since(last.at).as_millis()));
         self.0.insert(topic.id, Excess { version, at: now, amount: left + DELIVERY });
         left + DELIVERY <= (rate * BURST_MS).max(DELIVERY)
     }

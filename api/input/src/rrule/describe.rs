@@ -42,11 +42,11 @@ impl Rrule {
             RuleEnd::UntilLocal(until) => Some(format!("until {until}")),
             RuleEnd::UntilUtc(until) => Some(format!("until {until}Z")),
         });
-        parts.join(", ") + "." + &self.describe_skip()
+        parts.join(", ") + "." + &self.describe_missing_date_policy()
     }
 
     /// Describes what happens to the dates of the rule that do not always exist.
-    fn describe_skip(&self) -> String {
+    fn describe_missing_date_policy(&self) -> String {
         // Release 0.2.0 described rules without BYSETPOS, RSCALE and SKIP without this text, and their descriptions
         // must not change.
         if self.has_only_basic_parts {

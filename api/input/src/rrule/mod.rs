@@ -124,7 +124,7 @@ impl Rrule {
     fn matches_weekday(&self, day: Date) -> bool {
         let has_ordinal = |ordinal: i32| {
             let range = match self.frequency == Frequency::Yearly && self.months.is_empty() {
-                true => self.calendar_scale.year_of(day),
+                true => self.calendar_scale.days_of_year_containing(day),
                 false => self.calendar_scale.month_of(day).map(|month| month.days),
             };
             range.is_some_and(|range| {
@@ -157,11 +157,11 @@ impl Rrule {
         match self.frequency {
             Frequency::Daily => Some(single_day),
             Frequency::Weekly => Some(DayRange {
-                first: single_day.day_at(1 - i32::from(day.weekday().since(self.week_start)))?,
+                first: single_day.day_at_one_based_position(1 - i32::from(day.weekday().since(self.week_start)))?,
                 length: 7,
             }),
             Frequency::Monthly => self.calendar_scale.month_of(day).map(|month| month.days),
-            Frequency::Yearly => self.calendar_scale.year_of(day),
+            Frequency::Yearly => self.calendar_scale.days_of_year_containing(day),
         }
     }
 
@@ -170,7 +170,9 @@ impl Rrule {
         // These positions are outside the period: the day before it, and the day after it.
         let neighbours =
             [0, period.length + 1].into_iter().filter(|_| self.missing_date_policy != MissingDatePolicy::Omit);
-        let periods = neighbours.filter_map(|position| self.period_of(period.day_at(position)?)).chain([period]);
+        let periods = neighbours
+            .filter_map(|position| self.period_of(period.day_at_one_based_position(position)?))
+            .chain([period]);
         periods.filter(|period| self.is_in_interval(period.first)).flat_map(|period| self.dates_of(period)).collect()
     }
 
@@ -206,7 +208,7 @@ impl Rrule {
                 MissingDatePolicy::Omit => None,
                 MissingDatePolicy::Backward => Some(*regular),
                 MissingDatePolicy::Forward => {
-                    self.calendar_scale.month_of(regular.days.day_at(regular.days.length + 1)?)
+                    self.calendar_scale.month_of(regular.days.day_at_one_based_position(regular.days.length + 1)?)
                 }
             }
         });
@@ -221,9 +223,11 @@ impl Rrule {
         }
         let positions = self.month_days.iter().map(|day| position_from_start(*day, month.length));
         let days = positions.filter_map(|position| match self.missing_date_policy {
-            MissingDatePolicy::Omit => month.day_at(position).filter(|_| (1..=month.length).contains(&position)),
-            MissingDatePolicy::Backward => month.day_at(position.clamp(0, month.length)),
-            MissingDatePolicy::Forward => month.day_at(position.clamp(1, month.length + 1)),
+            MissingDatePolicy::Omit => {
+                month.day_at_one_based_position(position).filter(|_| (1..=month.length).contains(&position))
+            }
+            MissingDatePolicy::Backward => month.day_at_one_based_position(position.clamp(0, month.length)),
+            MissingDatePolicy::Forward => month.day_at_one_based_position(position.clamp(1, month.length + 1)),
         });
         days.collect()
     }

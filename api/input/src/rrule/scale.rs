@@ -60,7 +60,7 @@ impl CalendarScale {
     }
 
     /// Returns the days of the year that contains a day.
-    pub fn year_of(self, day: Date) -> Option<DayRange> {
+    pub fn days_of_year_containing(self, day: Date) -> Option<DayRange> {
         match self {
             CalendarScale::Gregorian => {
                 Some(DayRange { first: day.first_of_year(), length: day.days_in_year().into() })
@@ -92,7 +92,7 @@ impl DayRange {
     }
 
     /// Returns the day at a position, which may be outside the range.
-    pub fn day_at(self, position: i32) -> Option<Date> {
+    pub fn day_at_one_based_position(self, position: i32) -> Option<Date> {
         self.first.checked_add(jiff::SignedDuration::from_hours(24 * i64::from(position - 1))).ok()
     }
 

@@ -9,12 +9,12 @@ mod texts;
 use texts::{CHANNELS, TEXTS};
 
 /// Returns a stored text in plain English. An unknown text, such as a provider's error, is returned as it is.
-pub fn to_plain_english(stored: &str) -> String {
+pub fn stored_text_to_english(stored: &str) -> String {
     translate(stored, |[_, english, _]| english)
 }
 
-/// Like [`to_plain_english`], in Korean.
-pub fn to_korean(stored: &str) -> String {
+/// Like [`stored_text_to_english`], in Korean.
+pub fn stored_text_to_korean(stored: &str) -> String {
     translate(stored, |[_, _, korean]| korean)
 }
 

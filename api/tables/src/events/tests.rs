@@ -73,20 +73,23 @@ fn the_table_has_every_text_that_the_domain_writes() {
 fn every_row_is_reachable_and_keeps_its_parameters() {
     for [stored, in_english, in_korean] in TEXTS {
         // Each placeholder is its own value here.
-        assert_eq!([to_plain_english(stored), to_korean(stored)], [*in_english, *in_korean]);
+        assert_eq!([stored_text_to_english(stored), stored_text_to_korean(stored)], [*in_english, *in_korean]);
         assert!([in_english, in_korean].iter().all(|text| text.matches('{').count() == stored.matches('{').count()));
     }
 }
 
 #[test]
 fn parameters_and_unknown_texts_are_shown_as_they_are() {
-    assert_eq!(to_korean("1 of 3 units cancelled, 4500 won go back"), "3개 중 1개 취소됨, 4,500원 환불 중");
-    assert_eq!(to_plain_english("김{note} gave the money back: paid"), "김{note} refunded the payment manually: paid");
+    assert_eq!(stored_text_to_korean("1 of 3 units cancelled, 4500 won go back"), "3개 중 1개 취소됨, 4,500원 환불 중");
     assert_eq!(
-        to_plain_english("not paid: an operator found no capture"),
+        stored_text_to_english("김{note} gave the money back: paid"),
+        "김{note} refunded the payment manually: paid"
+    );
+    assert_eq!(
+        stored_text_to_english("not paid: an operator found no capture"),
         "The payment failed: An operator found no charge"
     );
-    assert_eq!([to_korean("HTTP 503"), to_korean("")], ["HTTP 503", ""]);
+    assert_eq!([stored_text_to_korean("HTTP 503"), stored_text_to_korean("")], ["HTTP 503", ""]);
 }
 
 #[test]
@@ -99,6 +102,6 @@ fn channels_have_the_names_that_people_know() {
             "모든 채널에서 거부됨 (푸시: 404, 이메일: 550)",
         ),
     ] {
-        assert_eq!(to_korean(stored), expected);
+        assert_eq!(stored_text_to_korean(stored), expected);
     }
 }

@@ -1,6 +1,6 @@
 //! The fields of an import, and the headers that name them.
 
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::{self, normalize_header};
 
 pub type Column = spreadsheet::Column<Field>;
@@ -18,15 +18,15 @@ pub enum Field {
     Zone,
     Topic,
     Payload,
-    /// The name of a gift's recipient. `Phone` and `Email` are also the recipient's.
-    Name,
-    Phone,
-    Email,
+    /// The name of a gift's recipient. `RecipientPhone` and `RecipientEmail` are also the recipient's.
+    RecipientName,
+    RecipientPhone,
+    RecipientEmail,
     Message,
     Language,
     Product,
     /// The sender's id.
-    Sender,
+    SenderId,
     SenderName,
     SenderPhone,
     SenderEmail,
@@ -38,7 +38,7 @@ pub enum Field {
     LunarMarker,
     /// A column that the user declared as ordinary data (`--column other=HEADER`), even if it looks like a part of the
     /// due date.
-    NotPartOfDueDate,
+    OtherData,
 }
 
 /// The accepted headers of each field, starting with the field's name. They are compared by [`normalize_header`].
@@ -50,13 +50,13 @@ const HEADERS: &[(Field, &[&str])] = &[
     (Field::Zone, &["zone", "time zone", "시간대", "타임존"]),
     (Field::Topic, &["topic", "토픽"]),
     (Field::Payload, &["payload", "페이로드"]),
-    (Field::Name, &["name", "recipient", "recipient name", "이름", "성명", "받는 사람", "받는 분", "수신자", "고객명"]),
-    (Field::Phone, &["phone", "phone number", "mobile", "recipient phone", "전화", "전화번호", "휴대폰", "휴대폰 번호", "휴대전화", "핸드폰", "핸드폰 번호", "연락처", "수신번호"]),
-    (Field::Email, &["email", "email address", "recipient email", "이메일", "이메일 주소", "메일"]),
+    (Field::RecipientName, &["name", "recipient", "recipient name", "이름", "성명", "받는 사람", "받는 분", "수신자", "고객명"]),
+    (Field::RecipientPhone, &["phone", "phone number", "mobile", "recipient phone", "전화", "전화번호", "휴대폰", "휴대폰 번호", "휴대전화", "핸드폰", "핸드폰 번호", "연락처", "수신번호"]),
+    (Field::RecipientEmail, &["email", "email address", "recipient email", "이메일", "이메일 주소", "메일"]),
     (Field::Message, &["message", "메시지", "메세지", "내용", "문구"]),
     (Field::Language, &["language", "언어"]),
     (Field::Product, &["product", "product id", "상품", "상품 코드"]),
-    (Field::Sender, &["sender", "sender id", "보내는 사람 id", "발신자 id"]),
+    (Field::SenderId, &["sender", "sender id", "보내는 사람 id", "발신자 id"]),
     (Field::SenderName, &["sender name", "보내는 사람", "보내는 분", "발신자"]),
     (Field::SenderPhone, &["sender phone", "보내는 사람 전화번호", "발신번호"]),
     (Field::SenderEmail, &["sender email", "보내는 사람 이메일"]),
@@ -66,8 +66,7 @@ const HEADERS: &[(Field, &[&str])] = &[
 
 /// The fields that no header selects by itself, with their names in the CLI's `--column FIELD=HEADER`. The user may map
 /// several columns to each of them.
-pub(super) const MAPPING_ONLY_FIELDS: [(Field, &str); 2] =
-    [(Field::LunarMarker, "lunar"), (Field::NotPartOfDueDate, "other")];
+pub(super) const MAPPING_ONLY_FIELDS: [(Field, &str); 2] = [(Field::LunarMarker, "lunar"), (Field::OtherData, "other")];
 
 impl spreadsheet::Field for Field {
     const HEADERS: &'static [(Field, &'static [&'static str])] = HEADERS;
@@ -80,7 +79,7 @@ pub(super) fn unmapped_columns(table: &Table) -> impl Iterator<Item = &Column> {
 }
 
 /// Parses `FIELD=HEADER`, the value of `--column`.
-pub fn parse_mapping(text: &str) -> Result<(Field, String), Message> {
+pub fn parse_mapping(text: &str) -> Result<(Field, String), LocalizedMessage> {
     let malformed =
         message!("expected FIELD=HEADER, such as due=행사일", "due=행사일처럼 ‘항목=머리글’ 형식으로 입력하세요.");
     let (name, header) = text.split_once('=').ok_or(malformed)?;
@@ -93,7 +92,7 @@ pub fn parse_mapping(text: &str) -> Result<(Field, String), Message> {
 
 /// Returns the advice for a column that looks like a part of the due date, but may be ordinary data. It continues a
 /// sentence after "or".
-pub(super) fn advice_to_map_as_other(header: &str) -> Message {
+pub(super) fn advice_to_treat_as_data(header: &str) -> LocalizedMessage {
     // The texts are for the CLI, the console in English, and the console in Korean.
     message!(
         cli: "pass --column \"other={header}\" if it does not concern the due date",

@@ -6,10 +6,10 @@
 use input::text::fold_lookalikes_and_trim;
 use input::time::DEFAULT_ZONE;
 
-use super::columns::{Column, Field, Table, advice_to_map_as_other, unmapped_columns};
+use super::columns::{Column, Field, Table, advice_to_treat_as_data, unmapped_columns};
 use super::due;
-use super::settings::Settings;
-use crate::message::Message;
+use super::settings::ImportSettings;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::{Row, normalize_header};
 use crate::text::truncate_to_width;
 
@@ -30,8 +30,8 @@ pub fn check_time_zone_columns(
     table: &Table,
     rows: &[&Row],
     date_field: Field,
-    settings: &Settings,
-) -> Result<(), Message> {
+    settings: &ImportSettings,
+) -> Result<(), LocalizedMessage> {
     if table.columns.for_field(Field::Zone).is_some() {
         return Ok(());
     }
@@ -70,9 +70,9 @@ pub fn check_time_zone_columns(
             let text = truncate_to_width(row.cell(column.index), 40);
             let fix = match iana_name(&text) {
                 None => message!("write names such as America/New_York and ", "America/New_York 같은 이름으로 고치고 "),
-                Some(_) => Message::for_all_audiences(""),
+                Some(_) => LocalizedMessage::untranslated(""),
             };
-            let alternative = advice_to_map_as_other(header);
+            let alternative = advice_to_treat_as_data(header);
             // The brackets list the nested messages. The texts are for the CLI, the English console and the Korean
             // console.
             return Err(message!(

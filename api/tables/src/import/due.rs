@@ -9,8 +9,8 @@ use proto::v1::LocalTime;
 
 use super::columns::Field;
 use super::row_cells::RowCells;
-use super::settings::Settings;
-use crate::message::{Message, warning_with_list};
+use super::settings::ImportSettings;
+use crate::message::{LocalizedMessage, warning_with_list};
 use crate::spreadsheet::{LunarColumns, cell};
 
 /// The due time of a row.
@@ -38,22 +38,28 @@ enum Ambiguity {
 
 impl DueTime {
     /// Reads the due time of a row. Errors are recorded in `cells`.
-    pub(super) fn read(cells: &mut RowCells<'_>, lunar_columns: &LunarColumns, settings: &Settings) -> Option<DueTime> {
-        let zone = parse_zone(cells.read_field_or_default(Field::Zone));
+    pub(super) fn read(
+        cells: &mut RowCells<'_>,
+        lunar_columns: &LunarColumns,
+        settings: &ImportSettings,
+    ) -> Option<DueTime> {
+        let zone = parse_zone(cells.read_field_or_import_default(Field::Zone));
         let expected = message!("a time zone such as Asia/Seoul", "Asia/Seoul 같은 시간대 이름을 입력하세요.");
-        cells.reject_unless(zone.is_some(), Field::Zone, expected);
+        cells.record_unexpected_value_unless(zone.is_some(), Field::Zone, expected);
         // A "time" column may hold the date as well.
-        let field =
-            if cells.read_field_or_default(Field::Due).is_empty() && cells.columns.for_field(Field::Due).is_none() {
-                Field::TimeOfDay
-            } else {
-                Field::Due
-            };
+        let field = if cells.read_field_or_import_default(Field::Due).is_empty()
+            && cells.columns.for_field(Field::Due).is_none()
+        {
+            Field::TimeOfDay
+        } else {
+            Field::Due
+        };
         let text = super::lunar::read_as_solar_text(cells, lunar_columns, field)?;
         // Only a time with an offset from UTC is a timestamp. Local times are handled below.
         if let Some(moment) = input::time::parse_human_timestamp(&text) {
-            let has_single_time = field == Field::TimeOfDay || cells.read_field_or_default(Field::TimeOfDay).is_empty();
-            cells.reject_unless(has_single_time, Field::TimeOfDay, expected_single_time());
+            let has_single_time =
+                field == Field::TimeOfDay || cells.read_field_or_import_default(Field::TimeOfDay).is_empty();
+            cells.record_unexpected_value_unless(has_single_time, Field::TimeOfDay, expected_single_time());
             // In `22:00-06:00`, the offset looks like the end of a range, because it has the same form as the time.
             let range_ends = text.split_once(' ').and_then(|(_, time)| time.split_once('-'));
             let ambiguity =
@@ -72,7 +78,7 @@ impl DueTime {
             AmbiguousOffset::Unambiguous { .. } => None,
         };
         let moment = candidates.compatible().ok();
-        cells.reject_unless(
+        cells.record_unexpected_value_unless(
             moment.is_some(),
             field,
             message!("a day within the next ten years", "10년 이내의 날짜를 입력하세요."),
@@ -115,7 +121,7 @@ impl std::fmt::Display for DueTime {
 }
 
 /// Returns the warnings about due times that had to be guessed. Each due time comes with its row number.
-pub fn ambiguity_warnings<'a>(rows: impl Iterator<Item = (u32, &'a DueTime)> + Clone) -> Vec<Message> {
+pub fn ambiguity_warnings<'a>(rows: impl Iterator<Item = (u32, &'a DueTime)> + Clone) -> Vec<LocalizedMessage> {
     let warning = |ambiguity| {
         let text = match ambiguity {
             Ambiguity::NoTimeOfDay => message!(
@@ -171,7 +177,7 @@ pub(super) fn split_zone(text: &str) -> Option<(&str, TimeZone)> {
     text.rsplit_once([' ', '[']).and_then(|(rest, name)| Some((rest, parse_zone(name.trim_end_matches(']'))?)))
 }
 
-fn expected_single_time() -> Message {
+fn expected_single_time() -> LocalizedMessage {
     message!("no second time beside the one in the date", "날짜에 이미 시각이 있습니다. 시각은 한 곳에만 적으세요.")
 }
 
@@ -195,20 +201,21 @@ fn read_date_and_time(
         ),
         Error::WeekdayMismatch => message!("the weekday that this day is", "날짜와 요일이 맞지 않습니다."),
     };
-    let (day, mut time) =
-        cell::parse_date_and_time(text, order).map_err(|error| cells.reject(field, expected(error))).ok()?;
+    let (day, mut time) = cell::parse_date_and_time(text, order)
+        .map_err(|error| cells.record_unexpected_value(field, expected(error)))
+        .ok()?;
     if field != Field::TimeOfDay && cells.columns.for_field(Field::TimeOfDay).is_some() {
-        let text = cells.read_field_or_default(Field::TimeOfDay);
+        let text = cells.read_field_or_import_default(Field::TimeOfDay);
         // A missing time must not become midnight.
         if !text.is_empty() || time.or(default_time).is_none() {
             let time_from_column = cell::parse_time_of_day(text);
-            cells.reject_unless(
+            cells.record_unexpected_value_unless(
                 time_from_column.is_some(),
                 Field::TimeOfDay,
                 message!("a time such as 09:30", "09:30 형식의 시각을 입력하세요."),
             );
             let agrees = time.is_none_or(|time| time.is_zero() || Some(time) == time_from_column);
-            cells.reject_unless(agrees, Field::TimeOfDay, expected_single_time());
+            cells.record_unexpected_value_unless(agrees, Field::TimeOfDay, expected_single_time());
             time = Some(time_from_column?);
         }
     }

@@ -2,13 +2,13 @@
 
 use super::due::{self, DueTime};
 use crate::csv_file::{self, escape_for_excel};
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 
 /// The result of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RowOutcome {
     /// The row is valid, and has not been sent yet.
-    Ready,
+    ReadyToSend,
     Scheduled,
     GiftReserved,
     /// The cluster already has this item.
@@ -24,7 +24,7 @@ pub enum RowOutcome {
     /// The cluster rejected the request.
     Rejected,
     /// The request may or may not have taken effect.
-    Unknown,
+    EffectUnknown,
     /// The import did not get to the row, or its request was certainly not executed.
     NotSent,
 }
@@ -32,7 +32,7 @@ pub enum RowOutcome {
 impl RowOutcome {
     pub fn as_str(self) -> &'static str {
         match self {
-            RowOutcome::Ready => "ready",
+            RowOutcome::ReadyToSend => "ready",
             RowOutcome::Scheduled => "scheduled",
             RowOutcome::GiftReserved => "reserved",
             RowOutcome::AlreadyExists => "existing",
@@ -42,18 +42,21 @@ impl RowOutcome {
             RowOutcome::GiftFailed => "failed",
             RowOutcome::Invalid => "wrong",
             RowOutcome::Rejected => "refused",
-            RowOutcome::Unknown => "unknown",
+            RowOutcome::EffectUnknown => "unknown",
             RowOutcome::NotSent => "not sent",
         }
     }
 
     pub fn is_ready_or_imported(self) -> bool {
-        matches!(self, RowOutcome::Ready | RowOutcome::Scheduled | RowOutcome::GiftReserved | RowOutcome::AlreadyExists)
+        matches!(
+            self,
+            RowOutcome::ReadyToSend | RowOutcome::Scheduled | RowOutcome::GiftReserved | RowOutcome::AlreadyExists
+        )
     }
 }
 
 /// An outcome, with its reason or the state of the existing item.
-pub type RowResult = (RowOutcome, String);
+pub type RowOutcomeAndNote = (RowOutcome, String);
 
 /// A row of the file, with its outcome so far.
 #[derive(Clone)]
@@ -67,7 +70,7 @@ pub struct RowReportEntry {
 }
 
 impl RowReportEntry {
-    pub fn set_result(&mut self, (outcome, detail): RowResult) {
+    pub fn set_result(&mut self, (outcome, detail): RowOutcomeAndNote) {
         self.outcome = outcome;
         self.detail = detail;
     }
@@ -75,7 +78,7 @@ impl RowReportEntry {
 
 /// Returns the indexes of the rows that are ready to be sent.
 pub fn ready_indexes(entries: &[RowReportEntry]) -> Vec<usize> {
-    (0..entries.len()).filter(|index| entries[*index].outcome == RowOutcome::Ready).collect()
+    (0..entries.len()).filter(|index| entries[*index].outcome == RowOutcome::ReadyToSend).collect()
 }
 
 /// Gives the rows at these indexes the same result.
@@ -84,8 +87,8 @@ pub fn set_results(entries: &mut [RowReportEntry], indexes: &[usize], outcome: R
 }
 
 /// Returns the warnings about the due times of the rows that are ready.
-pub fn ambiguous_time_warnings(entries: &[RowReportEntry]) -> Vec<Message> {
-    let ready = entries.iter().filter(|entry| entry.outcome == RowOutcome::Ready);
+pub fn ambiguous_time_warnings(entries: &[RowReportEntry]) -> Vec<LocalizedMessage> {
+    let ready = entries.iter().filter(|entry| entry.outcome == RowOutcome::ReadyToSend);
     due::ambiguity_warnings(ready.filter_map(|entry| Some((entry.row_number, entry.due.as_ref()?))))
 }
 

@@ -3,9 +3,9 @@
 use input::lunar_formats::{self, Error};
 use input::text::fold_lookalikes_and_trim;
 
-use super::columns::{Field, Table, advice_to_map_as_other};
+use super::columns::{Field, Table, advice_to_treat_as_data};
 use super::row_cells::RowCells;
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::LunarColumns;
 
 /// Finds the columns that mark the dates in `field` as lunar. `user_mapped_indexes` has the columns that the user named
@@ -14,12 +14,12 @@ pub fn find_marker_columns(
     table: &Table,
     field: Field,
     user_mapped_indexes: &[usize],
-) -> Result<LunarColumns, Message> {
+) -> Result<LunarColumns, LocalizedMessage> {
     LunarColumns::find(table, field, user_mapped_indexes).map_err(|error| {
         let header = &error.header;
-let advice = advice_to_map_as_other(&error.header);
+let advice = advice_to_treat_as_data(&error.header);
 let cause = error.message();
-        if error.needs_confirmation {
+        if error.is_usable_if_user_confirms {
             message!(
                 cli: "the column {header:?} marks lunar dates: pass --column \"lunar={header}\" to apply it, or \
                       --column \"other={header}\" if it does not concern the due date",
@@ -38,7 +38,7 @@ let cause = error.message();
 /// own cell, in the header of its column, or in a separate marker column. Records an error and returns `None` if the
 /// lunar date is invalid.
 pub fn read_as_solar_text(cells: &mut RowCells<'_>, lunar_columns: &LunarColumns, field: Field) -> Option<String> {
-    let date_text = cells.read_field_or_default(field);
+    let date_text = cells.read_field_or_import_default(field);
     // The prefix marks the date as lunar for the parser, or is empty.
     let (prefix, text) = match cells
         .columns
@@ -66,6 +66,6 @@ pub fn read_as_solar_text(cells: &mut RowCells<'_>, lunar_columns: &LunarColumns
             "달력에 없는 음력 날짜입니다. 그해에 그 윤달이 있는지, 그달이 29일로 끝나지는 않는지 확인하세요.",
         ),
     };
-    cells.reject(field, expected);
+    cells.record_unexpected_value(field, expected);
     None
 }

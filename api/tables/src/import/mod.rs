@@ -1,6 +1,6 @@
 //! The import of a spreadsheet, for the CLI and the console. It has three steps:
 //!
-//! 1. [`ImportTable`] reads the file with the user's [`Settings`], and returns an [`entry::RowReportEntry`] and a
+//! 1. [`ImportTable`] reads the file with the user's [`ImportSettings`], and returns an [`entry::RowReportEntry`] and a
 //!    request for each row.
 //! 2. The caller compares the requests with the cluster's data. Each caller has its own rules for that: only the
 //!    console restarts cancelled triggers, and only the CLI imports gifts.
@@ -21,5 +21,5 @@ mod table;
 mod time_column;
 pub mod triggers;
 
-pub use settings::{Settings, parse_date_order};
+pub use settings::{ImportSettings, parse_date_order};
 pub use table::{ImportTable, RowKind};

@@ -4,8 +4,8 @@
 use input::text::{fold_lookalikes_and_trim, normalize_single_line};
 
 use super::columns::{Column, Columns, Field};
-use super::settings::Settings;
-use crate::message::{Audience, Message};
+use super::settings::ImportSettings;
+use crate::message::{Audience, LocalizedMessage};
 use crate::spreadsheet::cell::{self, expand_scientific_notation, is_lossy_scientific_notation};
 use crate::spreadsheet::{Field as _, Row};
 use crate::text::truncate_to_width;
@@ -19,13 +19,13 @@ const DETAIL_CHARS_MAX: usize = 400;
 pub struct RowCells<'a> {
     pub columns: &'a Columns,
     pub(super) row: &'a Row,
-    settings: &'a Settings,
+    settings: &'a ImportSettings,
     /// The header and the first error of each column that has one.
     errors: Vec<(String, String)>,
 }
 
 impl<'a> RowCells<'a> {
-    pub fn new(columns: &'a Columns, row: &'a Row, settings: &'a Settings) -> Self {
+    pub fn new(columns: &'a Columns, row: &'a Row, settings: &'a ImportSettings) -> Self {
         RowCells { columns, row, settings, errors: Vec::new() }
     }
 
@@ -35,28 +35,28 @@ impl<'a> RowCells<'a> {
             self.errors.iter().map(|(column, error)| format!("{column}: {error}")).collect();
         let separator = if self.settings.audience == Audience::Korean { " / " } else { "; " };
         (!descriptions.is_empty())
-            .then(|| input::text::truncate(&descriptions.join(separator), DETAIL_CHARS_MAX).to_owned())
+            .then(|| input::text::truncate_to_code_points(&descriptions.join(separator), DETAIL_CHARS_MAX).to_owned())
     }
 
     /// Records an error in a column, unless it has one already.
-    pub fn record_error(&mut self, column: &str, error: &Message) {
-        let column = input::text::truncate(column, HEADER_CHARS_MAX);
+    pub fn record_error(&mut self, column: &str, error: &LocalizedMessage) {
+        let column = input::text::truncate_to_code_points(column, HEADER_CHARS_MAX);
         if self.errors.len() < ERRORS_MAX && !self.errors.iter().any(|(other, _)| other == column) {
             self.errors.push((column.to_owned(), error.text(self.settings.audience).to_owned()));
         }
     }
 
     /// Records that a field does not hold the expected value. In English, `expected` continues the word "expected".
-    pub fn reject(&mut self, field: Field, expected: Message) {
-        let text = self.read_field_or_default(field);
+    pub fn record_unexpected_value(&mut self, field: Field, expected: LocalizedMessage) {
+        let text = self.read_field_or_import_default(field);
         let name = self.columns.for_field(field).map_or(field.name(), |column| &column.header);
         self.record_error(name, &unexpected_value(&expected, text));
     }
 
     /// Rejects the field, unless `is_valid`.
-    pub fn reject_unless(&mut self, is_valid: bool, field: Field, expected: Message) {
+    pub fn record_unexpected_value_unless(&mut self, is_valid: bool, field: Field, expected: LocalizedMessage) {
         if !is_valid {
-            self.reject(field, expected);
+            self.record_unexpected_value(field, expected);
         }
     }
 
@@ -64,16 +64,16 @@ impl<'a> RowCells<'a> {
     /// the cell does not hold the value that its author meant, such as a long number that was rounded.
     pub fn read_column(&mut self, column: &Column) -> &'a str {
         let text = self.row.cell(column.index);
-        if let Some(defect) = cell::bad_value_error(text) {
+        if let Some(defect) = cell::corrupted_value_error(text) {
             self.record_error(&column.header, &defect);
         } else if is_lossy_scientific_notation(text) {
-            self.record_error(&column.header, &unexpected_value(&cell::expected_all_digits(), text));
+            self.record_error(&column.header, &unexpected_value(&cell::lost_digits_expectation(), text));
         }
         text
     }
 
     /// Returns the text of a field, or else its default from the settings.
-    pub fn read_field_or_default(&mut self, field: Field) -> &'a str {
+    pub fn read_field_or_import_default(&mut self, field: Field) -> &'a str {
         let cell_text =
             self.columns.for_field(field).map(|column| self.read_column(column)).filter(|text| !text.is_empty());
         cell_text.or_else(|| self.settings.defaults.get(&field).map(String::as_str)).unwrap_or_default()
@@ -82,22 +82,26 @@ impl<'a> RowCells<'a> {
     /// Reads an id or key of 1 to `length_max` printable ASCII characters.
     pub fn read_identifier(&mut self, field: Field, length_max: usize) -> String {
         let identifier =
-            expand_scientific_notation(&fold_lookalikes_and_trim(self.read_field_or_default(field))).into_owned();
+            expand_scientific_notation(&fold_lookalikes_and_trim(self.read_field_or_import_default(field)))
+                .into_owned();
         if !(1..=length_max).contains(&identifier.len()) || !identifier.bytes().all(|byte| byte.is_ascii_graphic()) {
             let expected = message!(
                 "1 to {length_max} ASCII characters without blanks",
                 "공백 없이 영문, 숫자, 기호로 1~{length_max}자를 입력하세요.",
             );
-            self.reject(field, expected);
+            self.record_unexpected_value(field, expected);
         }
-        input::text::truncate(&identifier, length_max + 1).to_owned()
+        input::text::truncate_to_code_points(&identifier, length_max + 1).to_owned()
     }
 
     /// Reads a text of at most `chars_max` characters, normalized by `normalize`.
     pub fn read_limited_text(&mut self, field: Field, chars_max: usize, normalize: fn(&str) -> String) -> String {
-        let text = normalize(self.read_field_or_default(field));
+        let text = normalize(self.read_field_or_import_default(field));
         if input::text::grapheme_count(&text) > chars_max {
-            self.reject(field, message!("at most {chars_max} characters", "{chars_max}자 이내로 입력하세요."));
+            self.record_unexpected_value(
+                field,
+                message!("at most {chars_max} characters", "{chars_max}자 이내로 입력하세요."),
+            );
         }
         text
     }
@@ -109,7 +113,7 @@ impl<'a> RowCells<'a> {
 
     /// Reads a phone number and returns it in E.164 form. An empty cell gives an empty text.
     pub fn read_phone(&mut self, field: Field) -> String {
-        let text = expand_scientific_notation(self.read_field_or_default(field));
+        let text = expand_scientific_notation(self.read_field_or_import_default(field));
         // +8210 begins a Korean mobile number, which has 8 more digits.
         let is_complete_number = |phone: &String| match phone.strip_prefix("+8210") {
             Some(rest) => rest.len() == 8,
@@ -120,7 +124,7 @@ impl<'a> RowCells<'a> {
             "a phone number such as 010-1234-5678 or +821012345678",
             "010-1234-5678 또는 +821012345678 형식의 전화번호를 입력하세요.",
         );
-        self.reject_unless(phone.is_some(), field, expected);
+        self.record_unexpected_value_unless(phone.is_some(), field, expected);
         phone.unwrap_or_default()
     }
 
@@ -131,16 +135,16 @@ impl<'a> RowCells<'a> {
             email.is_empty()
                 || has_host && email.bytes().all(|byte| byte.is_ascii_graphic() && !b"<>,;".contains(&byte))
         };
-        let email = input::contact::normalize_email(self.read_field_or_default(field)).filter(is_address);
+        let email = input::contact::normalize_email(self.read_field_or_import_default(field)).filter(is_address);
         let expected =
             message!("an address such as kim@example.com", "kim@example.com 형식의 이메일 주소를 입력하세요.");
-        self.reject_unless(email.is_some(), field, expected);
+        self.record_unexpected_value_unless(email.is_some(), field, expected);
         email.unwrap_or_default()
     }
 }
 
 /// Returns the error for a cell's text. `[expected]` inserts that message in the language of the surrounding text.
-fn unexpected_value(expected: &Message, text: &str) -> Message {
+fn unexpected_value(expected: &LocalizedMessage, text: &str) -> LocalizedMessage {
     match truncate_to_width(text, 40).as_str() {
         "" => message!([expected] "expected {expected}, got an empty cell", "값이 비어 있습니다. {expected}"),
         got => message!([expected] "expected {expected}, got {got:?}", "{expected} (입력값: {got:?})"),

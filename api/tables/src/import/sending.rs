@@ -1,6 +1,6 @@
 //! The loop that sends the rows of an import in batches, and records the result of each.
 
-use super::entry::{RowReportEntry, RowResult};
+use super::entry::{RowOutcomeAndNote, RowReportEntry};
 
 /// The calls that send rows: over the network for the CLI, and in process for the console.
 pub trait BatchSender {
@@ -12,14 +12,14 @@ pub trait BatchSender {
     fn send(&mut self, entries: &[RowReportEntry], batch: &[usize]) -> impl Future<Output = BatchResults<Self::Error>>;
 
     /// Returns the result of a row whose call failed.
-    fn handle_error(&mut self, error: &Self::Error) -> RowResult;
+    fn row_result_for_error(&mut self, error: &Self::Error) -> RowOutcomeAndNote;
 
     /// Returns whether the remaining rows would fail too, for example because the cluster does not answer.
     fn should_stop_import(error: &Self::Error) -> bool;
 }
 
 /// The outer error means that the batch could not begin. An inner error belongs to one row.
-pub type BatchResults<E> = Result<Vec<Result<RowResult, E>>, E>;
+pub type BatchResults<E> = Result<Vec<Result<RowOutcomeAndNote, E>>, E>;
 
 /// Sends the rows at these indexes. After a fatal error, it records the other results of that batch and returns the
 /// error. The entries of later batches stay as they are.
@@ -31,7 +31,8 @@ pub async fn send_rows<S: BatchSender>(
     for batch in indexes.chunks(S::BATCH_ROWS) {
         let results = sender.send(entries, batch).await?;
         for (index, result) in batch.iter().zip(&results) {
-            entries[*index].set_result(result.as_ref().map_or_else(|error| sender.handle_error(error), Clone::clone));
+            entries[*index]
+                .set_result(result.as_ref().map_or_else(|error| sender.row_result_for_error(error), Clone::clone));
         }
         if let Some(error) = results.into_iter().filter_map(Result::err).find(S::should_stop_import) {
             return Err(error);
@@ -46,9 +47,9 @@ mod tests {
     use std::task::{Context, Poll, Waker};
 
     use super::*;
-    use crate::import::entry::RowOutcome::{self, NotSent, Rejected, Scheduled, Unknown};
+    use crate::import::entry::RowOutcome::{self, EffectUnknown, NotSent, Rejected, Scheduled};
 
-    /// Has the outcome of each row. All but `Scheduled` are errors, and `Unknown` is fatal.
+    /// Has the outcome of each row. All but `Scheduled` are errors, and `EffectUnknown` is fatal.
     struct ScriptedSender([RowOutcome; 5]);
 
     impl BatchSender for ScriptedSender {
@@ -60,18 +61,18 @@ mod tests {
             Ok(batch.iter().map(|index| result(self.0[*index])).collect())
         }
 
-        fn handle_error(&mut self, error: &RowOutcome) -> RowResult {
+        fn row_result_for_error(&mut self, error: &RowOutcome) -> RowOutcomeAndNote {
             (*error, String::new())
         }
 
         fn should_stop_import(error: &RowOutcome) -> bool {
-            *error == Unknown
+            *error == EffectUnknown
         }
     }
 
     #[test]
     fn only_a_fatal_error_stops_the_import_and_its_batch_is_recorded() {
-        let mut sender = ScriptedSender([Rejected, Scheduled, Unknown, Scheduled, Scheduled]);
+        let mut sender = ScriptedSender([Rejected, Scheduled, EffectUnknown, Scheduled, Scheduled]);
         let entry = |row| RowReportEntry {
             row_number: row,
             id: String::new(),
@@ -82,7 +83,7 @@ mod tests {
         let mut entries = [2, 3, 4, 5, 6].map(entry);
         let mut context = Context::from_waker(Waker::noop());
         let result = pin!(send_rows(&mut sender, &mut entries, &[0, 1, 2, 3, 4])).poll(&mut context);
-        assert_eq!(result, Poll::Ready(Err(Unknown)));
-        assert_eq!(entries.map(|entry| entry.outcome), [Rejected, Scheduled, Unknown, Scheduled, NotSent]);
+        assert_eq!(result, Poll::Ready(Err(EffectUnknown)));
+        assert_eq!(entries.map(|entry| entry.outcome), [Rejected, Scheduled, EffectUnknown, Scheduled, NotSent]);
     }
 }

@@ -9,7 +9,7 @@ use super::columns::Field;
 use crate::message::Audience;
 use crate::spreadsheet::ReadOptions;
 
-pub struct Settings {
+pub struct ImportSettings {
     pub read_options: ReadOptions<Field>,
     /// The values of fields that a row leaves empty. It must have a value for [`Field::Zone`].
     pub defaults: BTreeMap<Field, String>,
@@ -23,7 +23,7 @@ pub struct Settings {
     pub audience: Audience,
 }
 
-impl Settings {
+impl ImportSettings {
     /// Returns the due time of rows that have none.
     pub(super) fn default_due(&self) -> Option<&str> {
         self.defaults.get(&Field::Due).map(String::as_str)

@@ -9,9 +9,9 @@ use super::columns::{Column, Columns, Field, MAPPING_ONLY_FIELDS, Table, unmappe
 use super::due::DueTime;
 use super::entry::{RowOutcome, RowReportEntry};
 use super::row_cells::RowCells;
-use super::settings::Settings;
+use super::settings::ImportSettings;
 use super::{date_parts, lunar, time_column};
-use crate::message::{Message, warning_with_list};
+use crate::message::{LocalizedMessage, warning_with_list};
 use crate::spreadsheet::{Field as _, LunarColumns, ReadOptions, Row, normalize_header};
 
 /// The kind of item that the rows describe: triggers or gifts.
@@ -29,7 +29,7 @@ pub trait RowKind {
     }
 
     /// Checks the table as a whole. Returns a warning if one is needed.
-    fn check_table(_: &ImportTable) -> Result<Option<Message>, Message> {
+    fn check_table(_: &ImportTable) -> Result<Option<LocalizedMessage>, LocalizedMessage> {
         Ok(None)
     }
 
@@ -44,12 +44,12 @@ pub struct ImportTable {
     pub detected_time_header: Option<String>,
     lunar_columns: LunarColumns,
     /// The warnings about columns that contradict a due time.
-    conflict_warnings: Vec<Message>,
+    conflict_warnings: Vec<LocalizedMessage>,
 }
 
 impl ImportTable {
     /// Reads a file, and finds the columns that make up the due time. The rows are checked later.
-    pub fn read(bytes: &[u8], settings: &Settings) -> Result<ImportTable, Message> {
+    pub fn read(bytes: &[u8], settings: &ImportSettings) -> Result<ImportTable, LocalizedMessage> {
         let ReadOptions { sheet, column_mappings: columns, ignored_headers: ignored } = &settings.read_options;
         // The mappings `lunar=HEADER` and `other=HEADER` may each name several columns. They are set aside as
         // `declared`, and applied after the table is read.
@@ -64,7 +64,7 @@ impl ImportTable {
             lunar_columns: LunarColumns::default(),
             conflict_warnings: Vec::new(),
         };
-        let lunar_indexes = import.apply_declarations(&declared)?;
+        let lunar_indexes = import.apply_lunar_and_other_mappings(&declared)?;
         import.check_layout(&read_options)?;
         import.detected_time_header = time_column::detect_and_assign(&mut import.table, settings)?;
         // A lone "time" column holds the date as well.
@@ -83,7 +83,7 @@ impl ImportTable {
     }
 
     /// Fails if a header is ambiguous, an explicitly mapped column or the id column is missing, or there are no rows.
-    fn check_layout(&self, read_options: &ReadOptions<Field>) -> Result<(), Message> {
+    fn check_layout(&self, read_options: &ReadOptions<Field>) -> Result<(), LocalizedMessage> {
         let columns = &self.table.columns;
         // A note in a header may name a time zone, as in "due (UTC)", so it must not be ignored silently.
         for field in [Field::Due, Field::TimeOfDay] {
@@ -122,7 +122,7 @@ impl ImportTable {
 
     /// Marks the columns of `--column other=HEADER` as plain data. Returns the indexes of the columns of `--column
     /// lunar=HEADER`, which say whether a date is lunar.
-    fn apply_declarations(&mut self, declared: &[(Field, String)]) -> Result<Vec<usize>, Message> {
+    fn apply_lunar_and_other_mappings(&mut self, declared: &[(Field, String)]) -> Result<Vec<usize>, LocalizedMessage> {
         let mut indexes_by_header = BTreeMap::<String, Vec<usize>>::new();
         for column in self.table.columns.all().iter().filter(|_| !declared.is_empty()) {
             indexes_by_header.entry(normalize_header(&column.header)).or_default().push(column.index);
@@ -133,10 +133,8 @@ impl ImportTable {
             let indexes = indexes_by_header.remove(&normalize_header(header)).unwrap_or_default();
             let is_unmapped = || unmapped_columns(&self.table).any(|column| indexes.first() == Some(&column.index));
             match field {
-                Field::NotPartOfDueDate if !indexes.is_empty() => {
-                    indexes
-                        .into_iter()
-                        .for_each(|index| self.table.columns.assign_field(index, Field::NotPartOfDueDate));
+                Field::OtherData if !indexes.is_empty() => {
+                    indexes.into_iter().for_each(|index| self.table.columns.assign_field(index, Field::OtherData));
                 }
                 Field::LunarMarker if is_unmapped() => lunar_indexes.extend(indexes),
                 _ => {
@@ -156,7 +154,7 @@ impl ImportTable {
     }
 
     /// Returns an error message that names the missing column and lists the existing ones.
-    pub fn missing_column_error(&self, expected: Message) -> Message {
+    pub fn missing_column_error(&self, expected: LocalizedMessage) -> LocalizedMessage {
         let missing = self.table.missing_column_error(expected);
         message!(
             [missing] cli: "{missing}. --column FIELD=HEADER names a column",
@@ -166,7 +164,7 @@ impl ImportTable {
     }
 
     /// Returns the warnings about rows and columns that may not be read as intended.
-    pub fn warnings<K: RowKind>(&self) -> Vec<Message> {
+    pub fn warnings<K: RowKind>(&self) -> Vec<LocalizedMessage> {
         let has_payload = K::builds_payload_from_columns(&self.table.columns);
         // The closure returns whether a column is used.
         let mut warnings = self.table.warning_messages(|column| {
@@ -209,13 +207,17 @@ impl ImportTable {
     pub fn entries_and_requests<K: RowKind>(
         &self,
         kind: &mut K,
-        settings: &Settings,
-    ) -> Result<(Vec<RowReportEntry>, Vec<K::Request>), Message> {
+        settings: &ImportSettings,
+    ) -> Result<(Vec<RowReportEntry>, Vec<K::Request>), LocalizedMessage> {
         Ok(self.read_rows(kind, settings)?.unzip())
     }
 
     /// Returns only the entries, for a caller that cannot keep all requests in memory.
-    pub fn check_rows<K: RowKind>(&self, kind: &mut K, settings: &Settings) -> Result<Vec<RowReportEntry>, Message> {
+    pub fn check_rows<K: RowKind>(
+        &self,
+        kind: &mut K,
+        settings: &ImportSettings,
+    ) -> Result<Vec<RowReportEntry>, LocalizedMessage> {
         Ok(self.read_rows(kind, settings)?.map(|(entry, _)| entry).collect())
     }
 
@@ -223,7 +225,7 @@ impl ImportTable {
     pub fn build_request<K: RowKind>(
         &self,
         kind: &mut K,
-        settings: &Settings,
+        settings: &ImportSettings,
         index: usize,
         entry: &RowReportEntry,
     ) -> K::Request {
@@ -232,7 +234,7 @@ impl ImportTable {
     }
 
     /// Fails unless the due time and each required field have a column or a default.
-    fn check_required_fields<K: RowKind>(&self, settings: &Settings) -> Result<(), Message> {
+    fn check_required_fields<K: RowKind>(&self, settings: &ImportSettings) -> Result<(), LocalizedMessage> {
         let defaults = &settings.defaults;
         let is_given = |field: Field| self.table.columns.for_field(field).is_some() || defaults.contains_key(&field);
         if !is_given(Field::Due) && !is_given(Field::TimeOfDay) {
@@ -267,8 +269,8 @@ impl ImportTable {
     fn read_rows<K: RowKind>(
         &self,
         kind: &mut K,
-        settings: &Settings,
-    ) -> Result<impl Iterator<Item = (RowReportEntry, K::Request)>, Message> {
+        settings: &ImportSettings,
+    ) -> Result<impl Iterator<Item = (RowReportEntry, K::Request)>, LocalizedMessage> {
         self.check_required_fields::<K>(settings)?;
         K::check_table(self)?;
         let mut rows_by_id = BTreeMap::new();
@@ -280,13 +282,13 @@ impl ImportTable {
             if first_row != row.number {
                 let expected =
                     message!("another id than that of row {first_row}", "{first_row}행과 겹치지 않는 ID를 입력하세요.");
-                cells.reject(Field::Id, expected);
+                cells.record_unexpected_value(Field::Id, expected);
             }
             let due = DueTime::read(&mut cells, &self.lunar_columns, settings);
             let request = kind.build_request(&mut cells, &id, due.as_ref());
             let defect = self.table.row_structure_error(row).map(|defect| defect.text(settings.audience).to_owned());
             let errors = defect.or(cells.into_error_text());
-            let outcome = if errors.is_some() { RowOutcome::Invalid } else { RowOutcome::Ready };
+            let outcome = if errors.is_some() { RowOutcome::Invalid } else { RowOutcome::ReadyToSend };
             (RowReportEntry { row_number: row.number, id, due, outcome, detail: errors.unwrap_or_default() }, request)
         };
         Ok(self.table.rows.iter().map(read_row))

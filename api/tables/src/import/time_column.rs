@@ -8,10 +8,10 @@
 
 use jiff::SignedDuration;
 
-use super::columns::{Column, Field, Table, advice_to_map_as_other, unmapped_columns};
+use super::columns::{Column, Field, Table, advice_to_treat_as_data, unmapped_columns};
 use super::date_parts::check_time_zone_columns;
-use super::settings::Settings;
-use crate::message::Message;
+use super::settings::ImportSettings;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::{Row, cell, normalize_header};
 
 /// Headers that mean the time of sending if the dates have none. Otherwise they are ordinary columns.
@@ -23,7 +23,7 @@ const AM_PM_HEADERS: [&str; 3] = ["오전", "오후", "ampm"];
 const NOON: SignedDuration = SignedDuration::from_hours(12);
 
 /// Gives the field `time` to a column that clearly holds it, and returns its header. Fails if that is unclear.
-pub fn detect_and_assign(table: &mut Table, settings: &Settings) -> Result<Option<String>, Message> {
+pub fn detect_and_assign(table: &mut Table, settings: &ImportSettings) -> Result<Option<String>, LocalizedMessage> {
     let index = |field| table.columns.for_field(field).map(|column| column.index);
     let (date_index, time_index) = match (index(Field::Due), index(Field::TimeOfDay)) {
         // A lone "time" column holds the date as well.
@@ -49,8 +49,8 @@ pub fn detect_and_assign(table: &mut Table, settings: &Settings) -> Result<Optio
 pub fn check_conflicting_time_columns(
     table: &Table,
     date_field: Field,
-    settings: &Settings,
-) -> Result<Vec<Message>, Message> {
+    settings: &ImportSettings,
+) -> Result<Vec<LocalizedMessage>, LocalizedMessage> {
     let index = |field| table.columns.for_field(field).map(|column| column.index);
     let dates = DateSource { column: index(date_field), settings };
     let time_index = index(Field::TimeOfDay).filter(|_| date_field != Field::TimeOfDay);
@@ -65,14 +65,14 @@ pub fn check_conflicting_time_columns(
     };
     match conflicts(&other_rows).next() {
         Some(error) => Err(error),
-        None => Ok(conflicts(&rows_with_time).map(Message::escape_controls).collect()),
+        None => Ok(conflicts(&rows_with_time).map(LocalizedMessage::escape_controls).collect()),
     }
 }
 
 /// The dates of the rows, from their column or else from the import's default due time.
 struct DateSource<'a> {
     column: Option<usize>,
-    settings: &'a Settings,
+    settings: &'a ImportSettings,
 }
 
 impl DateSource<'_> {
@@ -96,7 +96,7 @@ impl DateSource<'_> {
 }
 
 /// Returns the column that holds the time of day.
-fn find_time_column<'a>(table: &'a Table, dates: &DateSource<'_>) -> Result<Option<&'a Column>, Message> {
+fn find_time_column<'a>(table: &'a Table, dates: &DateSource<'_>) -> Result<Option<&'a Column>, LocalizedMessage> {
     let rows: Vec<&Row> = table.rows.iter().filter(|row| table.row_structure_error(row).is_none()).collect();
     let rows_without_time: Vec<&Row> = rows.iter().copied().filter(|row| dates.lacks_time(row)).collect();
     // A header that is merged over the date and the time leaves the second column without one.
@@ -127,7 +127,7 @@ fn find_time_column<'a>(table: &'a Table, dates: &DateSource<'_>) -> Result<Opti
             let text = row.cell(column.index);
             let fix = match cell::parse_time_of_day(text) {
                 None => message!("write times such as 18:30 and ", "값을 18:30 형식으로 고치고 "),
-                Some(_) => Message::for_all_audiences(""),
+                Some(_) => LocalizedMessage::untranslated(""),
             };
             // `[fix]` lists the nested messages. The texts are for the CLI, and for the console in English and Korean.
             return Err(message!(
@@ -170,7 +170,7 @@ fn check_am_pm_and_minutes(
     rows: &[&Row],
     dates: &DateSource<'_>,
     time_index: Option<usize>,
-) -> Result<(), Message> {
+) -> Result<(), LocalizedMessage> {
     let time_of =
         |row: &Row| time_index.and_then(|index| cell::parse_time_of_day(row.cell(index))).or_else(|| dates.time(row));
     for column in unmapped_columns(table) {
@@ -209,7 +209,7 @@ fn check_am_pm_and_minutes(
             let header = &column.header;
             let text = row.cell(column.index);
             // Mapping a column as `other` declares that it does not concern the due date.
-            let alternative = advice_to_map_as_other(header);
+            let alternative = advice_to_treat_as_data(header);
             return Err(message!(
                 [problem, alternative]
                 "the time in row {number} {problem}, but {header:?} holds {text:?}: write times such as 18:30, \

@@ -13,7 +13,7 @@ use super::columns::{Column, Columns, Field};
 use super::due::DueTime;
 use super::row_cells::RowCells;
 use super::table::{ImportTable, RowKind};
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::{Field as _, normalize_header};
 
 const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
@@ -45,7 +45,7 @@ impl RowKind for TriggerImport {
 
     /// Each new name creates a topic, so a wrong column could use up all topics of the namespace. `Ok(Some(_))` is a
     /// warning.
-    fn check_table(ImportTable { table, .. }: &ImportTable) -> Result<Option<Message>, Message> {
+    fn check_table(ImportTable { table, .. }: &ImportTable) -> Result<Option<LocalizedMessage>, LocalizedMessage> {
         let Some(column) = table.columns.for_field(Field::Topic) else { return Ok(None) };
         let mut rows_by_topic = BTreeMap::<&str, usize>::new();
         for topic in table.rows.iter().map(|row| row.cell(column.index)).filter(|topic| !topic.is_empty()) {
@@ -90,7 +90,7 @@ impl RowKind for TriggerImport {
     }
 
     fn build_request(&mut self, cells: &mut RowCells<'_>, id: &str, due: Option<&DueTime>) -> ScheduleRequest {
-        cells.reject_unless(
+        cells.record_unexpected_value_unless(
             id.len() <= 128 && !id.starts_with("bosingak."),
             Field::Id,
             message!(
@@ -98,20 +98,24 @@ impl RowKind for TriggerImport {
                 "ID는 접두사를 포함해 128자 이내여야 하고 bosingak.으로 시작할 수 없습니다.",
             ),
         );
-        let topic = fold_lookalikes_and_trim(cells.read_field_or_default(Field::Topic));
+        let topic = fold_lookalikes_and_trim(cells.read_field_or_import_default(Field::Topic));
         let has_valid_characters = topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
         let expected = message!(
             cli: "1 to 64 characters of [A-Za-z0-9._-]",
             "1 to 64 letters, digits, dots, hyphens or underscores",
             "토픽은 영문, 숫자, 마침표, 하이픈, 밑줄로 1~64자를 입력하세요.",
         );
-        cells.reject_unless(has_valid_characters && (1..=64).contains(&topic.len()), Field::Topic, expected);
+        cells.record_unexpected_value_unless(
+            has_valid_characters && (1..=64).contains(&topic.len()),
+            Field::Topic,
+            expected,
+        );
         let payload = match cells.columns.for_field(Field::Payload) {
-            Some(_) => normalize_multiline(cells.read_field_or_default(Field::Payload)),
+            Some(_) => normalize_multiline(cells.read_field_or_import_default(Field::Payload)),
             None => json_payload(cells),
         };
         let expected = message!("at most 64 KiB", "페이로드는 64 KiB 이내여야 합니다.");
-        cells.reject_unless(payload.len() <= PAYLOAD_BYTES_MAX, Field::Payload, expected);
+        cells.record_unexpected_value_unless(payload.len() <= PAYLOAD_BYTES_MAX, Field::Payload, expected);
         // `due.local` is `None` for a time with a UTC offset.
         let when = due.map(|due| due.local.clone().map_or_else(|| when::When::At(due.to_proto()), when::When::Local));
         let id = id.to_owned();
@@ -123,7 +127,11 @@ impl RowKind for TriggerImport {
 
 impl TriggerImport {
     /// Names the first difference between a request and the trigger that has its id.
-    pub fn first_differing_field(stored: &Trigger, request: &ScheduleRequest, due: &DueTime) -> Option<Message> {
+    pub fn first_differing_field(
+        stored: &Trigger,
+        request: &ScheduleRequest,
+        due: &DueTime,
+    ) -> Option<LocalizedMessage> {
         // A trigger whose requested time was in the past is due at its creation, and `requested_due` has the past time.
         // A trigger that has ended keeps neither `requested_due` nor its payload.
         let has_ended =
@@ -145,7 +153,7 @@ impl TriggerImport {
     }
 
     /// Returns an error if a new trigger cannot be due at this distance from now. It is negative for the past.
-    pub fn due_range_error(&self, until_due: SignedDuration) -> Option<Message> {
+    pub fn due_range_error(&self, until_due: SignedDuration) -> Option<LocalizedMessage> {
         if until_due.is_negative() && !self.allow_past {
             Some(message!(
                 cli: "the time has passed; with --allow-past it fires at once",
@@ -165,16 +173,16 @@ fn json_payload(cells: &mut RowCells<'_>) -> String {
     let mut object = BTreeMap::new();
     for column in cells.columns.all().iter().filter(|column| !TriggerImport::is_request_column(column)) {
         let value = match column.field {
-            Some(field @ (Field::Phone | Field::SenderPhone)) => cells.read_phone(field),
-            Some(field @ (Field::Email | Field::SenderEmail)) => cells.read_email(field),
-            Some(field @ (Field::Name | Field::SenderName)) => {
-                normalize_single_line(cells.read_field_or_default(field))
+            Some(field @ (Field::RecipientPhone | Field::SenderPhone)) => cells.read_phone(field),
+            Some(field @ (Field::RecipientEmail | Field::SenderEmail)) => cells.read_email(field),
+            Some(field @ (Field::RecipientName | Field::SenderName)) => {
+                normalize_single_line(cells.read_field_or_import_default(field))
             }
             _ => normalize_multiline(cells.read_column(column)),
         };
         let name = column
             .field
-            .filter(|field| *field != Field::NotPartOfDueDate)
+            .filter(|field| *field != Field::OtherData)
             .map_or(column.header.as_str(), |field| field.name());
         if value.is_empty() {
             continue;

@@ -6,7 +6,7 @@
 
 use std::cell::Cell;
 
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 
 /// The size limit that callers apply to a file.
 pub const FILE_MIB_MAX: u64 = 32;
@@ -21,7 +21,7 @@ pub struct FileReadBudget {
     memory_mib_max: usize,
     memory_bytes: Cell<usize>,
     unpacked_bytes: Cell<usize>,
-    work: Cell<usize>,
+    cpu_work: Cell<usize>,
 }
 
 impl FileReadBudget {
@@ -34,12 +34,12 @@ impl FileReadBudget {
             memory_mib_max: mib,
             memory_bytes: Cell::new(0),
             unpacked_bytes: Cell::new(0),
-            work: Cell::new(0),
+            cpu_work: Cell::new(0),
         }
     }
 
     /// Counts memory that stays in use until it is released, or until the file has been read.
-    pub fn charge_memory(&self, bytes: usize) -> Result<(), Message> {
+    pub fn charge_memory(&self, bytes: usize) -> Result<(), LocalizedMessage> {
         let mib = self.memory_mib_max;
         add_within_limit(&self.memory_bytes, bytes, mib).ok_or_else(|| {
             message!(
@@ -54,19 +54,19 @@ impl FileReadBudget {
     }
 
     /// Counts the uncompressed bytes that are parsed. Bytes that are read twice count twice.
-    pub fn charge_unpacked_bytes(&self, bytes: usize) -> Result<(), Message> {
+    pub fn charge_unpacked_bytes(&self, bytes: usize) -> Result<(), LocalizedMessage> {
         add_within_limit(&self.unpacked_bytes, bytes, 2 * self.memory_mib_max).ok_or_else(|| self.too_large_unpacked())
     }
 
     /// Fails if an archive declares more bytes than may be unpacked.
-    pub fn check_declared_unpacked_size(&self, bytes: u128) -> Result<(), Message> {
+    pub fn check_declared_unpacked_size(&self, bytes: u128) -> Result<(), LocalizedMessage> {
         if bytes > (2 * self.memory_mib_max as u128) << 20 { Err(self.too_large_unpacked()) } else { Ok(()) }
     }
 
     /// Counts work that the unpacked size does not limit, such as repeating a cell. The unit is one byte of a cell.
-    pub fn charge_cpu_work(&self, work: usize) -> Result<(), Message> {
+    pub fn charge_cpu_work(&self, work: usize) -> Result<(), LocalizedMessage> {
         let mib = 3 * self.memory_mib_max;
-        add_within_limit(&self.work, work, mib).ok_or_else(|| {
+        add_within_limit(&self.cpu_work, work, mib).ok_or_else(|| {
             message!(
                 "expected at most {mib} MiB of work on repeated, merged and labelled cells in all sheets: copy the \
                  table to a new file, or split it",
@@ -76,7 +76,7 @@ impl FileReadBudget {
     }
 
     /// Fails if the cells of a sheet are too large. A shared text counts once for each cell that uses it.
-    pub fn check_sheet_size(&self, bytes: usize) -> Result<(), Message> {
+    pub fn check_sheet_size(&self, bytes: usize) -> Result<(), LocalizedMessage> {
         let mib = self.memory_mib_max;
         if bytes > mib << 20 {
             return Err(message!(
@@ -88,7 +88,7 @@ impl FileReadBudget {
     }
 
     /// Fails if a workbook has too many styles. Excel allows 65,490.
-    pub fn check_style_count(&self, count: usize) -> Result<(), Message> {
+    pub fn check_style_count(&self, count: usize) -> Result<(), LocalizedMessage> {
         let count_max = 2_000 * self.memory_mib_max;
         if count > count_max {
             return Err(message!(
@@ -100,11 +100,11 @@ impl FileReadBudget {
     }
 
     /// Fails if the limit on unpacking or on work is exceeded. Unlike memory, neither is released with a sheet.
-    pub fn check_work_left(&self) -> Result<(), Message> {
+    pub fn check_unpack_and_cpu_limits(&self) -> Result<(), LocalizedMessage> {
         self.charge_unpacked_bytes(0).and_then(|()| self.charge_cpu_work(0))
     }
 
-    fn too_large_unpacked(&self) -> Message {
+    fn too_large_unpacked(&self) -> LocalizedMessage {
         let mib = 2 * self.memory_mib_max;
         message!(
             "expected at most {mib} MiB when unpacked: split the file",
@@ -120,7 +120,7 @@ fn add_within_limit(counter: &Cell<usize>, amount: usize, mib_max: usize) -> Opt
 }
 
 /// Fails if `what`, such as "a row", is larger than [`BUFFERED_ITEM_BYTES_MAX`].
-pub fn check_buffered_item_size(bytes: usize, what: &str) -> Result<(), Message> {
+pub fn check_buffered_item_size(bytes: usize, what: &str) -> Result<(), LocalizedMessage> {
     if bytes > BUFFERED_ITEM_BYTES_MAX {
         let mib = BUFFERED_ITEM_BYTES_MAX >> 20;
         return Err(message!(

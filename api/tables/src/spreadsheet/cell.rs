@@ -7,7 +7,7 @@ use input::text::fold_lookalikes_and_trim;
 use jiff::SignedDuration;
 use jiff::civil::Date;
 
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 
 /// The placeholder for a formula that was saved without its result.
 pub(super) const UNCALCULATED_FORMULA_TEXT: &str = "#NOT-CALCULATED";
@@ -32,7 +32,7 @@ pub(super) fn is_digits(text: &str) -> bool {
 }
 
 /// Returns the reason if a cell holds something else than the value that its author meant.
-pub fn bad_value_error(text: &str) -> Option<Message> {
+pub fn corrupted_value_error(text: &str) -> Option<LocalizedMessage> {
     // `#####` is a value that was too wide for its column, and `Err:5NN` is an error of LibreOffice.
     let is_error = ERRORS.contains(&text)
         || text.len() >= 5 && text.bytes().all(|byte| byte == b'#')
@@ -58,7 +58,7 @@ pub fn bad_value_error(text: &str) -> Option<Message> {
 }
 
 /// Returns the "expected …" part of the error for a number that [`is_lossy_scientific_notation`].
-pub(crate) fn expected_all_digits() -> Message {
+pub(crate) fn lost_digits_expectation() -> LocalizedMessage {
     message!(
         "all digits (the spreadsheet rounded them: format the column as text)",
         "스프레드시트가 숫자를 반올림해 뒷자리가 사라졌습니다. 열 서식을 텍스트로 바꾸고 다시 입력하세요.",

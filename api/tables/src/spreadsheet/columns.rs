@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::row::Row;
 use super::sheet::{HEADER_SEARCH_ROWS, column_letters};
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 
 /// The meaning of a column. Each kind of table has an enum of its fields.
 pub trait Field: Copy + Ord + 'static {
@@ -75,7 +75,7 @@ impl<F: Field> FieldsByHeader<F> {
             .map(count_fields)
             .enumerate()
             .rev()
-            .max_by_key(|(_, count_fields)| *count_fields)
+            .max_by_key(|(_, field_count)| *field_count)
             .unwrap_or_default()
     }
 }
@@ -100,7 +100,7 @@ impl<F: Field> Columns<F> {
         rows: &[Row],
         width: usize,
         read_options: &ReadOptions<F>,
-    ) -> Result<Self, Message> {
+    ) -> Result<Self, LocalizedMessage> {
         let fields_by_header = FieldsByHeader::new(&read_options.column_mappings);
         let headerless_columns: BTreeSet<usize> =
             rows.iter().flat_map(Row::filled_columns).fold(BTreeSet::new(), |mut indexes, index| {
@@ -139,7 +139,7 @@ impl<F: Field> Columns<F> {
     }
 
     /// Leaves each field with one column. Fails if two columns are equally good and differ.
-    fn resolve_duplicates(&mut self, rows: &[Row]) -> Result<(), Message> {
+    fn resolve_duplicates(&mut self, rows: &[Row]) -> Result<(), LocalizedMessage> {
         let exactly_named: BTreeSet<F> =
             self.0.iter().filter(|column| !column.has_bracketed_note).filter_map(|other| other.field).collect();
         let mut kept: Vec<Column<F>> = Vec::new();

@@ -67,7 +67,7 @@ fn read(input: &[u8]) -> bool {
         assert!(row.filled_cells().all(|cell| cell == cell.trim()), "{row:?}");
     }
     // The closure declares every column unused.
-    assert!(table.warnings(|_| false).iter().all(|warning| !warning.contains(char::is_control)));
+    assert!(table.warnings_given_used_columns(|_| false).iter().all(|warning| !warning.contains(char::is_control)));
     let _ = table.parse_rows(|row| row.text(Column::Id).and(row.text(Column::Due)).map(drop));
     true
 }

@@ -21,7 +21,7 @@ pub struct Row {
     /// Whether the row is hidden or filtered out.
     pub(super) is_hidden: bool,
     /// The columns whose text comes from a merged cell that starts in an earlier row.
-    pub(super) merged_columns: Vec<usize>,
+    pub(super) columns_merged_from_above: Vec<usize>,
     width: u16,
     /// The cells that are not empty, from left to right.
     cells: Vec<Cell>,
@@ -37,7 +37,7 @@ struct Cell {
     column: u16,
     is_shared: bool,
     /// The offset in the row's text, or the number of a shared text.
-    start: u32,
+    offset_or_shared_number: u32,
     length: u32,
 }
 
@@ -91,7 +91,7 @@ impl Row {
     pub(super) fn allocated_bytes(&self) -> usize {
         self.inline_texts.capacity()
             + self.cells.capacity() * CELL_OVERHEAD_BYTES
-            + self.merged_columns.capacity() * size_of::<usize>()
+            + self.columns_merged_from_above.capacity() * size_of::<usize>()
     }
 
     pub(super) fn content(&self, column_index: usize) -> CellContent<'_> {
@@ -113,7 +113,7 @@ impl Row {
                 (true, number)
             }
         };
-        let cell = Cell { column, is_shared, start, length: length as u32 };
+        let cell = Cell { column, is_shared, offset_or_shared_number: start, length: length as u32 };
         match (self.find(usize::from(column)), length) {
             (Ok(position), 0) => _ = self.cells.remove(position),
             (Ok(position), _) => self.cells[position] = cell,
@@ -129,12 +129,12 @@ impl Row {
         }
         self.cells.reserve_exact(1);
         self.set(column, content);
-        if !self.merged_columns.contains(&usize::from(column)) {
-            self.merged_columns.push(usize::from(column));
+        if !self.columns_merged_from_above.contains(&usize::from(column)) {
+            self.columns_merged_from_above.push(usize::from(column));
         }
     }
 
-    pub(super) fn shrink(&mut self) {
+    pub(super) fn shrink_to_fit(&mut self) {
         self.inline_texts.shrink_to_fit();
         self.cells.shrink_to_fit();
     }
@@ -151,8 +151,10 @@ impl Row {
 
     fn content_of(&self, cell: &Cell) -> CellContent<'_> {
         match &self.shared_texts {
-            Some(texts) if cell.is_shared => CellContent::Shared(texts, cell.start),
-            _ => CellContent::Inline(&self.inline_texts[cell.start as usize..][..cell.length as usize]),
+            Some(texts) if cell.is_shared => CellContent::Shared(texts, cell.offset_or_shared_number),
+            _ => {
+                CellContent::Inline(&self.inline_texts[cell.offset_or_shared_number as usize..][..cell.length as usize])
+            }
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::budget::FileReadBudget;
 use super::row::trim_or_empty_if_invisible;
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 
 /// Small blocks keep the memory close to the size of the texts. One buffer would double when it grows.
 const BLOCK_BYTES: usize = 64 << 10;
@@ -24,7 +24,7 @@ struct Block {
 
 impl SharedTexts {
     /// Adds the text with the next number. Fails with a message for the user if the file's memory budget is used up.
-    pub fn push(&mut self, text: &str, budget: &FileReadBudget) -> Result<(), Message> {
+    pub fn push(&mut self, text: &str, budget: &FileReadBudget) -> Result<(), LocalizedMessage> {
         let text = trim_or_empty_if_invisible(text);
         budget.charge_memory(text.len() + size_of::<u32>())?;
         let has_room = |block: &&mut Block| block.text.len() + size_of_val(&block.ends[..]) + text.len() < BLOCK_BYTES;

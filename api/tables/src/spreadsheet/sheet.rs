@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::budget::{FileReadBudget, check_buffered_item_size};
 use super::row::{CELL_OVERHEAD_BYTES, CellContent, Row, trim_or_empty_if_invisible};
 use super::shared_texts::SharedTexts;
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 
 /// The number of non-empty rows that are searched for the header.
 pub const HEADER_SEARCH_ROWS: usize = 50;
@@ -35,9 +35,9 @@ pub struct Sheet<'a> {
     pub rows: Vec<Row>,
     /// Whether the rows that start from now on are hidden or filtered out.
     pub are_new_rows_hidden: bool,
-    pub warnings: Vec<Message>,
+    pub warnings: Vec<LocalizedMessage>,
     /// The reason why only a part of the sheet was read. It matters only if this sheet is the chosen one.
-    pub error: Option<Message>,
+    pub error: Option<LocalizedMessage>,
     pub budget: &'a FileReadBudget,
     /// Scores the first [`HEADER_SEARCH_ROWS`] rows. If the score is 0, the rest of the sheet is not read.
     score_header: HeaderScorer<'a>,
@@ -71,7 +71,7 @@ impl<'a> Sheet<'a> {
     }
 
     /// Adds a cell. Rows must arrive from top to bottom.
-    pub fn put_cell(&mut self, row: u32, column: u32, text: &str) -> Result<(), Message> {
+    pub fn put_cell(&mut self, row: u32, column: u32, text: &str) -> Result<(), LocalizedMessage> {
         self.put_content(row, column, CellContent::Inline(trim_or_empty_if_invisible(text)))
     }
 
@@ -82,12 +82,12 @@ impl<'a> Sheet<'a> {
         column: u32,
         texts: &Arc<SharedTexts>,
         number: u32,
-    ) -> Result<(), Message> {
+    ) -> Result<(), LocalizedMessage> {
         self.put_content(row, column, CellContent::Shared(texts, number))
     }
 
     /// Adds a whole row.
-    pub fn push_row(&mut self, row: Row) -> Result<(), Message> {
+    pub fn push_row(&mut self, row: Row) -> Result<(), LocalizedMessage> {
         if self.rows.len() == HEADER_SEARCH_ROWS && (self.score_header)(&self.rows) == 0 {
             return Err(message!("only the first rows of this sheet were read", "이 시트는 앞부분만 읽었습니다."));
         }
@@ -97,14 +97,14 @@ impl<'a> Sheet<'a> {
         self.charge_cell_bytes(row.text_bytes() + row.filled_columns().count() * CELL_OVERHEAD_BYTES)?;
         self.charge_memory(row.allocated_bytes())?;
         if let Some(last) = self.rows.len().checked_sub(1) {
-            self.update_row(last, Row::shrink)?;
+            self.update_row(last, Row::shrink_to_fit)?;
         }
         self.rows.push(row);
         Ok(())
     }
 
     /// Copies a row to the following ones, before the row `end`. An empty row costs nothing.
-    pub fn repeat_row(&mut self, row: u32, end: u32) -> Result<(), Message> {
+    pub fn repeat_row_until(&mut self, row: u32, end: u32) -> Result<(), LocalizedMessage> {
         for next in row.saturating_add(1)..end {
             let Some(last) = self.rows.last().filter(|last| last.number == next) else { break };
             let mut copy = last.clone();
@@ -115,7 +115,7 @@ impl<'a> Sheet<'a> {
     }
 
     /// Records a cell that is merged with the rows below it, up to `last_row`.
-    pub fn record_merged_area(&mut self, (row, column): (u32, u32), last_row: u32) -> Result<(), Message> {
+    pub fn record_vertical_merge(&mut self, (row, column): (u32, u32), last_row: u32) -> Result<(), LocalizedMessage> {
         if last_row > row {
             self.charge_memory(AREA_BYTES)?;
             self.merged_areas.push(MergedArea { row, column, last_row });
@@ -124,7 +124,7 @@ impl<'a> Sheet<'a> {
     }
 
     /// Copies the value of each merged cell to its other rows. Empty rows stay empty.
-    pub fn fill_merged_cells(&mut self) -> Result<(), Message> {
+    pub fn fill_merged_cells(&mut self) -> Result<(), LocalizedMessage> {
         for MergedArea { row, column, last_row } in std::mem::take(&mut self.merged_areas) {
             let Ok(first) = self.rows.binary_search_by_key(&row, |row| row.number - 1) else { continue };
             let end = self.rows.partition_point(|row| row.number - 1 <= last_row);
@@ -135,7 +135,7 @@ impl<'a> Sheet<'a> {
             let content = source.content(column as usize);
             let filled = (first + 1..end).try_for_each(|row_index| {
                 // `set_merged` searches the row's list of merged columns, so charge for that search too.
-                self.budget.charge_cpu_work(self.rows[row_index].merged_columns.len() / 4)?;
+                self.budget.charge_cpu_work(self.rows[row_index].columns_merged_from_above.len() / 4)?;
                 self.charge_cell(row_index, content)?;
                 self.update_row(row_index, |row| row.set_merged(column as u16, content))
             });
@@ -145,7 +145,7 @@ impl<'a> Sheet<'a> {
         Ok(())
     }
 
-    fn put_content(&mut self, row: u32, column: u32, content: CellContent<'_>) -> Result<(), Message> {
+    fn put_content(&mut self, row: u32, column: u32, content: CellContent<'_>) -> Result<(), LocalizedMessage> {
         if content.text().is_empty() {
             return Ok(());
         }
@@ -168,7 +168,7 @@ impl<'a> Sheet<'a> {
     }
 
     /// Counts a cell that is about to be set in a row.
-    fn charge_cell(&mut self, row_index: usize, content: CellContent<'_>) -> Result<(), Message> {
+    fn charge_cell(&mut self, row_index: usize, content: CellContent<'_>) -> Result<(), LocalizedMessage> {
         let row = &self.rows[row_index];
         let length = content.text().len();
         check_buffered_item_size(row.text_bytes() + length, "a row")
@@ -176,14 +176,14 @@ impl<'a> Sheet<'a> {
         self.charge_cell_bytes(length + CELL_OVERHEAD_BYTES)
     }
 
-    fn charge_cell_bytes(&mut self, bytes: usize) -> Result<(), Message> {
+    fn charge_cell_bytes(&mut self, bytes: usize) -> Result<(), LocalizedMessage> {
         self.total_cell_bytes += bytes;
         self.budget.check_sheet_size(self.total_cell_bytes)?;
         self.budget.charge_cpu_work(bytes)
     }
 
     /// Changes a row, and counts the difference in its memory.
-    fn update_row(&mut self, row_index: usize, change: impl FnOnce(&mut Row)) -> Result<(), Message> {
+    fn update_row(&mut self, row_index: usize, change: impl FnOnce(&mut Row)) -> Result<(), LocalizedMessage> {
         let before = self.rows[row_index].allocated_bytes();
         change(&mut self.rows[row_index]);
         self.charged_memory_bytes -= before;
@@ -191,7 +191,7 @@ impl<'a> Sheet<'a> {
         self.charge_memory(self.rows[row_index].allocated_bytes())
     }
 
-    fn charge_memory(&mut self, bytes: usize) -> Result<(), Message> {
+    fn charge_memory(&mut self, bytes: usize) -> Result<(), LocalizedMessage> {
         self.charged_memory_bytes += bytes;
         self.budget.charge_memory(bytes)
     }
@@ -203,7 +203,7 @@ impl Drop for Sheet<'_> {
     }
 }
 
-pub fn too_many_rows(rows_max: usize) -> Message {
+pub fn too_many_rows(rows_max: usize) -> LocalizedMessage {
     message!("expected at most {rows_max} rows: split the file", "행이 {rows_max}개를 넘습니다. 파일을 나누세요.")
 }
 

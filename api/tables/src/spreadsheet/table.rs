@@ -10,7 +10,7 @@ use super::formats;
 use super::row::Row;
 use super::sheet::{COLUMNS_MAX, too_many_rows};
 use super::totals;
-use crate::message::{Audience, Message, warning_with_list};
+use crate::message::{Audience, LocalizedMessage, warning_with_list};
 use crate::text::truncate_to_width;
 
 pub struct Table<F> {
@@ -24,12 +24,12 @@ pub struct Table<F> {
     width: usize,
     is_csv: bool,
     uses_1904_epoch: bool,
-    warnings: Vec<Message>,
+    warnings: Vec<LocalizedMessage>,
 }
 
 impl<F: Field> Table<F> {
     /// Reads the content of a file. The format is detected from it.
-    pub fn from_bytes(bytes: &[u8], read_options: &ReadOptions<F>) -> Result<Self, Message> {
+    pub fn from_bytes(bytes: &[u8], read_options: &ReadOptions<F>) -> Result<Self, LocalizedMessage> {
         Self::from_bytes_with_budget(bytes, read_options, &FileReadBudget::for_file(bytes))
     }
 
@@ -37,7 +37,7 @@ impl<F: Field> Table<F> {
         bytes: &[u8],
         read_options: &ReadOptions<F>,
         budget: &FileReadBudget,
-    ) -> Result<Self, Message> {
+    ) -> Result<Self, LocalizedMessage> {
         let fields_by_header = FieldsByHeader::new(&read_options.column_mappings);
         let count_known_headers = |rows: &[Row]| fields_by_header.header_index_and_field_count(rows).1;
         let mut sheet = formats::read(bytes, read_options.sheet.as_deref(), F::ROWS_MAX, &count_known_headers, budget)?;
@@ -93,23 +93,23 @@ impl<F: Field> Table<F> {
     }
 
     /// Returns the warnings that the caller must show. `is_used` returns whether the caller reads a column.
-    pub fn warnings(&self, is_used: impl Fn(&Column<F>) -> bool) -> Vec<String> {
+    pub fn warnings_given_used_columns(&self, is_used: impl Fn(&Column<F>) -> bool) -> Vec<String> {
         self.warning_messages(is_used).into_iter().map(String::from).collect()
     }
 
-    pub(crate) fn warning_messages(&self, is_used: impl Fn(&Column<F>) -> bool) -> Vec<Message> {
+    pub(crate) fn warning_messages(&self, is_used: impl Fn(&Column<F>) -> bool) -> Vec<LocalizedMessage> {
         let has_values = |column: &&Column<F>| self.rows.iter().any(|row| !row.cell(column.index).is_empty());
         let unused = self.columns.all().iter().filter(|column| !is_used(column)).filter(has_values);
         let text = message!("columns that are not used", "사용하지 않는 열");
         let unused = warning_with_list(text, unused.map(|column| &column.header));
-        let is_labeled =
+        let resembles_totals_row =
             |row: &&Row| totals::has_total_label(&self.columns, row) && !totals::is_totals_row(&self.columns, row);
         // These rows have a word such as "total", but also values that only an ordinary row has.
-        let labeled = self.rows.iter().filter(is_labeled).map(|row| row.number);
+        let labeled = self.rows.iter().filter(resembles_totals_row).map(|row| row.number);
         let text =
             message!("rows with a word for a total are read like all others", "합계처럼 보이지만 함께 가져오는 행");
         let labeled = warning_with_list(text, labeled);
-        self.warnings.iter().cloned().map(Message::escape_controls).chain(unused).chain(labeled).collect()
+        self.warnings.iter().cloned().map(LocalizedMessage::escape_controls).chain(unused).chain(labeled).collect()
     }
 
     /// Fails unless each of the fields has a column.
@@ -120,7 +120,7 @@ impl<F: Field> Table<F> {
     }
 
     /// Returns an error message that names what is missing, and lists the existing columns.
-    pub(crate) fn missing_column_error(&self, expected: Message) -> Message {
+    pub(crate) fn missing_column_error(&self, expected: LocalizedMessage) -> LocalizedMessage {
         let headers: Vec<&str> = self.columns.all().iter().map(|column| column.header.as_str()).collect();
         let row = self.header.number;
         let headers = truncate_to_width(&headers.join(", "), 200);
@@ -144,7 +144,7 @@ impl<F: Field> Table<F> {
     }
 
     /// Returns the reason if a row is not a record of the table, so that its cells cannot be trusted.
-    pub fn row_structure_error(&self, row: &Row) -> Option<Message> {
+    pub fn row_structure_error(&self, row: &Row) -> Option<LocalizedMessage> {
         if row.has_open_quote {
             Some(message!(
                 "a quotation mark is not closed, so a cell holds the lines after it",
@@ -201,10 +201,10 @@ impl<'a, F: Field> RowByField<'a, F> {
     pub fn text(&self, field: F) -> Result<&'a str, String> {
         let Some(column) = self.table.columns.for_field(field) else { return Ok("") };
         let text = self.row.cell(column.index);
-        match cell::bad_value_error(text) {
+        match cell::corrupted_value_error(text) {
             Some(defect) => Err(format!("{}: {}", column.header, defect.text(Audience::Cli))),
             None if cell::is_lossy_scientific_notation(text) => {
-                Err(self.invalid_value_error(field, cell::expected_all_digits().text(Audience::Cli)))
+                Err(self.invalid_value_error(field, cell::lost_digits_expectation().text(Audience::Cli)))
             }
             None => Ok(text),
         }
@@ -226,7 +226,10 @@ impl<'a, F: Field> RowByField<'a, F> {
 
     /// Returns whether the value was copied from a merged cell that starts in an earlier row.
     pub fn continues_merged_cell(&self, field: F) -> bool {
-        self.table.columns.for_field(field).is_some_and(|column| self.row.merged_columns.contains(&column.index))
+        self.table
+            .columns
+            .for_field(field)
+            .is_some_and(|column| self.row.columns_merged_from_above.contains(&column.index))
     }
 
     /// Returns whether a line of CSV ends before the column of a field.
@@ -236,7 +239,12 @@ impl<'a, F: Field> RowByField<'a, F> {
 }
 
 /// Warns about data above the header, hidden rows, and numbers that have lost digits.
-fn layout_warnings<F: Field>(rows_above: &[Row], header: &Row, rows: &[Row], columns: &Columns<F>) -> Vec<Message> {
+fn layout_warnings<F: Field>(
+    rows_above: &[Row],
+    header: &Row,
+    rows: &[Row],
+    columns: &Columns<F>,
+) -> Vec<LocalizedMessage> {
     let mut warnings = Vec::new();
     // A row with few cells is a title, which needs no warning.
     let title_cells_max = (header.filled_cells().count() / 2).max(2);
@@ -263,9 +271,9 @@ fn charge_row_processing(
     header: &Row,
     rows: &[Row],
     cells_max: usize,
-    ignored_count: usize,
+    ignored_header_count: usize,
     budget: &FileReadBudget,
-) -> Result<(), Message> {
+) -> Result<(), LocalizedMessage> {
     let mut is_used = vec![false; rows.iter().map(Row::width).fold(header.width(), usize::max)];
     header.filled_columns().for_each(|index| is_used[index] = true);
     for index in rows.iter().flat_map(Row::filled_columns) {
@@ -280,7 +288,7 @@ fn charge_row_processing(
         ));
     }
     // Each header is compared with each ignored name.
-    budget.charge_cpu_work(ignored_count * 8 * (header.text_bytes() + 64 * column_count))
+    budget.charge_cpu_work(ignored_header_count * 8 * (header.text_bytes() + 64 * column_count))
 }
 
 /// Returns whether a column has several numbers of more than 15 digits, and all have only zeros after the 15th.

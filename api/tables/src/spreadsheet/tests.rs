@@ -22,7 +22,7 @@ fn read_sheet(bytes: impl AsRef<[u8]>, sheet: Option<&str>) -> Result<Vec<String
     let table = Table::<Column>::from_bytes(bytes.as_ref(), &ReadOptions::for_sheet(sheet))?;
     table.require_columns(&[Column::Id, Column::Value])?;
     let rows = table.parse_rows(|row| Ok(format!("{}={}", row.text(Column::Id)?, row.text(Column::Value)?)))?;
-    Ok([rows, table.warnings(|column| column.field.is_some())].concat())
+    Ok([rows, table.warnings_given_used_columns(|column| column.field.is_some())].concat())
 }
 
 fn read(bytes: impl AsRef<[u8]>) -> Vec<String> {

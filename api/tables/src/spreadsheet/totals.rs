@@ -14,14 +14,14 @@ const UNITS: [&str; 18] = [
     "", "원", "천원", "만원", "명", "건", "개", "석", "매", "일", "열", "행", "won", "krw", "rows", "items", "seats", "days",
 ];
 
-fn is_label(text: &str) -> bool {
+fn is_total_label(text: &str) -> bool {
     TOTAL_LABELS.contains(&normalize_header(text).as_str())
 }
 
 /// In the column that identifies a row, the label may have more words, as in "1층 소계" and "Total (3)".
-fn has_label_in_name(name: &str) -> bool {
+fn contains_total_label(name: &str) -> bool {
     let ends_with_label = |word: &str| ["합계", "총계", "소계", "요약"].iter().any(|end| word.ends_with(end));
-    name.split([' ', '(', '[']).any(|word| is_label(word) || ends_with_label(word))
+    name.split([' ', '(', '[']).any(|word| is_total_label(word) || ends_with_label(word))
 }
 
 /// Returns the cell of the first field in `F::HEADERS`, which is the field that identifies a row.
@@ -31,7 +31,7 @@ fn identifying_cell<'a, F: Field>(columns: &Columns<F>, row: &'a Row) -> &'a str
 
 /// Returns whether a row is labeled like a row of totals.
 pub fn has_total_label<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
-    has_label_in_name(identifying_cell(columns, row)) || row.filled_cells().next().is_some_and(is_label)
+    contains_total_label(identifying_cell(columns, row)) || row.filled_cells().next().is_some_and(is_total_label)
 }
 
 /// Returns whether a row is labeled as totals, and either its identifying cell is empty or none of its fields has a
@@ -40,7 +40,7 @@ pub fn is_totals_row<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
     let is_record_value = |field: F, text: &str| {
         // `None`: the order of day and month is not known.
         let is_date = F::DATE_FIELDS.contains(&field) && cell::parse_date_and_time(text, None).is_ok();
-        is_date || !is_quantity(text) && !has_label_in_name(text)
+        is_date || !is_quantity(text) && !contains_total_label(text)
     };
     let mut fields = columns.all().iter().filter_map(|column| Some((column.field?, row.cell(column.index))));
     has_total_label(columns, row)

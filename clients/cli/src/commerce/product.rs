@@ -6,7 +6,7 @@ use proto::product::v1::{CodeForm, GetProductRequest, ListProductsRequest, Produ
 use crate::common::failure::Failure;
 use crate::common::omissions::{self, Omission, OmissionRules};
 use crate::common::table::{Table, escape_controls, truncate_to_width};
-use crate::common::{Confirm, Context, money, paging, plural};
+use crate::common::{ConfirmOption, Context, money, paging, plural};
 
 /// A put replaces the whole product. These rules find the stored settings that it would reset by omitting them.
 const OMISSION_RULES: OmissionRules = OmissionRules {
@@ -73,7 +73,7 @@ pub struct PutOptions {
     #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
     expected: u64,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 /// The format of gift codes.
@@ -123,7 +123,7 @@ async fn put(context: &mut Context, options: PutOptions) -> Result<(), Failure> 
     request.expected_version = dropped_settings.version_to_require(request.expected_version, version);
     let product = context.client.put_product(request).await?;
     // This warns only if the user has not confirmed at the prompt.
-    dropped_settings.warn(context.out.format);
+    dropped_settings.warn_unless_confirmed(context.out.format);
     let id = escape_controls(&product.id);
     let version = product.version;
     let availability = if product.on_sale { "on sale" } else { "not on sale" };

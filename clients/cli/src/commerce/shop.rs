@@ -9,7 +9,7 @@ use proto::shop::v1::{
 use crate::common::failure::Failure;
 use crate::common::output::print_note;
 use crate::common::table::{Table, escape_controls, truncate_to_width};
-use crate::common::{Confirm, Context, paging, timestamp};
+use crate::common::{ConfirmOption, Context, paging, timestamp};
 
 #[derive(Subcommand)]
 pub enum ShopSubcommand {
@@ -42,7 +42,7 @@ pub enum ShopSubcommand {
         #[command(flatten)]
         key: ShopAndTerminalId,
         #[command(flatten)]
-        confirm: Confirm,
+        confirm: ConfirmOption,
     },
     /// Unlocks a terminal that was locked after ten wrong codes or secrets within an hour.
     ///

@@ -8,7 +8,7 @@ use proto::user::v1;
 
 use crate::common::failure::Failure;
 use crate::common::table::escape_controls;
-use crate::common::{Confirm, Context, text_file, timestamp};
+use crate::common::{ConfirmOption, Context, text_file, timestamp};
 
 #[derive(Subcommand)]
 pub enum UserSubcommand {
@@ -55,7 +55,7 @@ pub enum UserSubcommand {
         #[arg(long)]
         reason: Option<String>,
         #[command(flatten)]
-        confirm: Confirm,
+        confirm: ConfirmOption,
     },
 }
 

@@ -9,7 +9,7 @@ use proto::wallet::v1::{
 use crate::common::failure::Failure;
 use crate::common::operation_id::{RequestIdOption, warn_of_reused_id};
 use crate::common::table::{Table, escape_controls};
-use crate::common::{Confirm, Context, money, paging, timestamp};
+use crate::common::{ConfirmOption, Context, money, paging, timestamp};
 
 #[derive(Subcommand)]
 pub enum WalletSubcommand {
@@ -60,7 +60,7 @@ pub struct DebitOptions {
     #[command(flatten)]
     id: RequestIdOption,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 /// Runs a subcommand, and returns the exit code.

@@ -7,15 +7,15 @@ use crate::common::output::Format;
 
 /// The option `--yes`.
 #[derive(clap::Args, Clone, Copy, Debug)]
-pub struct Confirm {
+pub struct ConfirmOption {
     /// Skips the confirmation. It is also skipped if the environment variable CI is set.
     #[arg(short, long)]
     yes: bool,
 }
 
-impl Confirm {
+impl ConfirmOption {
     pub fn new(yes: bool) -> Self {
-        Confirm { yes }
+        ConfirmOption { yes }
     }
 
     /// Returns whether a person can see and answer an optional question.

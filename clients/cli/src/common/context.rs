@@ -69,7 +69,7 @@ impl Context {
     }
 
     /// Returns the status of the cluster from a member. Fails if only nodes that are not members respond.
-    pub async fn status_from_member(&self) -> Result<StatusResponse, Failure> {
+    pub async fn cluster_status_from_member(&self) -> Result<StatusResponse, Failure> {
         let status = self.client.cluster_status().await?;
         if status.not_member { Err(Failure::not_member(status.node)) } else { Ok(status) }
     }

@@ -27,6 +27,6 @@ pub mod text_fit;
 pub mod timestamp;
 pub mod when;
 
-pub use confirm::Confirm;
+pub use confirm::ConfirmOption;
 pub use context::Context;
 pub use plural::plural;

@@ -10,7 +10,7 @@ use prost::Name;
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Kind, ReflectMessage};
 use serde_json::Value;
 
-use crate::common::confirm::{Confirm, prompt_yes_or_no};
+use crate::common::confirm::{ConfirmOption, prompt_yes_or_no};
 use crate::common::failure::Failure;
 use crate::common::output::{Format, warn};
 use crate::common::table::{escape_controls, truncate_to_width};
@@ -28,7 +28,7 @@ pub struct OmissionRules {
 /// A setting that differs from its default in the stored record, but not in the request.
 pub struct Omission {
     /// The id of the list item that has the setting.
-    pub item: Option<String>,
+    pub item_id: Option<String>,
     /// The path in the record or the item, such as `line.activeFor`. Empty if the whole item is omitted.
     pub path: String,
     /// The stored value, if it can be shown in a few characters.
@@ -61,7 +61,7 @@ pub struct DroppedSettings {
 
 /// Asks before a put drops these settings, if a person can answer. `hint` names the way to keep them.
 pub fn confirm_dropping_if_interactive(
-    yes_option: Confirm,
+    yes_option: ConfirmOption,
     format: Format,
     omitted: &[impl fmt::Display],
     hint: &str,
@@ -88,7 +88,7 @@ impl DroppedSettings {
     }
 
     /// Prints the settings, unless the user has confirmed them.
-    pub fn warn(self, format: Format) {
+    pub fn warn_unless_confirmed(self, format: Format) {
         if let Some(warning) = self.warning {
             warn(format, &warning);
         }
@@ -134,14 +134,14 @@ impl OmissionRules {
                 for (id, old) in items_with_ids(old, &field) {
                     match requested.iter().find(|(other, _)| *other == id) {
                         Some((_, new)) => omissions.extend(self.compare(&old, new, Some(&id), "")?),
-                        None => omissions.push(Omission { item: Some(id), path: String::new(), value: None }),
+                        None => omissions.push(Omission { item_id: Some(id), path: String::new(), value: None }),
                     }
                 }
             } else if self.is_default(new, &new_json, &field) && !has_alternative(new, &field) {
                 let value = &old_json[name];
                 let is_short = !value.is_array() && !value.is_object() && field.kind() != Kind::Bytes;
                 let value = is_short.then(|| truncate_to_width(&escape_controls(&value.to_string()), 40));
-                omissions.push(Omission { item: item.map(str::to_owned), path, value });
+                omissions.push(Omission { item_id: item.map(str::to_owned), path, value });
             }
         }
         Ok(omissions)
@@ -179,7 +179,7 @@ fn comparison_failure(error: impl fmt::Display) -> Failure {
 impl fmt::Display for Omission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let value = self.value.as_ref().map(|value| format!("={value}")).unwrap_or_default();
-        match &self.item {
+        match &self.item_id {
             Some(id) if self.path.is_empty() => write!(f, "the item {id:?}"),
             Some(id) => write!(f, "{}{value} of {id:?}", self.path),
             None => write!(f, "{}{value}", self.path),

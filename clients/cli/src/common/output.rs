@@ -92,7 +92,7 @@ impl Output {
     }
 
     /// Prints one line of a stream, and flushes it.
-    pub fn stream_json_line(&mut self, value: &Value) -> Result<(), Failure> {
+    pub fn write_json_line_and_flush(&mut self, value: &Value) -> Result<(), Failure> {
         writeln!(self.stdout, "{value}")?;
         self.flush()
     }

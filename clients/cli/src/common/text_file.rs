@@ -14,8 +14,8 @@ pub fn read(path: &Path) -> Result<String, String> {
 }
 
 /// Reads a CSV file or a workbook; `-` is standard input. `F` is the enum of the columns that the command knows.
-pub fn read_table<F: Field>(path: &Path, choices: &ReadOptions<F>) -> Result<Table<F>, String> {
-    Ok(Table::from_bytes(&read_bytes(path, FILE_MIB_MAX)?, choices)?)
+pub fn read_table<F: Field>(path: &Path, options: &ReadOptions<F>) -> Result<Table<F>, String> {
+    Ok(Table::from_bytes(&read_bytes(path, FILE_MIB_MAX)?, options)?)
 }
 
 /// Reads a file of at most `mib_max` MiB; `-` is standard input.

@@ -110,7 +110,7 @@ pub fn parse_timestamp_or_local(argument: &str, text: &str) -> Result<when::When
 }
 
 /// Parses a time for a call that takes only timestamps. A local time is resolved here, by default in Asia/Seoul.
-pub fn resolve_timestamp(argument: &str, text: &str) -> Result<Timestamp, Failure> {
+pub fn parse_as_timestamp(argument: &str, text: &str) -> Result<Timestamp, Failure> {
     if let Some(moment) = parse_timestamp(text) {
         return Ok(moment);
     }
@@ -126,8 +126,8 @@ pub fn resolve_timestamp(argument: &str, text: &str) -> Result<Timestamp, Failur
 /// Parses the options `{prefix}-from` and `{prefix}-to`. Rejects a reversed period, for which the API lists nothing.
 pub fn parse_period(prefix: &str, from: Option<&str>, to: Option<&str>) -> Result<[Option<Timestamp>; 2], Failure> {
     let to_option = format!("{prefix}-to");
-    let from = from.map(|text| resolve_timestamp(&format!("{prefix}-from"), text)).transpose()?;
-    let to = to.map(|text| resolve_timestamp(&to_option, text)).transpose()?;
+    let from = from.map(|text| parse_as_timestamp(&format!("{prefix}-from"), text)).transpose()?;
+    let to = to.map(|text| parse_as_timestamp(&to_option, text)).transpose()?;
     if from.zip(to).is_some_and(|(from, to)| (to.seconds, to.nanos) < (from.seconds, from.nanos)) {
         return Err(Failure::usage(&to_option, "the period ends before it starts", "the two times swapped"));
     }
@@ -211,10 +211,10 @@ mod tests {
     #[test]
     fn a_day_is_korean_unless_it_names_a_zone() {
         for text in ["2027-02-14", "2027-02-14 Asia/Seoul", "2027-02-13 24:00", "2027-02-13 10:00 America/New_York"] {
-            assert_eq!(resolve_timestamp("--as-of", text).ok(), parse_timestamp("2027-02-13T15:00:00Z"), "{text}");
+            assert_eq!(parse_as_timestamp("--as-of", text).ok(), parse_timestamp("2027-02-13T15:00:00Z"), "{text}");
         }
-        assert!(resolve_timestamp("--as-of", "2027-02-14 09:00 PM").is_err());
-        assert!(resolve_timestamp("--as-of", "2027-02-14 14:00-16:00").is_err());
+        assert!(parse_as_timestamp("--as-of", "2027-02-14 09:00 PM").is_err());
+        assert!(parse_as_timestamp("--as-of", "2027-02-14 14:00-16:00").is_err());
     }
 
     #[test]

@@ -55,7 +55,7 @@ pub fn command_with_help() -> Command {
 /// Adds the examples to a command and all its subcommands. `path` is its name after `bosingak`, as in `trigger get`.
 fn with_examples(command: Command, path: &str) -> Command {
     let count = if command.has_subcommands() { PARENT_EXAMPLES_MAX } else { usize::MAX };
-    let lines: Vec<&str> = examples(path).take(count).collect();
+    let lines: Vec<&str> = example_command_lines(path).take(count).collect();
     let title = if lines.len() == 1 { "Example" } else { "Examples" };
     let style = *command.get_styles().get_header();
     command.after_help(format!("{style}{title}:{style:#}\n  {}", lines.join("\n  "))).mut_subcommands(|child| {
@@ -65,7 +65,7 @@ fn with_examples(command: Command, path: &str) -> Command {
 }
 
 /// Returns the examples of a command and of its subcommands.
-fn examples(path: &str) -> impl Iterator<Item = &'static str> {
+fn example_command_lines(path: &str) -> impl Iterator<Item = &'static str> {
     // Every start of the program looks up every command, so the file is parsed once.
     static BY_PATH: LazyLock<BTreeMap<&str, Vec<&str>>> = LazyLock::new(|| {
         let mut by_path: BTreeMap<&str, Vec<&str>> = BTreeMap::new();

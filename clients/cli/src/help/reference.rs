@@ -2,8 +2,8 @@
 
 use clap::{Arg, ArgAction, Command};
 
-use super::tests::descendants;
-use super::{COMMAND_NAMES_BY_HEADING, examples};
+use super::tests::all_subcommands_with_paths;
+use super::{COMMAND_NAMES_BY_HEADING, example_command_lines};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/cli.md");
 const REGENERATE: &str = "DOCS=write ./dev t clients/cli reference";
@@ -31,7 +31,7 @@ fn render_page() -> String {
     }
     page += "\n## Global options\n\nEvery command accepts these options.\n\n";
     page.extend(root.get_arguments().filter(|argument| argument.is_global_set()).map(render_argument));
-    let commands = descendants(&root);
+    let commands = all_subcommands_with_paths(&root);
     for name in COMMAND_NAMES_BY_HEADING.iter().flat_map(|(_, names)| names.iter()) {
         let members = commands.iter().filter(|(path, _)| path.split(' ').next() == Some(name));
         page.extend(members.map(|(path, command)| render_command_section(path, command)));
@@ -53,7 +53,7 @@ fn render_command_section(path: &str, command: &Command) -> String {
     if !list.is_empty() {
         text += &format!("\n{list}");
     }
-    text + &format!("\n```sh\n{}\n```\n", examples(path).collect::<Vec<_>>().join("\n"))
+    text + &format!("\n```sh\n{}\n```\n", example_command_lines(path).collect::<Vec<_>>().join("\n"))
 }
 
 /// Returns the paragraphs about a command, each followed by an empty line.

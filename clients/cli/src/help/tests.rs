@@ -3,12 +3,14 @@
 use super::*;
 
 /// Returns all subcommands at any depth, each with its path.
-pub(super) fn descendants(command: &Command) -> Vec<(String, &Command)> {
+pub(super) fn all_subcommands_with_paths(command: &Command) -> Vec<(String, &Command)> {
     let mut found = Vec::new();
     for child in command.get_subcommands().filter(|child| child.get_name() != "help") {
         let name = child.get_name();
         found.push((name.to_owned(), child));
-        found.extend(descendants(child).into_iter().map(|(path, command)| (format!("{name} {path}"), command)));
+        found.extend(
+            all_subcommands_with_paths(child).into_iter().map(|(path, command)| (format!("{name} {path}"), command)),
+        );
     }
     found
 }
@@ -49,7 +51,7 @@ fn every_example_is_a_valid_command() {
 
 #[test]
 fn every_command_shows_an_example() {
-    for (path, command) in descendants(&command_with_help()) {
+    for (path, command) in all_subcommands_with_paths(&command_with_help()) {
         let shown = command.get_after_help().map(ToString::to_string).unwrap_or_default();
         assert!(shown.contains(&format!("bosingak {path}")), "add an example of `{path}` to src/help/examples.txt");
     }
@@ -67,7 +69,7 @@ fn every_top_level_command_is_in_one_group() {
 
 #[test]
 fn every_command_and_argument_is_described() {
-    for (path, command) in descendants(&command_with_help()) {
+    for (path, command) in all_subcommands_with_paths(&command_with_help()) {
         assert!(command.get_about().is_some(), "{path}");
         for argument in command.get_arguments() {
             assert!(argument.get_help().is_some(), "{path}: {}", argument.get_id());

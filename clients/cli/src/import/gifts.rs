@@ -12,9 +12,9 @@ use proto::v1::LocalTime;
 use tables::import::RowKind;
 use tables::import::columns::{Column, Field};
 use tables::import::due::DueTime;
-use tables::import::entry::{RowOutcome, RowResult};
+use tables::import::entry::{RowOutcome, RowOutcomeAndNote};
 use tables::import::row_cells::RowCells;
-use tables::message::Message;
+use tables::message::LocalizedMessage;
 use tables::spreadsheet::cell::expand_scientific_notation;
 
 use super::ImportTarget;
@@ -32,56 +32,57 @@ pub struct GiftImport {
 
 impl RowKind for GiftImport {
     type Request = ReserveRequest;
-    const REQUIRED_FIELDS: &'static [Field] = &[Field::Product, Field::Sender, Field::PaymentKey];
+    const REQUIRED_FIELDS: &'static [Field] = &[Field::Product, Field::SenderId, Field::PaymentKey];
 
     fn is_request_column(column: &Column) -> bool {
-        !matches!(column.field, None | Some(Field::Topic | Field::Payload | Field::NotPartOfDueDate))
+        !matches!(column.field, None | Some(Field::Topic | Field::Payload | Field::OtherData))
     }
 
     fn build_request(&mut self, cells: &mut RowCells<'_>, id: &str, due: Option<&DueTime>) -> ReserveRequest {
         let is_valid_id =
             id.len() <= 64 && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
         // The message is the "expected" part of the error.
-        cells.reject_unless(
+        cells.record_unexpected_value_unless(
             is_valid_id,
             Field::Id,
-            Message::for_all_audiences("at most 64 characters of [A-Za-z0-9_-]"),
+            LocalizedMessage::untranslated("at most 64 characters of [A-Za-z0-9_-]"),
         );
         let sender = Party {
-            id: cells.read_identifier(Field::Sender, 64),
+            id: cells.read_identifier(Field::SenderId, 64),
             name: cells.read_person_name(Field::SenderName),
             phone: cells.read_phone(Field::SenderPhone),
             email: cells.read_email(Field::SenderEmail),
             ..Party::default()
         };
         let recipient = Party {
-            name: cells.read_person_name(Field::Name),
-            phone: cells.read_phone(Field::Phone),
-            email: cells.read_email(Field::Email),
+            name: cells.read_person_name(Field::RecipientName),
+            phone: cells.read_phone(Field::RecipientPhone),
+            email: cells.read_email(Field::RecipientEmail),
             time_zone: due.and_then(|due| due.zoned_time.time_zone().iana_name()).unwrap_or_default().to_owned(),
             language: read_language(cells),
             ..Party::default()
         };
         // If a recipient has no address, the gift's secret URL goes to the sender to forward. In a spreadsheet, a
         // missing address is most likely a mistake.
-        let has_address = !recipient.phone.is_empty() || !cells.read_field_or_default(Field::Email).is_empty();
-        cells.reject_unless(
+        let has_address =
+            !recipient.phone.is_empty() || !cells.read_field_or_import_default(Field::RecipientEmail).is_empty();
+        cells.record_unexpected_value_unless(
             has_address,
-            Field::Phone,
-            Message::for_all_audiences("a phone number, or an e-mail address beside it"),
+            Field::RecipientPhone,
+            LocalizedMessage::untranslated("a phone number, or an e-mail address beside it"),
         );
         let payment_key = cells.read_identifier(Field::PaymentKey, 200);
-        cells.reject_unless(
+        cells.record_unexpected_value_unless(
             self.payment_keys.insert(payment_key.clone()),
             Field::PaymentKey,
-            Message::for_all_audiences("a payment that no other row has"),
+            LocalizedMessage::untranslated("a payment that no other row has"),
         );
-        let amount = cells.read_field_or_default(Field::Amount);
+        let amount = cells.read_field_or_import_default(Field::Amount);
         let amount_won = input::number::parse_won(&expand_scientific_notation(amount)).unwrap_or(0);
-        cells.reject_unless(
+        cells.record_unexpected_value_unless(
             amount.is_empty() || amount_won > 0,
             Field::Amount,
-            Message::for_all_audiences("whole won, such as 4500 or 4,500"),
+            LocalizedMessage::untranslated("whole won, such as 4500 or 4,500"),
         );
         // `due.local` is `None` for a time with a UTC offset. For a local time, leave the zone out, so that the send
         // time follows a later change of the recipient's zone.
@@ -108,7 +109,7 @@ impl ImportTarget for GiftImport {
         client: &Client,
         request: &ReserveRequest,
         due: &DueTime,
-    ) -> Result<RowResult, Error> {
+    ) -> Result<RowOutcomeAndNote, Error> {
         let gift =
             client.get_gift(GetGiftRequest { gift_id: request.gift_id.clone(), ..GetGiftRequest::default() }).await?;
         let id = |party: &Option<Party>| party.as_ref().map(|party| party.id.clone());
@@ -128,7 +129,7 @@ impl ImportTarget for GiftImport {
         ))
     }
 
-    async fn complete_request_or_return_rejection(
+    async fn fill_request_or_return_rejection(
         &mut self,
         client: &Client,
         request: &mut ReserveRequest,
@@ -159,7 +160,7 @@ impl ImportTarget for GiftImport {
         })
     }
 
-    async fn send(client: &Client, requests: Vec<ReserveRequest>) -> Vec<Result<RowResult, Error>> {
+    async fn send(client: &Client, requests: Vec<ReserveRequest>) -> Vec<Result<RowOutcomeAndNote, Error>> {
         let responses =
             futures::future::join_all(requests.into_iter().map(|request| client.reserve_gift(request))).await;
         let to_result = |response: ReserveResponse| {
@@ -171,7 +172,7 @@ impl ImportTarget for GiftImport {
 }
 
 /// Returns the result of a row whose gift exists. `if_paid` applies unless it is pending, cancelled or failed.
-fn row_result(gift: &Gift, if_paid: RowOutcome) -> RowResult {
+fn row_result(gift: &Gift, if_paid: RowOutcome) -> RowOutcomeAndNote {
     // After the refund, only the gift's events show why it ended.
     let has_been = |state| gift.state() == state || gift.events.iter().any(|event| event.state() == state);
     match gift.state() {
@@ -184,11 +185,11 @@ fn row_result(gift: &Gift, if_paid: RowOutcome) -> RowResult {
 }
 
 fn read_language(cells: &mut RowCells<'_>) -> String {
-    match input::contact::language_code(cells.read_field_or_default(Field::Language)).as_str() {
+    match input::contact::language_code(cells.read_field_or_import_default(Field::Language)).as_str() {
         "" | "ko" | "korean" | "한국어" => "ko".to_owned(),
         "en" | "english" | "영어" => "en".to_owned(),
         _ => {
-            cells.reject(Field::Language, Message::for_all_audiences("ko or en"));
+            cells.record_unexpected_value(Field::Language, LocalizedMessage::untranslated("ko or en"));
             String::new()
         }
     }

@@ -20,12 +20,12 @@ use proto::v1::{BulkAction, BulkChange, PreviewBulkRequest, TriggerFilter};
 use tables::import::columns::Field;
 use tables::import::due::DueTime;
 use tables::import::entry::{
-    RowOutcome, RowReportEntry, RowResult, ambiguous_time_warnings, ready_indexes, set_results,
+    RowOutcome, RowOutcomeAndNote, RowReportEntry, ambiguous_time_warnings, ready_indexes, set_results,
 };
 use tables::import::sending::{BatchResults, BatchSender, send_rows};
 use tables::import::triggers::TriggerImport;
 use tables::import::{ImportTable, RowKind};
-use tables::message::{Audience, Message};
+use tables::message::{Audience, LocalizedMessage};
 
 pub use options::ImportOptions;
 
@@ -46,11 +46,14 @@ trait ImportTarget: RowKind {
     const BATCH_ROWS: usize;
 
     /// Compares a request with the existing item that has its id. Fails with NOT_FOUND if there is none.
-    async fn compare_with_existing(client: &Client, request: &Self::Request, due: &DueTime)
-    -> Result<RowResult, Error>;
+    async fn compare_with_existing(
+        client: &Client,
+        request: &Self::Request,
+        due: &DueTime,
+    ) -> Result<RowOutcomeAndNote, Error>;
 
     /// Completes a request whose id is unused. Returns the reason why it cannot be sent, or `None` if it can.
-    async fn complete_request_or_return_rejection(
+    async fn fill_request_or_return_rejection(
         &mut self,
         client: &Client,
         request: &mut Self::Request,
@@ -68,7 +71,7 @@ trait ImportTarget: RowKind {
     }
 
     /// Sends the requests, and returns their results in the same order.
-    async fn send(client: &Client, requests: Vec<Self::Request>) -> Vec<Result<RowResult, Error>>;
+    async fn send(client: &Client, requests: Vec<Self::Request>) -> Vec<Result<RowOutcomeAndNote, Error>>;
 }
 
 pub async fn run(context: &mut Context, options: ImportOptions) -> Result<u8, Failure> {
@@ -79,7 +82,7 @@ pub async fn run(context: &mut Context, options: ImportOptions) -> Result<u8, Fa
         import(context, &options, &spreadsheet, TriggerImport { labels, allow_past: options.allow_past }).await
     } else if options.product.is_none() && !has_column(Field::Product) {
         let expected = "a column topic or --topic for triggers, or product or --product for gifts";
-        Err(file_error(&options, spreadsheet.missing_column_error(Message::for_all_audiences(expected)).into()))
+        Err(file_error(&options, spreadsheet.missing_column_error(LocalizedMessage::untranslated(expected)).into()))
     } else if options.allow_past || !options.labels.is_empty() {
         // The arguments are the wrong options, the message, and a hint on what to try.
         Err(Failure::usage("--label, --allow-past", "are for triggers, and the rows are gifts", "without them"))
@@ -115,7 +118,7 @@ async fn import<K: ImportTarget>(
     if !options.dry_run {
         if !is_blocked_by_errors {
             // Save the rows as unknown first, so that the result file is correct if this process is killed.
-            set_results(&mut entries, &ready, RowOutcome::Unknown, "import the file again");
+            set_results(&mut entries, &ready, RowOutcome::EffectUnknown, "import the file again");
             save(&entries)?;
         }
         // Each row counts as not sent, without a detail text, until it gets its result.
@@ -170,7 +173,7 @@ async fn check_against_cluster<K: ImportTarget>(
     requests: &mut [K::Request],
 ) -> Result<(), Failure> {
     let now = latest_known_time(client).await?;
-    let ready = entries.iter_mut().zip(requests).filter(|(entry, _)| entry.outcome == RowOutcome::Ready);
+    let ready = entries.iter_mut().zip(requests).filter(|(entry, _)| entry.outcome == RowOutcome::ReadyToSend);
     let ready = ready.filter_map(|(entry, request)| Some((entry.due.clone()?, entry, request)));
     let lookups = ready.map(|(due, entry, request)| async move {
         (K::compare_with_existing(client, request, &due).await, due, entry, request)
@@ -199,7 +202,7 @@ async fn check_against_cluster<K: ImportTarget>(
             }
         }
         if let Some(error) =
-            kind.complete_request_or_return_rejection(client, request, due.timestamp().duration_since(now)).await?
+            kind.fill_request_or_return_rejection(client, request, due.timestamp().duration_since(now)).await?
         {
             entry.set_result((RowOutcome::Invalid, error));
         }
@@ -257,12 +260,12 @@ impl<K: ImportTarget> BatchSender for ClientSender<'_, K> {
         Ok(results)
     }
 
-    fn handle_error(&mut self, error: &Error) -> RowResult {
+    fn row_result_for_error(&mut self, error: &Error) -> RowOutcomeAndNote {
         // `repeat` classifies an error by whether a retry is safe.
         let outcome = match error.repeat() {
             Repeat::Never => RowOutcome::Rejected,
             Repeat::NotExecuted => RowOutcome::NotSent,
-            _ => RowOutcome::Unknown,
+            _ => RowOutcome::EffectUnknown,
         };
         (outcome, error.to_string())
     }

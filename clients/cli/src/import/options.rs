@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use input::date_formats::DateOrder;
 use jiff::SignedDuration;
 use tables::import::columns::{self, Field};
-use tables::import::{ImportTable, Settings, due, parse_date_order};
+use tables::import::{ImportSettings, ImportTable, due, parse_date_order};
 use tables::message::Audience;
 use tables::spreadsheet::{FILE_MIB_MAX, ReadOptions, cell};
 
@@ -84,17 +84,17 @@ impl ImportOptions {
         Ok(ImportTable::read(&text_file::read_bytes(&self.file, FILE_MIB_MAX)?, &self.settings())?)
     }
 
-    pub fn settings(&self) -> Settings {
+    pub fn settings(&self) -> ImportSettings {
         let defaults = [
             (Field::Topic, &self.topic),
             (Field::Due, &self.at),
             (Field::Product, &self.product),
-            (Field::Sender, &self.sender),
+            (Field::SenderId, &self.sender),
             (Field::SenderName, &self.sender_name),
             (Field::Message, &self.message),
         ];
         let defaults = defaults.into_iter().filter_map(|(field, value)| Some((field, value.clone()?)));
-        Settings {
+        ImportSettings {
             read_options: ReadOptions {
                 sheet: self.sheet.clone(),
                 column_mappings: self.columns.clone(),

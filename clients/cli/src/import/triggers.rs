@@ -4,7 +4,7 @@ use client::{Client, Error, Reason};
 use jiff::SignedDuration;
 use proto::v1::{GetRequest, ScheduleRequest, TriggerState};
 use tables::import::due::DueTime;
-use tables::import::entry::{RowOutcome, RowReportEntry, RowResult};
+use tables::import::entry::{RowOutcome, RowOutcomeAndNote, RowReportEntry};
 use tables::import::triggers::TriggerImport;
 use tables::message::Audience;
 
@@ -20,7 +20,7 @@ impl ImportTarget for TriggerImport {
         client: &Client,
         request: &ScheduleRequest,
         due: &DueTime,
-    ) -> Result<RowResult, Error> {
+    ) -> Result<RowOutcomeAndNote, Error> {
         let stored = match client.get(GetRequest { id: request.id.clone(), ..GetRequest::default() }).await {
             // The API key may use the row's topic, so the denial concerns only this id, and the import can go on.
             Err(error)
@@ -41,7 +41,7 @@ impl ImportTarget for TriggerImport {
         Ok((outcome, cause))
     }
 
-    async fn complete_request_or_return_rejection(
+    async fn fill_request_or_return_rejection(
         &mut self,
         _: &Client,
         _: &mut ScheduleRequest,
@@ -54,7 +54,7 @@ impl ImportTarget for TriggerImport {
         Some(&request.topic)
     }
 
-    async fn send(client: &Client, requests: Vec<ScheduleRequest>) -> Vec<Result<RowResult, Error>> {
+    async fn send(client: &Client, requests: Vec<ScheduleRequest>) -> Vec<Result<RowOutcomeAndNote, Error>> {
         let count = requests.len();
         let responses = client.batch_schedule(requests).await.unwrap_or_else(|error| vec![Err(error); count]);
         responses
@@ -83,7 +83,7 @@ impl ImportTarget for TriggerImport {
 }
 
 /// Returns the result of a row that was scheduled, and whose trigger now has this state.
-fn result_after_scheduling(state: TriggerState) -> RowResult {
+fn result_after_scheduling(state: TriggerState) -> RowOutcomeAndNote {
     match state {
         TriggerState::Cancelled | TriggerState::Aborted => result_for_existing(state),
         _ => (RowOutcome::Scheduled, String::new()),
@@ -91,7 +91,7 @@ fn result_after_scheduling(state: TriggerState) -> RowResult {
 }
 
 /// Returns the result of a row whose trigger exists in this state.
-fn result_for_existing(state: TriggerState) -> RowResult {
+fn result_for_existing(state: TriggerState) -> RowOutcomeAndNote {
     match state {
         TriggerState::Cancelled => cancelled_result(),
         TriggerState::Aborted => (

@@ -53,7 +53,7 @@ pub async fn run(
 fn parse_since(since: &str) -> Result<Timestamp, Failure> {
     let Ok(age) = duration::parse(since) else {
         let message = format!("expected a duration, a date or a timestamp, got {since:?}");
-        return when::resolve_timestamp("--since", since)
+        return when::parse_as_timestamp("--since", since)
             .map_err(|_| Failure::usage("--since", message, "--since 1h, --since 2027-02-14"));
     };
     Ok(Timestamp {

@@ -25,7 +25,7 @@ pub async fn run(context: &mut Context, subcommand: ClockSubcommand) -> Result<u
     let ClockSubcommand::Advance { by, to } = subcommand;
     let target = match (by, &to) {
         (Some(by), _) => Some(advance_clock_request::Target::By(duration::to_proto(by))),
-        (None, Some(to)) => Some(advance_clock_request::Target::To(when::resolve_timestamp("--to", to)?)),
+        (None, Some(to)) => Some(advance_clock_request::Target::To(when::parse_as_timestamp("--to", to)?)),
         (None, None) => None,
     };
     let response = context.client_with_long_timeout().advance_clock(AdvanceClockRequest { target }).await?;

@@ -14,7 +14,7 @@ use proto::admin::v1::{
 use crate::common::failure::{EXIT_PARTIAL_OR_UNHEALTHY, Failure};
 use crate::common::output::{Output, print_note};
 use crate::common::table::{Table, escape_controls};
-use crate::common::{Confirm, Context, json, plural, timestamp};
+use crate::common::{ConfirmOption, Context, json, plural, timestamp};
 use crate::operations::rebalance;
 use crate::scheduling::backlog;
 use crate::scheduling::executor;
@@ -114,7 +114,7 @@ pub enum ClusterSubcommand {
         /// The partition's number.
         partition: u32,
         #[command(flatten)]
-        confirm: Confirm,
+        confirm: ConfirmOption,
     },
 }
 
@@ -244,9 +244,9 @@ fn print_status(out: &mut Output, status: &StatusResponse, findings: &[backlog::
     }
     // `copies` are the replicas that are being filled from a snapshot.
     for copy in &status.copies {
-        out.write_line(&super::replica_copies::describe(copy))?;
+        out.write_line(&super::copy_progress::describe(copy))?;
     }
-    for line in super::scrub::status_lines(status) {
+    for line in super::scrub::pending_scrub_lines(status) {
         out.write_line(&line)?;
     }
     for finding in findings {

@@ -1,4 +1,4 @@
-//! Commands that set up and operate a cluster. Each module is one command; `backup`, `replica_copies`, `rebalance` and
+//! Commands that set up and operate a cluster. Each module is one command; `backup`, `copy_progress`, `rebalance` and
 //! `scrub` have parts of `cluster`.
 
 pub mod alert;
@@ -7,8 +7,8 @@ pub mod audit;
 pub mod backup;
 pub mod clock;
 pub mod cluster;
+pub mod copy_progress;
 pub mod rebalance;
-pub mod replica_copies;
 pub mod scrub;
 pub mod setup;
 pub mod top;

@@ -14,8 +14,8 @@ use serde_json::json;
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
 use crate::common::table::{Table, escape_controls};
-use crate::common::{Confirm, Context, json, plural};
-use crate::operations::replica_copies;
+use crate::common::{ConfirmOption, Context, json, plural};
+use crate::operations::copy_progress;
 use crate::operations::setup::initial_members;
 
 /// The time limit of one attempt to make a move. A node responds sooner, even if the move takes longer.
@@ -38,7 +38,7 @@ pub struct RebalanceOptions {
     #[arg(long, conflicts_with = "plan")]
     force: bool,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 #[derive(clap::Args)]
@@ -62,7 +62,7 @@ pub struct RemoveNodeOptions {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 #[derive(clap::Args)]
@@ -78,7 +78,7 @@ pub struct ReplaceNodeOptions {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 impl NodeAddresses {
@@ -96,10 +96,10 @@ pub async fn run(context: &mut Context, options: RebalanceOptions) -> Result<(),
     // Only a person is asked. Earlier releases let scripts lower the count without --yes, and that must keep
     // working.
     if options.confirm.can_prompt_user(context.out.format)
-        && let Some(lowering) = describe_count_reduction(context, options.replicas).await?
+        && let Some(reduction) = describe_count_reduction(context, options.replicas).await?
     {
         // The prompt continues with "cannot be undone".
-        options.confirm.require_confirmation(&format!("{lowering} deletes copies of the data, which"))?;
+        options.confirm.require_confirmation(&format!("{reduction} deletes copies of the data, which"))?;
     }
     let request = RebalanceRequest { replicas, force: options.force, ..Default::default() };
     let (replicas, moved) = move_all_with_progress(context, request).await?;
@@ -156,7 +156,7 @@ async fn describe_count_reduction(context: &Context, target_count: Option<u32>) 
 
 /// Runs `cluster add-node`.
 pub async fn add_node(context: &mut Context, node: u64, addresses: NodeAddresses) -> Result<(), Failure> {
-    let response = replica_copies::report_progress_during(
+    let response = copy_progress::report_progress_during(
         context,
         context.client_with_long_timeout().add_node(addresses.into_add_request(node)),
     )
@@ -179,7 +179,7 @@ pub async fn remove_node(context: &mut Context, options: RemoveNodeOptions) -> R
     ))?;
     // RemoveNode would move the replicas too, but it reports no progress. So a rebalance moves them first: `without`
     // names the node to empty, and `repair_only` skips moves that only improve the balance.
-    let mut target_count = context.status_from_member().await?.replicas;
+    let mut target_count = context.cluster_status_from_member().await?.replicas;
     if target_count != 0 || replicas.is_some() {
         let request = RebalanceRequest { replicas: replicas.unwrap_or(0), without: node, repair_only: true, force };
         (target_count, _) = move_all_with_progress(context, request).await?;
@@ -211,7 +211,7 @@ pub async fn replace_node(context: &mut Context, options: ReplaceNodeOptions) ->
     let ReplaceNodeOptions { node, with, addresses, force, confirm } = options;
     let new_node = with.unwrap_or(node);
     let client = context.client_with_long_timeout();
-    let status = context.status_from_member().await?;
+    let status = context.cluster_status_from_member().await?;
     let member = |id: u64| status.nodes.iter().find(|member| member.node == id);
     if new_node != node && member(node).is_none() && member(new_node).is_none() {
         let message = format!("expected a member of the cluster, got {node}");
@@ -247,7 +247,7 @@ pub async fn replace_node(context: &mut Context, options: ReplaceNodeOptions) ->
         print_note(context.out.format, &format!("adding node {new_node}"));
     }
     let mut response =
-        replica_copies::report_progress_during(context, client.add_node(addresses.into_add_request(new_node))).await?;
+        copy_progress::report_progress_during(context, client.add_node(addresses.into_add_request(new_node))).await?;
     if new_node != node && member(node).is_some() {
         if status.replicas != 0 {
             move_all_with_progress(context, RebalanceRequest { replicas: 0, without: node, repair_only: true, force })
@@ -279,7 +279,7 @@ async fn move_all_with_progress(
     context: &Context,
     request: RebalanceRequest,
 ) -> Result<(u32, Vec<ReplicaMove>), Failure> {
-    replica_copies::report_progress_during(context, move_all(context, request)).await
+    copy_progress::report_progress_during(context, move_all(context, request)).await
 }
 
 async fn move_all(context: &Context, mut request: RebalanceRequest) -> Result<(u32, Vec<ReplicaMove>), Failure> {

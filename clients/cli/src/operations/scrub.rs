@@ -38,7 +38,7 @@ pub async fn run(context: &mut Context) -> Result<u8, Failure> {
     Ok(if response.remaining.is_empty() { 0 } else { EXIT_PARTIAL_OR_UNHEALTHY })
 }
 
-pub fn status_lines(status: &StatusResponse) -> Vec<String> {
+pub fn pending_scrub_lines(status: &StatusResponse) -> Vec<String> {
     let describe_node = |node: &ErasedData| {
         describe(node, &format!("will remove erased data from its disk by {}", timestamp::format(node.deadline)))
     };

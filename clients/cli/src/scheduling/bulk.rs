@@ -13,7 +13,7 @@ use proto::v1::{
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
 use crate::common::table::{Table, escape_controls};
-use crate::common::{Confirm, Context, duration, plural, timestamp};
+use crate::common::{ConfirmOption, Context, duration, plural, timestamp};
 use crate::scheduling::dead_letter::DeadLetterConditions;
 use crate::scheduling::trigger::list::{FilterOptions, parse_label};
 
@@ -87,7 +87,7 @@ pub struct BulkOptions {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 /// Parses a signed duration. Returns whether it is negative, and its magnitude.
@@ -132,11 +132,11 @@ pub async fn run(context: &mut Context, subcommand: BulkSubcommand) -> Result<u8
                 .preview_bulk(PreviewBulkRequest { change: Some(change.clone()), ..Default::default() })
                 .await?;
             // `earlier_shifts` are past shifts, in either direction, that may have moved the same triggers.
-            let shifts = &preview.earlier_shifts;
+            let past_shifts = &preview.earlier_shifts;
             let preview_count: u64 = preview.topics.values().sum();
             let unfinished_shift =
-                shifts.iter().find(|shift| shift.finished.is_none() && shift.change.as_ref() == Some(&change));
-            earlier_shift_warnings(shifts).iter().for_each(|line| warn(context.out.format, line));
+                past_shifts.iter().find(|shift| shift.finished.is_none() && shift.change.as_ref() == Some(&change));
+            past_shift_warnings(past_shifts).iter().for_each(|line| warn(context.out.format, line));
             if unfinished_shift.is_some() {
                 warn(context.out.format, "without --token, this command finishes that shift and starts no other");
             }
@@ -208,7 +208,7 @@ fn describe_result(
 }
 
 /// Returns a warning for each unfinished shift, and for the newest finished one.
-fn earlier_shift_warnings(shifts: &[BulkShift]) -> Vec<String> {
+fn past_shift_warnings(shifts: &[BulkShift]) -> Vec<String> {
     let describe = |shift: &BulkShift| {
         let BulkChange { filter, by, earlier, .. } = shift.change.clone().unwrap_or_default();
         let filter = filter.unwrap_or_default();

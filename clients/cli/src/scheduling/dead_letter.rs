@@ -9,7 +9,7 @@ use proto::v1::{
 use crate::common::failure::Failure;
 use crate::common::output::{Format, print_note};
 use crate::common::table::{Table, escape_controls, truncate_to_width};
-use crate::common::{Confirm, Context, paging, plural, timestamp};
+use crate::common::{ConfirmOption, Context, paging, plural, timestamp};
 pub use crate::scheduling::trigger::dead_letter_conditions::DeadLetterConditions;
 use crate::scheduling::trigger::list::OrderOption;
 use crate::scheduling::trigger::{BatchResults, require_one_id_if_generation_given};
@@ -59,7 +59,7 @@ pub enum DeadLetterSubcommand {
         #[arg(long, value_name = "TEXT")]
         reason: Option<String>,
         #[command(flatten)]
-        confirm: Confirm,
+        confirm: ConfirmOption,
     },
 }
 

@@ -52,7 +52,7 @@ pub async fn run(context: &mut Context, subcommand: ExecutorSubcommand) -> Resul
 }
 
 async fn list(context: &mut Context) -> Result<u8, Failure> {
-    let status = context.status_from_member().await?;
+    let status = context.cluster_status_from_member().await?;
     let executors = all_executors(&status);
     let unconfirmed = partitions_missing_from_executor_list(&status);
     if context.out.format == Format::Json {
@@ -173,7 +173,7 @@ async fn run_executor(
 
 fn print_delivery(context: &mut Context, delivery: &Delivery) -> Result<(), Failure> {
     if context.out.is_json() {
-        return context.out.stream_json_line(&json::to_value(delivery.as_proto())?);
+        return context.out.write_json_line_and_flush(&json::to_value(delivery.as_proto())?);
     }
     let message = delivery.as_proto();
     let line = format!(

@@ -14,7 +14,7 @@ use tonic::Code;
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
 use crate::common::table::{Table, escape_controls};
-use crate::common::{Confirm, Context, duration, plural};
+use crate::common::{ConfirmOption, Context, duration, plural};
 use crate::scheduling::pause::{self, PauseProgress};
 use crate::scheduling::retry::RetryOptions;
 use crate::scheduling::trigger::BatchResults;
@@ -57,7 +57,7 @@ pub enum TopicSubcommand {
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
         #[command(flatten)]
-        confirm: Confirm,
+        confirm: ConfirmOption,
     },
 }
 
@@ -163,7 +163,7 @@ async fn pause_topic(context: &mut Context, name: String, options: pause::PauseO
     progress.print_with_exit_code(context, &topic)
 }
 
-async fn delete(context: &mut Context, patterns: Vec<String>, confirm: Confirm) -> Result<u8, Failure> {
+async fn delete(context: &mut Context, patterns: Vec<String>, confirm: ConfirmOption) -> Result<u8, Failure> {
     let names = expand_patterns(context, patterns).await?;
     if !names.is_empty() {
         confirm.require_confirmation(&format!("deleting {}", plural(names.len(), "topic")))?;

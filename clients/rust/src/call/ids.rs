@@ -32,7 +32,7 @@ impl ServerTime {
 
     /// Returns a new UUIDv7 with the server's current time, or this machine's until a server has responded. The server
     /// uses that timestamp to reject retries that are too old to deduplicate.
-    pub(crate) fn new_id(&self, now: Duration) -> String {
+    pub(crate) fn new_timestamped_uuid(&self, now: Duration) -> String {
         let Some(TimeSample { unix_ms, received_at }) = *self.0.lock() else { return new_id() };
         let elapsed_ms = u64::try_from(now.saturating_sub(received_at).as_millis()).unwrap_or(u64::MAX);
         uuid::Builder::from_unix_timestamp_millis(unix_ms.saturating_add(elapsed_ms), &rand::random())
@@ -53,12 +53,12 @@ mod tests {
             id.as_u128() >> 80
         };
         let time = ServerTime::default();
-        assert!(time_of(time.new_id(Duration::ZERO)) > 1_700_000_000_000, "of this machine");
+        assert!(time_of(time.new_timestamped_uuid(Duration::ZERO)) > 1_700_000_000_000, "of this machine");
         let mut headers = MetadataMap::new();
         for (header, expected) in [("1000000", 1_005_000), ("soon", 1_005_000), ("7000", 12_000)] {
             headers.insert(proto::TIME_HEADER, header.parse().expect("a value"));
             time.update_from_response(Duration::from_secs(1), &headers);
-            assert_eq!(time_of(time.new_id(Duration::from_secs(6))), expected, "{header}");
+            assert_eq!(time_of(time.new_timestamped_uuid(Duration::from_secs(6))), expected, "{header}");
         }
     }
 }

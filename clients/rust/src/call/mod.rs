@@ -140,18 +140,18 @@ impl Client {
             .settings
             .id_generator
             .as_ref()
-            .map_or_else(|| self.inner.server_time.new_id(self.monotonic_now()), |ids| ids())
+            .map_or_else(|| self.inner.server_time.new_timestamped_uuid(self.monotonic_now()), |ids| ids())
     }
 
     /// Fills in the default namespace and a new id for the request or its trigger, where they are empty.
-    pub(crate) fn fill_namespace_and_request_id(&self, namespace: &mut String, request_id: &mut String) {
-        self.fill_namespace(namespace);
+    pub(crate) fn fill_namespace_and_generated_id(&self, namespace: &mut String, request_id: &mut String) {
+        self.fill_namespace_if_empty(namespace);
         if request_id.is_empty() {
             *request_id = self.new_request_id();
         }
     }
 
-    pub(crate) fn fill_namespace(&self, namespace: &mut String) {
+    pub(crate) fn fill_namespace_if_empty(&self, namespace: &mut String) {
         if namespace.is_empty() {
             namespace.clone_from(&self.inner.settings.namespace);
         }
@@ -170,7 +170,7 @@ impl Client {
     /// Returns the endpoint that a call for this id would try first. Use it to group the items of a batch by node.
     pub fn endpoint_of(&self, namespace: &str, id: &str) -> String {
         let mut namespace = namespace.to_owned();
-        self.fill_namespace(&mut namespace);
+        self.fill_namespace_if_empty(&mut namespace);
         self.inner.pick_endpoint(self.monotonic_now(), self.call_options_for_id(&namespace, id).partition)
     }
 

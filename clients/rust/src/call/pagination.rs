@@ -18,14 +18,14 @@ impl Client {
         set_token: fn(&mut R, String),
         split: fn(R::Response) -> (Vec<Item>, String),
     ) -> impl Stream<Item = Result<Item, Error>> {
-        self.all_pages_with_fetcher(first_request, set_token, move |client, request| async move {
+        self.stream_items_with_page_fetcher(first_request, set_token, move |client, request| async move {
             client.send(request).await.map(split)
         })
     }
 
     /// Like [`stream_items_of_all_pages`](Self::stream_items_of_all_pages). `fetch_page` makes the call, and returns
     /// the items and the next token.
-    pub(crate) fn all_pages_with_fetcher<R: Clone, Item, Fut>(
+    pub(crate) fn stream_items_with_page_fetcher<R: Clone, Item, Fut>(
         &self,
         first_request: R,
         set_token: fn(&mut R, String),

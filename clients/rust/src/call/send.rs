@@ -27,9 +27,9 @@ impl Client {
     /// ```
     pub async fn send<R: Request>(&self, mut request: R) -> Result<R::Response, Error> {
         if let Some(namespace) = request.namespace() {
-            self.fill_namespace(namespace);
+            self.fill_namespace_if_empty(namespace);
         }
-        self.generate_tagged_ids_for_links(&mut request);
+        self.generate_ids_for_linked_triggers(&mut request);
         // `drawn_id` is the id field of the record that the call creates, if an empty id is to be generated. Generate
         // it before the first attempt, so that retries use the same id.
         if let Some(id) = request.drawn_id().filter(|id| id.is_empty()) {

@@ -33,7 +33,7 @@ impl Client {
         mut items: Vec<BeginSendRequest>,
     ) -> Result<Vec<Result<BeginSendResponse, Error>>, Error> {
         for item in &mut items {
-            self.fill_namespace(&mut item.namespace);
+            self.fill_namespace_if_empty(&mut item.namespace);
         }
         // The batch goes to the leader of the first gift's partition.
         let options = items

@@ -85,7 +85,7 @@ impl Client {
 
     /// Watches a gift: its current state, then its state after each change, until it has ended.
     pub fn watch_gift(&self, mut request: WatchGiftRequest) -> GiftWatch {
-        self.fill_namespace(&mut request.namespace);
+        self.fill_namespace_if_empty(&mut request.namespace);
         GiftWatch::new(self, request)
     }
 

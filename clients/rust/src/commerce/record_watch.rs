@@ -64,7 +64,7 @@ impl Client {
     /// Watches an order: its current state, then its state after each change, until that state is final. The stream is
     /// opened by the first call of `next`.
     pub fn watch_order(&self, mut request: WatchOrderRequest) -> OrderWatch {
-        self.fill_namespace(&mut request.namespace);
+        self.fill_namespace_if_empty(&mut request.namespace);
         RecordWatch::new(self, request)
     }
 }

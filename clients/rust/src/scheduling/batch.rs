@@ -9,7 +9,7 @@ use proto::v1::{
     batch_cancel_result, batch_schedule_result,
 };
 
-use super::triggers::scheduler_service;
+use super::triggers::scheduler_stub;
 use crate::call::{CallOptions, Client};
 use crate::error::{Error, Repeat, unknown_item_outcome_error};
 use crate::retry::error_for_all_attempts;
@@ -97,7 +97,7 @@ impl Client {
             let request = BatchScheduleRequest { items };
             let response = self
                 .call_with_retries(CallOptions::idempotent(), request, |channel, request| async move {
-                    scheduler_service(channel).batch_schedule(request).await
+                    scheduler_stub(channel).batch_schedule(request).await
                 })
                 .await?;
             let results = response.results.into_iter();
@@ -119,13 +119,13 @@ impl Client {
         mut items: Vec<CancelRequest>,
     ) -> Result<Vec<Result<CancelResponse, Error>>, Error> {
         for item in &mut items {
-            self.fill_namespace_and_request_id(&mut item.namespace, &mut item.request_id);
+            self.fill_namespace_and_generated_id(&mut item.namespace, &mut item.request_id);
         }
         let send = |items: Vec<CancelRequest>| async {
             let request = BatchCancelRequest { items };
             let response = self
                 .call_with_retries(CallOptions::idempotent(), request, |channel, request| async move {
-                    scheduler_service(channel).batch_cancel(request).await
+                    scheduler_stub(channel).batch_cancel(request).await
                 })
                 .await?;
             let results = response.results.into_iter();

@@ -24,7 +24,7 @@ impl Client {
 
     /// Streams all dead letters, fetching pages as needed. The stream ends after the first error.
     pub fn list_all_dead_letters(&self, request: ListDeadLettersRequest) -> impl Stream<Item = Result<Trigger, Error>> {
-        self.all_pages_with_fetcher(
+        self.stream_items_with_page_fetcher(
             request,
             |request, token| request.page_token = token,
             |client, request| async move {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use proto::v1::operation::Operation as Kind;
 use proto::v1::{CloseChildrenRequest, CloseChildrenResponse, ScheduleRequest, TransactRequest, Trigger, WaitRequest};
 
-use super::triggers::scheduler_service;
+use super::triggers::scheduler_stub;
 use crate::call::{CallOptions, Client};
 use crate::error::Error;
 use crate::route;
@@ -60,12 +60,12 @@ impl Client {
     /// # }
     /// ```
     pub async fn wait(&self, mut request: WaitRequest, timeout: Duration) -> Result<Trigger, Error> {
-        self.fill_namespace(&mut request.namespace);
+        self.fill_namespace_if_empty(&mut request.namespace);
         let deadline = self.monotonic_now().saturating_add(timeout);
         let time_left = || deadline.saturating_sub(self.monotonic_now());
         let send = |channel, mut request: tonic::Request<WaitRequest>| {
             request.get_mut().wait = time_left().clamp(LONG_POLL_MIN, LONG_POLL_MAX).try_into().ok();
-            async move { scheduler_service(channel).wait(request).await }
+            async move { scheduler_stub(channel).wait(request).await }
         };
         let mut failures = 0;
         let mut last_error = Error::TimedOut { after: timeout };
@@ -99,7 +99,7 @@ impl Client {
 
     /// Generates an id, with the tag that its links require, for each trigger in a Schedule or Transact request that
     /// has links and no id. Other requests are left unchanged.
-    pub(crate) fn generate_tagged_ids_for_links(&self, request: &mut dyn Any) {
+    pub(crate) fn generate_ids_for_linked_triggers(&self, request: &mut dyn Any) {
         if let Some(request) = request.downcast_mut::<ScheduleRequest>() {
             // A request with `if_exists` RESTART must name its trigger itself.
             if request.id.is_empty() && !request.restarts() && request.has_links() {
@@ -108,7 +108,7 @@ impl Client {
         } else if let Some(request) = request.downcast_mut::<TransactRequest>() {
             for operation in &mut request.operations {
                 if let Some(Kind::Schedule(request)) = &mut operation.operation {
-                    self.generate_tagged_ids_for_links(request);
+                    self.generate_ids_for_linked_triggers(request);
                 }
             }
         }

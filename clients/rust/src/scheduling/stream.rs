@@ -15,7 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use super::triggers::scheduler_service;
+use super::triggers::scheduler_stub;
 use crate::call::{Client, open_stream};
 use crate::error::{Error, unknown_item_outcome_error};
 use crate::retry::Target;
@@ -265,7 +265,7 @@ impl StreamDriver {
         // Queue the items first: a server may send its headers only after it has read a message.
         self.send_unsent_items(&requests);
         let opened = async {
-            let mut service = scheduler_service(self.client.inner.connection_to(&endpoint)?);
+            let mut service = scheduler_stub(self.client.inner.connection_to(&endpoint)?);
             open_stream(&endpoint, timeout, service.schedule_stream(ReceiverStream::new(outbound))).await
         };
         match opened.await {

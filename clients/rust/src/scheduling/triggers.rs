@@ -13,7 +13,7 @@ use crate::call::{Client, MESSAGE_BYTES_MAX};
 use crate::error::Error;
 use crate::transport::connection::Connection;
 
-pub(crate) fn scheduler_service(channel: Connection) -> SchedulerServiceClient<Connection> {
+pub(crate) fn scheduler_stub(channel: Connection) -> SchedulerServiceClient<Connection> {
     SchedulerServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
@@ -77,15 +77,15 @@ impl Client {
     /// Fills in the namespace and the ids of a schedule request where they are empty, so that retries are safe.
     pub(crate) fn fill_schedule_defaults(&self, request: &mut ScheduleRequest) {
         if request.has_links() {
-            self.fill_namespace(&mut request.namespace);
+            self.fill_namespace_if_empty(&mut request.namespace);
             // Linked triggers must be in one partition, so a generated id gets the `{tag}` that the links require.
-            self.generate_tagged_ids_for_links(request);
+            self.generate_ids_for_linked_triggers(request);
         } else {
-            self.fill_namespace_and_request_id(&mut request.namespace, &mut request.id);
+            self.fill_namespace_and_generated_id(&mut request.namespace, &mut request.id);
         }
         // Only a request that may replace an existing trigger uses its request id.
         if request.replaces() {
-            self.fill_namespace_and_request_id(&mut request.namespace, &mut request.request_id);
+            self.fill_namespace_and_generated_id(&mut request.namespace, &mut request.request_id);
         }
     }
 
@@ -106,7 +106,7 @@ impl Client {
 
     /// Streams all matching triggers, fetching pages as needed. The stream ends after the first error.
     pub fn list_all(&self, request: ListRequest) -> impl Stream<Item = Result<Trigger, Error>> {
-        self.all_pages_with_fetcher(
+        self.stream_items_with_page_fetcher(
             request,
             |request, token| request.page_token = token,
             |client, request| async move { client.list(request).await.map(|page| (page.triggers, page.next_page_token)) },

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::Stream;
 use proto::v1::{WatchRequest, WatchResponse};
 
-use super::triggers::scheduler_service;
+use super::triggers::scheduler_stub;
 use crate::call::Client;
 use crate::call::reconnect::Reconnector;
 use crate::error::Error;
@@ -13,7 +13,7 @@ use crate::transport::connection::Connection;
 
 /// A watch of triggers. Every change is returned at least once, and may be repeated after a reconnection.
 pub struct Watch {
-    reconnect: Reconnector,
+    reconnector: Reconnector,
     request: WatchRequest,
     /// The open stream, with its endpoint.
     stream: Option<(String, tonic::Streaming<WatchResponse>)>,
@@ -22,8 +22,8 @@ pub struct Watch {
 impl Client {
     /// Watches the matching triggers: their current state, then every change. The watch reconnects if a node fails.
     pub fn watch(&self, mut request: WatchRequest) -> Watch {
-        self.fill_namespace(&mut request.namespace);
-        Watch { reconnect: Reconnector::new(self), request, stream: None }
+        self.fill_namespace_if_empty(&mut request.namespace);
+        Watch { reconnector: Reconnector::new(self), request, stream: None }
     }
 }
 
@@ -47,7 +47,7 @@ impl Watch {
                         self.request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some());
                     Error::check_list_options_applied(needs_release_0_4, event.options_applied)
                         .inspect_err(|_| self.stream = None)?;
-                    self.reconnect.reset_attempts();
+                    self.reconnector.reset_attempts();
                     if !event.cursor.is_empty() {
                         self.request.cursor.clone_from(&event.cursor);
                     }
@@ -56,7 +56,7 @@ impl Watch {
                 Err(failed) => failed,
             };
             self.stream = None;
-            self.reconnect.back_off_or_give_up(&endpoint, failure).await?;
+            self.reconnector.back_off_or_give_up(&endpoint, failure).await?;
         }
     }
 
@@ -78,15 +78,15 @@ impl Watch {
             None => {
                 let partition = match self.request.id.as_str() {
                     "" => None,
-                    id => self.reconnect.client.call_options_for_id(&self.request.namespace, id).partition,
+                    id => self.reconnector.client.call_options_for_id(&self.request.namespace, id).partition,
                 };
                 let request = self.request.clone();
-                let open = |channel: Connection| async move { scheduler_service(channel).watch(request).await };
-                let (endpoint, stream) = self.reconnect.open(partition, open).await?;
+                let open = |channel: Connection| async move { scheduler_stub(channel).watch(request).await };
+                let (endpoint, stream) = self.reconnector.open(partition, open).await?;
                 // A resumed watch may have no event for a long time. A new watch always gets one, so an error before
                 // that event counts as a failed attempt.
                 if !self.request.cursor.is_empty() {
-                    self.reconnect.reset_attempts();
+                    self.reconnector.reset_attempts();
                 }
                 (endpoint, stream)
             }

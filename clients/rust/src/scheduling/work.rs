@@ -44,7 +44,7 @@ impl Client {
     /// Long-polls any node for deliveries from all partitions. It is not retried after an unknown outcome, because the
     /// deliveries in a lost response stay leased until their leases expire.
     pub async fn poll(&self, mut request: PollRequest) -> Result<PollResponse, Error> {
-        self.fill_namespace(&mut request.namespace);
+        self.fill_namespace_if_empty(&mut request.namespace);
         let long_poll_wait = request.wait.and_then(|wait| wait.try_into().ok()).unwrap_or_default();
         let options = CallOptions { long_poll_wait, ..CallOptions::not_idempotent() };
         self.call_with_retries(options, request, |channel, request| async move { service(channel).poll(request).await })

@@ -30,7 +30,7 @@ pub struct IndexBackfillBusiness;
 /// - clears the flag "undelivered" if the recipient has received the gift's URL;
 /// - removes the erased people and former recipients that earlier levels left.
 #[derive(Clone, Copy, Debug)]
-pub struct Level4CleanupBusiness;
+pub struct FeatureLevel4MigrationBusiness;
 
 impl Business for IndexBackfillBusiness {
     const ID_IN_LOG: u32 = 11;
@@ -48,7 +48,7 @@ fn index_gift(cx: &mut Context, gift: Gift) -> Result<(), DomainError> {
     phone_index::add(cx, &gift)
 }
 
-impl Business for Level4CleanupBusiness {
+impl Business for FeatureLevel4MigrationBusiness {
     const ID_IN_LOG: u32 = 19;
     const FEATURE_LEVEL: u32 = LEVEL_0_4;
     type Command = ();

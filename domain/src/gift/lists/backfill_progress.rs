@@ -7,10 +7,10 @@ use scheduler::store::{Read, StoreError};
 use crate::base::{keys, stored};
 
 /// The key of the progress of [`IndexBackfillBusiness`](crate::gift::IndexBackfillBusiness).
-pub(super) const BACKFILL_PROGRESS_KEY: &[u8] = &[keys::GIFT_BACKFILL_PROGRESS];
+pub(super) const BACKFILL_PROGRESS_KEY: &[u8] = &[keys::GIFT_INDEXING_AND_ERASURE_CURSORS];
 
-/// The key of the progress of [`Level4CleanupBusiness`](crate::gift::Level4CleanupBusiness).
-pub(super) const CLEANUP_PROGRESS_KEY: &[u8] = &[keys::GIFT_BACKFILL_PROGRESS, 1];
+/// The key of the progress of [`FeatureLevel4MigrationBusiness`](crate::gift::FeatureLevel4MigrationBusiness).
+pub(super) const CLEANUP_PROGRESS_KEY: &[u8] = &[keys::GIFT_INDEXING_AND_ERASURE_CURSORS, 1];
 
 /// The stored progress of a pass.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -31,7 +31,8 @@ pub fn is_index_backfill_complete(rows: &dyn Read) -> Result<bool, StoreError> {
     Ok(read_progress(rows, BACKFILL_PROGRESS_KEY)?.is_complete)
 }
 
-/// Returns whether [`Level4CleanupBusiness`](crate::gift::Level4CleanupBusiness) has finished in the partition.
+/// Returns whether [`FeatureLevel4MigrationBusiness`](crate::gift::FeatureLevel4MigrationBusiness) has finished in the
+/// partition.
 pub fn is_level_4_cleanup_complete(rows: &dyn Read) -> Result<bool, StoreError> {
     Ok(read_progress(rows, CLEANUP_PROGRESS_KEY)?.is_complete)
 }

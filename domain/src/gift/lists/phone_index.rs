@@ -15,7 +15,7 @@ use crate::gift::{Gift, Party, get, is_e164_phone, is_index_backfill_complete, l
 
 /// Returns the numbers by which searches and erasures find a sender or a recipient, in E.164.
 pub(crate) fn phones_of(party: &Party) -> impl Iterator<Item = String> {
-    primary_phone(party).into_iter().chain(kakao_phone(&party.kakao))
+    primary_phone(party).into_iter().chain(kakao_address_as_phone(&party.kakao))
 }
 
 fn primary_phone(party: &Party) -> Option<String> {
@@ -23,7 +23,7 @@ fn primary_phone(party: &Party) -> Option<String> {
 }
 
 /// Returns a Kakao address in E.164, if it is a phone number. Executors send its messages to that number.
-pub(crate) fn kakao_phone(address: &str) -> Option<String> {
+pub(crate) fn kakao_address_as_phone(address: &str) -> Option<String> {
     let compact = address.trim().replace([' ', '-', '.', '(', ')'], "");
     let phone = match compact.strip_prefix('0') {
         Some(national) => format!("+82{national}"),
@@ -40,7 +40,7 @@ fn id_term(id: &str) -> String {
 /// Returns the terms that feature level 4 has added.
 fn level_4_terms(gift: &Gift) -> impl Iterator<Item = String> {
     let id = Some(&gift.recipient().id).filter(|id| !id.is_empty()).map(|id| id_term(id));
-    [gift.sender(), gift.recipient()].into_iter().filter_map(|party| kakao_phone(&party.kakao)).chain(id)
+    [gift.sender(), gift.recipient()].into_iter().filter_map(|party| kakao_address_as_phone(&party.kakao)).chain(id)
 }
 
 /// Returns the keys of a gift's rows at the feature level in force.
@@ -99,7 +99,7 @@ pub fn list_by_phone(
 }
 
 /// Like [`list_by_phone`], for the gifts whose recipient has this id.
-pub(crate) fn list_by_recipient(
+pub(crate) fn list_by_recipient_id(
     rows: &dyn Read,
     namespace: &str,
     id: &str,

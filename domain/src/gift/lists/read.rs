@@ -69,17 +69,17 @@ pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result
 pub fn list_by_sender(
     rows: &dyn Read,
     namespace: &str,
-    sender: &str,
-    before: u64,
+    sender_id: &str,
+    before_generation: u64,
     max: usize,
 ) -> Result<Vec<Gift>, StoreError> {
-    let start = keys::gift_sender_index_prefix(namespace, sender);
+    let start = keys::gift_sender_index_prefix(namespace, sender_id);
     let mut end = start.clone();
     // Nine bytes sort after every eight-byte generation.
     end.extend_from_slice(&[0xff; 9]);
-    let from = match before {
+    let from = match before_generation {
         0 => start,
-        before => keys::gift_sender_index(namespace, sender, Generation::from_number(before.saturating_sub(1))),
+        before => keys::gift_sender_index(namespace, sender_id, Generation::from_number(before.saturating_sub(1))),
     };
     list_from_index(rows, namespace, &from, &end, max, |_, value| decode_id(value).map(str::to_owned))
 }

@@ -37,7 +37,7 @@ pub(crate) fn remove(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
 }
 
 /// Changes the send time of a gift, and its place in the index.
-pub(crate) fn set_send_time(cx: &mut Context, gift: &mut Gift, send_at: u64) -> Result<(), DomainError> {
+pub(crate) fn set_send_time_and_reindex(cx: &mut Context, gift: &mut Gift, send_at: u64) -> Result<(), DomainError> {
     remove(cx, gift)?;
     gift.send_at = send_at;
     add(cx, gift)
@@ -125,5 +125,5 @@ fn merge_day(
 }
 
 fn parse_key(key: &[u8]) -> Result<(u32, &str), StoreError> {
-    keys::gift_index_fields(key).ok_or_else(|| StoreError("a key of the gift index cannot be read".to_owned()))
+    keys::parse_gift_index_key(key).ok_or_else(|| StoreError("a key of the gift index cannot be read".to_owned()))
 }

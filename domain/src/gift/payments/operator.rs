@@ -9,7 +9,7 @@ use crate::base::context::Context;
 use crate::base::idempotency::IdempotentRequest;
 use crate::base::refusal::Refusal;
 
-use crate::gift::{Gift, add_history_event, end_review_unless_link_lost, find, get, save};
+use crate::gift::{Gift, add_history_event, end_review_unless_link_lost, get, require_for_update, save};
 
 /// The age from which a payment without a result counts as stalled. By then, executors would have used up their
 /// attempts to ask the provider for the result.
@@ -36,7 +36,7 @@ pub(crate) fn answer_if_duplicate(
     request: &IdempotentRequest,
 ) -> Result<Option<CommandOutcome<Gift>>, DomainError> {
     let gift = get_gift(cx, id)?;
-    Ok(request.find_original(cx, id, &gift.recent_requests)?.map(|original| original.replayed_outcome(gift)))
+    Ok(request.find_earlier_application(cx, id, &gift.recent_requests)?.map(|original| original.replayed_outcome(gift)))
 }
 
 /// Records an operator's decision, whose effect the caller applies. It also removes the gift from the review list,
@@ -47,8 +47,8 @@ pub(crate) fn record_decision(
     request: &IdempotentRequest,
     description: &str,
 ) -> Result<Gift, DomainError> {
-    let mut gift = find(cx, id)?;
-    request.remember(cx, id, &mut gift.recent_requests)?;
+    let mut gift = require_for_update(cx, id)?;
+    request.record_as_applied(cx, id, &mut gift.recent_requests)?;
     add_history_event(cx, &mut gift, description);
     end_review_unless_link_lost(cx, &mut gift)?;
     save(cx, &mut gift)?;

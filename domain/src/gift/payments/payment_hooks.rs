@@ -14,7 +14,7 @@ use crate::gift::{Gift, request_review, reserve};
 pub(crate) struct GiftPaymentHooks;
 
 impl payment::PaymentHooks for GiftPaymentHooks {
-    type Record = Gift;
+    type SubjectInReply = Gift;
 
     /// The provider accepts refunds until `refundable_until`; 0 means without a limit.
     fn handle_paid(&self, cx: &mut Context, payment: &mut Payment, refundable_until: u64) -> Result<Gift, DomainError> {
@@ -28,11 +28,11 @@ impl payment::PaymentHooks for GiftPaymentHooks {
         payment: &Payment,
         was_captured: bool,
     ) -> Result<Gift, DomainError> {
-        reserve::handle_unpaid(cx, payment, was_captured)
+        reserve::handle_payment_failed(cx, payment, was_captured)
     }
 
-    fn awaits_payment_since(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
-        reserve::awaits_payment_since(cx, id)
+    fn payment_start_if_still_wanted(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
+        reserve::payment_start_if_still_wanted(cx, id)
     }
 
     /// A payment is *unsent* if it never reached the provider.

@@ -11,7 +11,7 @@ use crate::gift::record::Gift;
 /// Moves the gift's money from the ledger account `from` to `InTransit`, and requests the refund. That account holds
 /// refunds in flight, and also gifts that are being sent, whose money therefore need not move.
 pub(crate) fn start_refund(cx: &mut Context, gift: &Gift, from: Account, reason: &str) -> Result<Payment, DomainError> {
-    let mut payment = payment::find(cx, &gift.id)?;
+    let mut payment = payment::get_or_reject(cx, &gift.id)?;
     if from != Account::InTransit {
         ledger::post_movement(cx, &gift.id, from, Account::InTransit, payment.captured_won)?;
     }

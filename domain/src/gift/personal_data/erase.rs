@@ -8,7 +8,7 @@ use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::gift::lists::phone_index;
 use crate::gift::lists::read::{get, list_by_sender};
-use crate::gift::{Gift, find, save};
+use crate::gift::{Gift, require_for_update, save};
 
 /// The most gifts that one command overwrites.
 pub const ERASE_GIFTS_MAX: usize = 100;
@@ -39,13 +39,13 @@ pub(crate) fn erase(cx: &mut Context, command: &Erase) -> Result<bool, DomainErr
         return Err(Refusal::invalid("gifts", format!("at most {ERASE_GIFTS_MAX}")).into());
     }
     for expected in &command.gifts {
-        // `get` only reads. `find`, below, loads the gift for a change.
+        // `get` only reads. `require_for_update`, below, loads the gift for a change.
         if get(cx, cx.namespace(), &expected.id)?.is_none_or(|gift| gift.version != expected.version) {
             return Ok(false);
         }
     }
     for expected in &command.gifts {
-        let mut gift = find(cx, &expected.id)?;
+        let mut gift = require_for_update(cx, &expected.id)?;
         if command.as_recipient {
             gift.recipient_erased = true;
         } else {
@@ -64,7 +64,7 @@ pub(crate) fn erase_sender_from_gifts(cx: &mut Context, sender: &str, before: u6
     let gifts = list_by_sender(cx, cx.namespace(), sender, before, ERASE_GIFTS_MAX)?;
     let continue_before = gifts.last().map_or(0, |last| last.created_generation);
     for listed_gift in gifts.iter().filter(|gift| !gift.sender_erased) {
-        let mut gift = find(cx, &listed_gift.id)?;
+        let mut gift = require_for_update(cx, &listed_gift.id)?;
         mark_sender_erased(cx, &mut gift)?;
         save(cx, &mut gift)?;
         cx.request_scrub()?;

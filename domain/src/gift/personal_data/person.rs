@@ -3,7 +3,7 @@
 
 use scheduler::store::{Read, StoreError};
 
-use crate::gift::lists::phone_index::{kakao_phone, list_by_recipient, phones_of};
+use crate::gift::lists::phone_index::{kakao_address_as_phone, list_by_recipient_id, phones_of};
 use crate::gift::{ERASE_GIFTS_MAX, Erase, Gift, GiftVersion, Party, get, list, list_by_phone, list_by_sender};
 
 /// The number of gifts that one search by address examines.
@@ -36,7 +36,7 @@ impl PersonIdentifier {
             PersonIdentifier::Phone(phone) => phones_of(party).any(|number| number == *phone),
             PersonIdentifier::Email(email) => party.email.trim_start_matches("mailto:").eq_ignore_ascii_case(email),
             PersonIdentifier::Kakao(id, address) => {
-                let phone = kakao_phone(address.as_ref().unwrap_or(id));
+                let phone = kakao_address_as_phone(address.as_ref().unwrap_or(id));
                 let has_phone = phones_of(party).any(|number| Some(number) == phone);
                 party.kakao == *id || address.as_ref() == Some(&party.kakao) || has_phone
             }
@@ -64,12 +64,13 @@ impl PersonIdentifier {
                     return Ok((gifts, Some(next)));
                 }
                 prefix = RECEIVED_CURSOR_PREFIX;
-                let received = list_by_recipient(rows, namespace, id, received_after.unwrap_or(""), GIFTS_PER_SEARCH)?;
+                let received =
+                    list_by_recipient_id(rows, namespace, id, received_after.unwrap_or(""), GIFTS_PER_SEARCH)?;
                 // A gift from the person to themselves was already in the first list.
                 let has_other_sender = |gift: &Gift| gift.sender().id != *id;
                 received.into_iter().map(|(gift_id, gift)| (gift_id, gift.filter(has_other_sender))).collect()
             }
-            PersonIdentifier::RecipientId(id) => list_by_recipient(rows, namespace, id, after, GIFTS_PER_SEARCH)?,
+            PersonIdentifier::RecipientId(id) => list_by_recipient_id(rows, namespace, id, after, GIFTS_PER_SEARCH)?,
             // Customer support finds gifts by phone number with the same query.
             PersonIdentifier::Phone(phone) => list_by_phone(rows, namespace, phone, after, GIFTS_PER_SEARCH)?,
             PersonIdentifier::Email(_) | PersonIdentifier::Kakao(..) => {

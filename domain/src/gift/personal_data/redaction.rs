@@ -56,8 +56,8 @@ impl Gift {
             }
             // The note of a manual refund may name the sender's bank account.
             for event in &mut self.events {
-                if let Some(at) = event.what.find(payment::MANUAL_REFUND_EVENT_TEXT) {
-                    event.what.truncate(at + payment::MANUAL_REFUND_EVENT_TEXT.len() - ": ".len());
+                if let Some(at) = event.description.find(payment::MANUAL_REFUND_EVENT_TEXT) {
+                    event.description.truncate(at + payment::MANUAL_REFUND_EVENT_TEXT.len() - ": ".len());
                 }
             }
         }
@@ -66,13 +66,13 @@ impl Gift {
     /// Overwrites the sender's personal data and the message.
     pub(crate) fn erase_sender(&mut self) {
         let name = if self.recipient().language == "en" { ERASED_NAME_EN } else { ERASED_NAME_KO };
-        self.sender = Some(Party { name: name.to_owned(), ..self.sender().without_personal_data() });
+        self.sender = Some(Party { name: name.to_owned(), ..self.sender().without_name_and_addresses() });
         self.message.clear();
     }
 
     /// Overwrites the recipient, the message, and the errors of sending.
     pub(crate) fn erase_recipient(&mut self) {
-        self.recipient = Some(Party { id: String::new(), ..self.recipient().without_personal_data() });
+        self.recipient = Some(Party { id: String::new(), ..self.recipient().without_name_and_addresses() });
         self.message.clear();
         self.clear_send_errors();
     }
@@ -96,9 +96,9 @@ impl Gift {
         let Some(SendProgress {
             rejected_attempts: rejected,
             // Their errors are never a provider's text.
-            attempt_in_flight: _, accepted_attempt: _,
+            attempt_in_flight: _, attempt_accepted_by_provider: _,
             // No personal data.
-            retry_round: _, failed_rounds: _, outage_since: _, turn_count: _, newest_turn_nonce: _, was_resumed: _, resumed_attempt_nonce: _,
+            retry_round: _, failed_rounds: _, outage_since: _, turn_count: _, newest_turn_nonce: _, was_newest_turn_resumed: _, resumed_attempt_nonce: _,
         }) = sending else { return };
         for SendAttempt { error, channel: _, at: _, provider_id: _, is_account_error: _ } in rejected {
             error.clear();
@@ -134,7 +134,7 @@ fn remove_erased_people_before_level_4(cx: &mut Context, gift: &mut Gift) -> Res
     if cx.has_feature_level_3() {
         phone_index::change_parties_and_reindex(cx, gift, Gift::erase_recipient)?;
     } else {
-        gift.recipient = Some(gift.recipient().without_personal_data());
+        gift.recipient = Some(gift.recipient().without_name_and_addresses());
     }
     notification::erase_addressees_before_level_4(cx, &gift.id)
 }
@@ -201,7 +201,7 @@ pub(crate) fn redact_new_dead_letter(cx: &mut Context, id: &str) -> Result<(), D
 
 /// Removes the notifications of a gift whose unpaid reservation is about to be deleted. No later erasure could find
 /// them.
-pub(crate) fn before_deleting_reservation(cx: &mut Context, id: &str) -> Result<(), DomainError> {
+pub(crate) fn remove_notifications_of_reservation(cx: &mut Context, id: &str) -> Result<(), DomainError> {
     if cx.has_feature_level_4() {
         notification::delete_all(cx, id)?;
     }

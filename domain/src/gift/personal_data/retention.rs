@@ -145,7 +145,7 @@ pub(crate) fn delete_gifts_past_retention(cx: &mut Context, command: &DeleteGift
     let mut record_deletions_left = IDEMPOTENCY_RECORDS_MAX;
     for candidate in &command.gifts {
         let Some(gift) = get(cx, cx.namespace(), &candidate.id)? else { continue };
-        if !gift.is_past_retention(command.keep_days, cx.now()) || !payment::has_no_pending_work(cx, &gift.id)? {
+        if !gift.is_past_retention(command.keep_days, cx.now()) || !payment::is_fully_settled(cx, &gift.id)? {
             continue;
         }
         record_deletions_left -= idempotency::delete_records(cx, &gift.id, record_deletions_left)?;
@@ -185,7 +185,7 @@ fn delete_rows(cx: &mut Context, gift: &Gift, pre_transfer_link_hash: &[u8]) -> 
         cx.abort_trigger(&gift.send_trigger_id)?;
     }
     // Before feature level 4, the texts of the gift's events are the only record of a manual refund.
-    payment::archive_and_delete(cx, &gift.id, gift.events.iter().map(|event| event.what.as_str()))?;
+    payment::archive_and_delete(cx, &gift.id, gift.events.iter().map(|event| event.description.as_str()))?;
     cx.delete(&keys::gift_with_unknown_payment(namespace, &gift.id))?;
     cx.delete(&keys::gift_sender_index(
         namespace,

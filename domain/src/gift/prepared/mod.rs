@@ -29,8 +29,8 @@ use scheduler::upgrade::LEVEL_0_3;
 
 pub use command::{BeginFirstTurn, Command, Prepare};
 pub use record::PreparedGift;
-pub use search::{UnsettledGift, busy_minutes, gifts_to_prepare, list_prepared, list_unsettled};
-pub(super) use transitions::settle;
+pub use search::{UnsettledGift, gifts_to_prepare, list_prepared, list_unsettled, upcoming_burst_minutes};
+pub(super) use transitions::merge_into_gift_row;
 pub(crate) use transitions::try_record_first_send;
 
 use super::{GiftSecrets, HashedAndEncryptedSecret, SendTurn};
@@ -54,7 +54,7 @@ pub struct PreparedGiftBusiness;
 pub struct Answer {
     /// The turns that have begun, in the order of [`Command::turns_to_begin`].
     #[prost(message, repeated, tag = "1")]
-    pub granted: Vec<GrantedTurn>,
+    pub granted_turns: Vec<GrantedTurn>,
 }
 
 /// The first turn of a prepared gift.
@@ -106,7 +106,7 @@ impl Business for PreparedGiftBusiness {
         for id in &command.gift_ids_to_settle {
             transitions::settle_if_sent(cx, id)?;
         }
-        Ok(CommandOutcome::applied(Answer { granted }))
+        Ok(CommandOutcome::applied(Answer { granted_turns: granted }))
     }
 
     fn extra_triggers_max(command: &Command) -> usize {

@@ -45,7 +45,7 @@ pub struct PreparedGift {
     /// The random number in the request for the first turn, by which a retry of that request is recognized. 0 below
     /// feature level 4.
     #[prost(fixed64, tag = "12")]
-    pub nonce: u64,
+    pub first_turn_nonce: u64,
 }
 
 /// The time and index of the log entry that made a change.
@@ -74,7 +74,7 @@ impl PreparedGift {
         let rejected = self.skipped_channels().map(|channel| skipped_channel_rejection(channel, begun.at)).collect();
         let mut record_transition = |LogEntryRef { at, log_index }: LogEntryRef, state: State, description: String| {
             gift.state = state.into();
-            gift.push_event(Event { at, state: state.into(), what: description, log_index });
+            gift.push_event(Event { at, state: state.into(), description, log_index });
             SendAttempt { channel: self.channel, at, ..SendAttempt::default() }
         };
         let begun = record_transition(begun, State::Sending, SENDING_STARTED_EVENT.to_owned());
@@ -86,8 +86,8 @@ impl PreparedGift {
             turn_count: 1,
             attempt_in_flight: begun,
             rejected_attempts: rejected,
-            accepted_attempt: sent,
-            newest_turn_nonce: self.nonce,
+            attempt_accepted_by_provider: sent,
+            newest_turn_nonce: self.first_turn_nonce,
             ..SendProgress::default()
         });
         gift.version = self.version;

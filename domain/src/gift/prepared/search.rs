@@ -34,7 +34,7 @@ impl Gift {
 
 /// Returns the coming minutes in which at least `triggers_min` triggers of a lane are due, and whose gifts can no
 /// longer be edited.
-pub fn busy_minutes(
+pub fn upcoming_burst_minutes(
     rows: &dyn Read,
     lane: LaneId,
     now: Timestamp,

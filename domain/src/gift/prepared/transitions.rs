@@ -28,7 +28,7 @@ pub(super) fn prepare(cx: &mut Context, Prepare { gift_id: gift, secrets }: Prep
     if load_prepared_row(cx, &gift.id)?.is_some() || !secrets::try_add_to_indexes(cx, &gift.id, &secrets)? {
         return Ok(());
     }
-    let channel = gift.recipient().gift_channels().first().copied().unwrap_or(Channel::Unspecified);
+    let channel = gift.recipient().gift_delivery_channels().first().copied().unwrap_or(Channel::Unspecified);
     let row = PreparedGift {
         version: gift.version,
         send_at: gift.send_at,
@@ -52,7 +52,7 @@ pub(super) fn begin_first_turn(cx: &mut Context, command: BeginFirstTurn) -> Res
     }
     if cx.has_feature_level_4() {
         // The nonce identifies a retry of this request. The executor skips channels for which it has no provider.
-        row.nonce = command.nonce;
+        row.first_turn_nonce = command.nonce;
         if !command.skipped_channels.is_empty() {
             row.channel = command.channel;
             row.skipped_channels = command.skipped_channels;
@@ -109,7 +109,7 @@ pub(super) fn settle_if_sent(cx: &mut Context, id: &str) -> Result<(), DomainErr
 
 /// Ends the preparation of a stored gift, if it has one. Before the first turn, that removes its secret URL and its
 /// code from their indexes.
-pub(in crate::gift) fn settle(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+pub(in crate::gift) fn merge_into_gift_row(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     if gift.state() != State::Reserved {
         return Ok(());
     }

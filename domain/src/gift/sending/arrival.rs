@@ -30,7 +30,8 @@ pub(crate) fn holder_provably_has_link(cx: &Context, gift: &Gift) -> bool {
     // without accepting.
     let has_accepted = || {
         gift.state() == State::Accepted
-            && (gift.holder_number == 1 || events_of_current_holder(gift).any(|event| event.what == ACCEPTED_EVENT))
+            && (gift.holder_number == 1
+                || events_of_current_holder(gift).any(|event| event.description == ACCEPTED_EVENT))
     };
     cx.has_feature_level_4() && (gift.has_link_arrived || has_accepted())
 }
@@ -38,7 +39,8 @@ pub(crate) fn holder_provably_has_link(cx: &Context, gift: &Gift) -> bool {
 /// Returns whether the link has arrived, or is in a message that has neither failed nor stayed unconfirmed for a day.
 /// Always false below feature level 4.
 pub(crate) fn holder_likely_has_link(cx: &Context, gift: &Gift) -> Result<bool, DomainError> {
-    let unconfirmed_count = events_of_current_holder(gift).filter(|event| event.what == UNCONFIRMED_EVENT).count();
+    let unconfirmed_count =
+        events_of_current_holder(gift).filter(|event| event.description == UNCONFIRMED_EVENT).count();
     Ok(holder_provably_has_link(cx, gift) || count_unfailed_messages(cx, gift)? > unconfirmed_count)
 }
 
@@ -59,7 +61,7 @@ fn count_unfailed_messages(cx: &Context, gift: &Gift) -> Result<usize, DomainErr
         original.is_some_and(|original| original.channel() != Channel::Unspecified && original.error.is_empty());
     let notifications = notification::list(cx, cx.namespace(), &gift.id)?.into_iter().filter(|notification| {
         let has_link = notification.holder_number == gift.holder_number && notification.news().contains_gift_link();
-        has_link && notification.status() == NotificationStatus::Sent && !notification.undelivered
+        has_link && notification.status() == NotificationStatus::Sent && !notification.is_reported_undelivered
     });
     Ok(usize::from(has_original) + notifications.count())
 }
@@ -67,5 +69,5 @@ fn count_unfailed_messages(cx: &Context, gift: &Gift) -> Result<usize, DomainErr
 /// Returns the events since the gift got its current holder, newest first.
 fn events_of_current_holder(gift: &Gift) -> impl Iterator<Item = &Event> {
     let holder_changes = [TRANSFERRED_EVENT, REDIRECTED_EVENT, CORRECTED_EVENT];
-    gift.events.iter().rev().take_while(move |event| !holder_changes.contains(&event.what.as_str()))
+    gift.events.iter().rev().take_while(move |event| !holder_changes.contains(&event.description.as_str()))
 }

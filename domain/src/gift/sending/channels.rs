@@ -19,7 +19,7 @@ impl Gift {
     /// Returns the first channel that has not rejected the gift and has a provider. A channel on which a turn has begun
     /// is never skipped, because another executor may have sent the message there.
     pub fn next_channel(&self, without_provider: &[Channel]) -> NextChannel {
-        let mut channels = self.recipient().gift_channels();
+        let mut channels = self.recipient().gift_delivery_channels();
         if channels.is_empty() {
             // The recipient has no address. `Unspecified` means that the sender gets the gift's URL, and forwards it.
             return NextChannel { channel: Some(Channel::Unspecified), skipped_channels: Vec::new() };

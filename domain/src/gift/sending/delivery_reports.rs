@@ -17,7 +17,7 @@ use crate::notification::{self, Channel, Notification, NotificationKind, Notific
 
 use super::send::PROVIDER_OUTAGE_WAIT_MAX;
 use super::{arrival, undelivered};
-use crate::gift::{Gift, ResolveSend, SendCheckResult, State, add_history_event, load, notify, save};
+use crate::gift::{Gift, ResolveSend, SendCheckResult, State, add_history_event, load_for_update, notify, save};
 
 /// The error stored for a channel that accepted the message and did not deliver it.
 const NOT_DELIVERED: &str = "NOT_DELIVERED";
@@ -42,7 +42,7 @@ fn after_link_notification(cx: &mut Context, id: &str, notification: &Notificati
     if !delivers_gift && !cx.has_feature_level_2() {
         return Ok(());
     }
-    let Some(mut gift) = load(cx, id)? else { return Ok(()) };
+    let Some(mut gift) = load_for_update(cx, id)? else { return Ok(()) };
     // An obsolete notification, or one for an earlier holder, did not deliver the current link. Holder number 0 means
     // that the notification names no holder.
     let sent_current_link = notification.status() == NotificationStatus::Sent
@@ -50,7 +50,7 @@ fn after_link_notification(cx: &mut Context, id: &str, notification: &Notificati
     if cx.has_feature_level_2() && !sent_current_link {
         return Ok(());
     }
-    if undelivered::clear_review_mark(cx, &mut gift)? {
+    if undelivered::clear_link_undelivered_mark(cx, &mut gift)? {
         save(cx, &mut gift)?;
     }
     if delivers_gift {
@@ -90,7 +90,7 @@ fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Res
     let original = gift
         .send_progress
         .as_mut()
-        .and_then(|sending| sending.accepted_attempt.as_mut())
+        .and_then(|sending| sending.attempt_accepted_by_provider.as_mut())
         .filter(|_| gift.holder_number == 1);
     let mut is_original = false;
     if let Some(original) = original {
@@ -122,7 +122,7 @@ fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Res
         return Ok(CommandOutcome::applied(gift));
     }
     let has_next_channel =
-        gift.expires_after(cx.now()) && notify::schedule_excluding_channels(cx, &gift, kind, &failed_channels)?;
+        gift.is_unexpired_at(cx.now()) && notify::schedule_excluding_channels(cx, &gift, kind, &failed_channels)?;
     let description = if has_next_channel {
         "its message reached nobody, the next channel is tried"
     } else {
@@ -138,7 +138,7 @@ fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Res
 
 /// Records an error of the provider account as an outage. Returns whether the failed channels may be tried again.
 fn record_account_outage(cx: &Context, gift: &mut Gift, report: &ResolveSend) -> bool {
-    if !cx.has_feature_level_5() || !report.is_account_error || !gift.expires_after(cx.now()) {
+    if !cx.has_feature_level_5() || !report.is_account_error || !gift.is_unexpired_at(cx.now()) {
         return false;
     }
     let now = cx.now().as_millis();
@@ -162,7 +162,7 @@ fn handle_delivered(cx: &mut Context, mut gift: Gift, provider_id: &str) -> Resu
         return Ok(CommandOutcome::replayed(gift));
     }
     arrival::mark_link_arrived(cx, &mut gift);
-    undelivered::clear_review_mark(cx, &mut gift)?;
+    undelivered::clear_link_undelivered_mark(cx, &mut gift)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
 }

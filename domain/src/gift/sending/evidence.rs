@@ -25,7 +25,7 @@ pub(super) fn apply_mail_report(
 ) -> Result<CommandOutcome<Gift>, DomainError> {
     let awaits_result = matches!(gift.state(), State::Sending | State::SendUnknown);
     let is_reported_attempt = |sending: &SendProgress| {
-        sending.channel_of_attempt() == Channel::Email && sending.nonce_that_began_attempt() == report.nonce
+        sending.channel_of_attempt_in_flight() == Channel::Email && sending.nonce_that_began_attempt() == report.nonce
     };
     if !awaits_result || !gift.send_progress.as_ref().is_some_and(is_reported_attempt) {
         return Ok(CommandOutcome::replayed(gift));
@@ -63,7 +63,7 @@ pub(crate) fn handle_link_used(cx: &mut Context, gift: &mut Gift) -> Result<(), 
     if !cx.has_feature_level_5() || gift.state() != State::SendUnknown {
         return Ok(());
     }
-    let channel = gift.send_progress.as_ref().map_or(Channel::Unspecified, SendProgress::channel_of_attempt);
+    let channel = gift.send_progress.as_ref().map_or(Channel::Unspecified, SendProgress::channel_of_attempt_in_flight);
     // The provider's id of the message is unknown.
     mark_sent(cx, gift, channel, String::new())
 }

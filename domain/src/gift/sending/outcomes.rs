@@ -38,7 +38,7 @@ pub(super) fn mark_sent(
     };
     let sending = gift.send_progress.get_or_insert_default();
     sending.attempt_in_flight = None;
-    sending.accepted_attempt = Some(attempt);
+    sending.attempt_accepted_by_provider = Some(attempt);
     change_state(cx, gift, State::Sent, &sent_event_text(channel))?;
     count_send_outcome(cx, State::Sent)?;
     // In the ledger, the price follows the gift: from the account of gifts being sent to that of delivered ones.
@@ -54,7 +54,8 @@ pub(crate) fn schedule_after_sending(cx: &mut Context, gift: &mut Gift) -> Resul
     end_review_unless_link_lost(cx, gift)?;
     // 0 is the index of the first reminder.
     timers::schedule_reminder_or_expiry(cx, gift, 0)?;
-    let Some(sent) = gift.send_progress.as_ref().and_then(|sending| sending.accepted_attempt.as_ref()) else {
+    let Some(sent) = gift.send_progress.as_ref().and_then(|sending| sending.attempt_accepted_by_provider.as_ref())
+    else {
         return Ok(());
     };
     timers::schedule_delivery_check(cx, gift, sent.channel(), &sent.provider_id)?;

@@ -49,7 +49,7 @@ pub(crate) fn edit_recipient(cx: &mut Context, gift: &mut Gift, command: Edit) -
     }
     let recipient = command.recipient.ok_or_else(|| Refusal::invalid("recipient", "present"))?;
     validate::check_party("recipient", &recipient)?;
-    if recipient.gift_channels().is_empty() {
+    if recipient.gift_delivery_channels().is_empty() {
         return Err(Refusal::invalid("recipient", "a phone number, a Kakao id or an e-mail address").into());
     }
     send_new_link(cx, gift, recipient, command.secrets, arrival::REDIRECTED_EVENT)
@@ -68,7 +68,8 @@ pub(crate) fn correct_phone(
         return Err(Refusal::invalid("phone", "a number other than the recipient's current one").into());
     }
     // As in an edit, the other addresses are removed: they may be the stranger's, and KakaoTalk would be tried first.
-    let recipient = Party { phone, name: gift.recipient().name.clone(), ..gift.recipient().without_personal_data() };
+    let recipient =
+        Party { phone, name: gift.recipient().name.clone(), ..gift.recipient().without_name_and_addresses() };
     if gift.state() == State::Reserved {
         // The gift is paid but not sent yet, so it keeps its link.
         redaction::replace_and_erase_former_recipient(cx, gift, recipient)?;

@@ -9,14 +9,14 @@ use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::base::text::truncate;
 use crate::gift::{
-    Gift, ResolveSend, SendAttempt, SendCheckResult, State, add_history_event, find, request_review, save,
+    Gift, ResolveSend, SendAttempt, SendCheckResult, State, add_history_event, request_review, require_for_update, save,
 };
 use crate::notification::Channel;
 
 /// Moves a gift from SEND_UNKNOWN to SENT or FAILED, or requests manual review. Reports on e-mails and on the delivery
 /// of sent gifts are passed on to their modules.
 pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<CommandOutcome<Gift>, DomainError> {
-    let mut gift = find(cx, &command.gift)?;
+    let mut gift = require_for_update(cx, &command.gift)?;
     // Only an executor's report on its own e-mail has a nonce.
     if cx.has_feature_level_5() && command.nonce != 0 {
         return evidence::apply_mail_report(cx, gift, command);

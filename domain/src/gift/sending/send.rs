@@ -39,7 +39,7 @@ use crate::gift::timers::schedule_send;
 use crate::gift::validate::check_expiry_and_reminders;
 use crate::gift::{
     BeginSend, Gift, GiftSecrets, ReportSent, SendLater, SendProgress, SendTurn, SendUnknown, State, add_history_event,
-    change_state, find, save,
+    change_state, require_for_update, save,
 };
 
 /// The number of retries after the first attempt.
@@ -62,7 +62,7 @@ pub(crate) fn begin_send(
     cx: &mut Context,
     command: BeginSend,
 ) -> Result<CommandOutcome<(Gift, SendTurn)>, DomainError> {
-    let mut gift = find(cx, &command.gift_id)?;
+    let mut gift = require_for_update(cx, &command.gift_id)?;
     let is_in_round = gift.send_progress.as_ref().is_some_and(|sending| sending.retry_round == command.round);
     match gift.state() {
         State::Reserved => start_sending(cx, &mut gift, &command)?,
@@ -87,7 +87,7 @@ pub(crate) fn begin_send(
         let turn = SendTurn {
             channel: attempt.channel,
             begun_at: attempt.at,
-            resumed: sending.was_resumed,
+            resumed: sending.was_newest_turn_resumed,
             number: sending.turn_count,
             ..SendTurn::default()
         };
@@ -122,7 +122,7 @@ pub(crate) fn begin_send(
         sending.resumed_attempt_nonce = if resumed { sending.nonce_that_began_attempt() } else { 0 };
     }
     sending.newest_turn_nonce = nonce;
-    sending.was_resumed = resumed && nonce != 0;
+    sending.was_newest_turn_resumed = resumed && nonce != 0;
     if cx.has_feature_level_2() {
         sending.turn_count = sending.turn_count.saturating_add(1);
     }
@@ -136,7 +136,7 @@ pub(crate) fn begin_send(
 
 /// Stores the first rejection by each of the recipient's channels.
 fn record_rejections(cx: &Context, gift: &Gift, sending: &mut SendProgress, rejections: Vec<SendAttempt>) {
-    let channels = gift.recipient().gift_channels();
+    let channels = gift.recipient().gift_delivery_channels();
     for rejected in rejections {
         let is_recorded = sending.rejected_attempts.iter().any(|attempt| attempt.channel == rejected.channel);
         if !is_recorded && channels.contains(&rejected.channel()) {
@@ -210,7 +210,7 @@ fn nothing_to_send(gift: Gift) -> CommandOutcome<(Gift, SendTurn)> {
 
 /// Returns the gift if it is being sent in this round. Otherwise the inner error is the answer to the outdated report.
 fn find_in_round(cx: &mut Context, id: &str, round: u32) -> Result<Result<Gift, CommandOutcome<Gift>>, DomainError> {
-    let gift = find(cx, id)?;
+    let gift = require_for_update(cx, id)?;
     // After a restore, an executor may report on a turn that this cluster has forgotten. Ignoring that report would
     // complete the trigger, and nothing would ever send the gift.
     let is_future_round = match gift.state() {
@@ -278,7 +278,7 @@ pub(crate) fn send_later(cx: &mut Context, command: SendLater) -> Result<Command
         if sending.outage_since == 0 {
             sending.outage_since = now.as_millis();
         }
-        if now.since(Timestamp::from_millis(sending.outage_since)) > PROVIDER_OUTAGE_WAIT_MAX {
+        if now.saturating_since(Timestamp::from_millis(sending.outage_since)) > PROVIDER_OUTAGE_WAIT_MAX {
             gift.send_progress = Some(sending);
             fail_and_refund(cx, &mut gift, "the provider was down for a day")?;
             return Ok(CommandOutcome::applied(gift));
@@ -327,7 +327,7 @@ pub(crate) fn record_send_unknown(cx: &mut Context, command: SendUnknown) -> Res
 
 /// Handles a send trigger that became a dead letter because its executors kept crashing.
 pub(crate) fn handle_dead_letter(cx: &mut Context, id: &str) -> Result<(), DomainError> {
-    let mut gift = find(cx, id)?;
+    let mut gift = require_for_update(cx, id)?;
     // After a restore, the lost cluster may have sent the gift, and a refund would invalidate its recipient's link.
     if crate::gift::restored::request_review_if_possibly_sent(cx, &gift)? {
         return Ok(());

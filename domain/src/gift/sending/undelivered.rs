@@ -13,7 +13,7 @@ use crate::base::context::Context;
 use crate::notification::{Notification, NotificationKind};
 
 use super::arrival;
-use crate::gift::{Gift, RestoreMarks, end_review_unless_link_lost, find, get, request_review, save};
+use crate::gift::{Gift, RestoreMarks, end_review_unless_link_lost, get, request_review, require_for_update, save};
 
 /// The review reason of such a gift, which is stored in [`Gift::trouble`].
 const REVIEW_REASON: &str = "its link reached nobody: tell it again, or pass it on by hand";
@@ -44,7 +44,7 @@ pub(crate) fn mark_for_review(cx: &mut Context, id: &str) -> Result<Gift, Domain
     if !cx.has_feature_level_2() {
         return request_review(cx, id, REVIEW_REASON);
     }
-    let mut stored_gift = find(cx, id)?;
+    let mut stored_gift = require_for_update(cx, id)?;
     if review_if_renewed_link_failed(cx, &mut stored_gift)? || arrival::holder_provably_has_link(cx, &stored_gift) {
         return Ok(stored_gift);
     }
@@ -57,7 +57,7 @@ pub(crate) fn mark_for_review(cx: &mut Context, id: &str) -> Result<Gift, Domain
 }
 
 /// Clears the mark, and returns whether it was set. Other review reasons stay.
-pub(crate) fn clear_review_mark(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
+pub(crate) fn clear_link_undelivered_mark(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
     let was_marked = is_link_undelivered(gift);
     gift.is_link_undelivered = false;
     if gift.needs_review && gift.trouble == REVIEW_REASON {
@@ -69,7 +69,7 @@ pub(crate) fn clear_review_mark(cx: &mut Context, gift: &mut Gift) -> Result<boo
 
 /// Clears the mark that an earlier release put on a gift that had arrived, and returns whether it did.
 pub(crate) fn clear_mark_if_arrived(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
-    Ok(arrival::holder_provably_has_link(cx, gift) && clear_review_mark(cx, gift)?)
+    Ok(arrival::holder_provably_has_link(cx, gift) && clear_link_undelivered_mark(cx, gift)?)
 }
 
 /// Clears every review reason except an undelivered link.

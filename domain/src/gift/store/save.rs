@@ -54,7 +54,7 @@ pub(crate) fn add_history_event(cx: &Context, gift: &mut Gift, description: &str
     gift.push_event(Event {
         at: cx.now().as_millis(),
         state: gift.state,
-        what: description.to_owned(),
+        description: description.to_owned(),
         log_index: cx.log_index(),
     });
 }

@@ -24,13 +24,13 @@ pub(crate) fn refund_chosen_amount(
     cx: &mut Context,
     command: &RefundOrder,
 ) -> Result<CommandOutcome<Answer>, DomainError> {
-    let mut order = transition::find_order(cx, &command.sale, &command.order)?;
+    let mut order = transition::require_order(cx, &command.sale, &command.order)?;
     if command.request_id.is_empty() {
         return Err(Refusal::invalid("request_id", "one: a repeat would refund more").into());
     }
-    let qualified_id = order.sale_and_order_id();
+    let sale_and_order_id = order.sale_and_order_id();
     let request = IdempotentRequest::new(RequestKind::RefundOrder, &command.request_id, command);
-    if request.find_original(cx, &qualified_id, &order.recent_requests)?.is_some() {
+    if request.find_earlier_application(cx, &sale_and_order_id, &order.recent_requests)?.is_some() {
         return Ok(CommandOutcome::replayed(Answer::with_order(order)));
     }
     // An order that was cancelled before it was paid has no vouchers.
@@ -38,19 +38,19 @@ pub(crate) fn refund_chosen_amount(
         return Err(wrong_state_error(order.state_at(cx.now()), "nothing was paid for the order").into());
     }
     let won = command.won;
-    let card = gift_card_index(&order, command.voucher_number)?;
-    let balance_won = card.map(|card| order.vouchers[card].balance_won());
+    let card_index = gift_card_index(&order, command.voucher_number)?;
+    let balance_won = card_index.map(|card| order.vouchers[card].balance_won());
     let refundable_won = (order.price_won - order.refund_won).min(balance_won.unwrap_or(u64::MAX));
     if !(1..=refundable_won).contains(&won) {
         let expected =
             format!("at least 1, and at most the {refundable_won} won that can still be refunded, got {won}");
         return Err(Refusal::invalid("amount_won", expected).into());
     }
-    if let Some(card) = card.filter(|card| balance_won == Some(won) && order.vouchers[*card].revoked_at == 0) {
+    if let Some(card) = card_index.filter(|card| balance_won == Some(won) && order.vouchers[*card].revoked_at == 0) {
         // Revoke a card that has no balance left.
         cancel::revoke_and_refund(cx, &mut order, &CancelQuote { unit_refunds: vec![(card, won)], fee_won: 0 })?;
     } else {
-        if let Some(card) = card {
+        if let Some(card) = card_index {
             order.vouchers[card].refunded_won += won;
         }
         order.refund_won += won;
@@ -62,7 +62,7 @@ pub(crate) fn refund_chosen_amount(
         )?;
         cancel::start_refund(cx, &mut order, won, "refunded by the seller")?;
     }
-    request.remember(cx, &qualified_id, &mut order.recent_requests)?;
+    request.record_as_applied(cx, &sale_and_order_id, &mut order.recent_requests)?;
     transition::save(cx, &mut order)?;
     Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
@@ -85,7 +85,7 @@ pub(crate) fn extend_vouchers(
     cx: &mut Context,
     command: &ExtendVoucher,
 ) -> Result<CommandOutcome<Answer>, DomainError> {
-    let mut order = transition::find_order(cx, &command.sale, &command.order)?;
+    let mut order = transition::require_order(cx, &command.sale, &command.order)?;
     let now = cx.now();
     let until = command.valid_until;
     let state = order.state_at(now);
@@ -102,7 +102,7 @@ pub(crate) fn extend_vouchers(
         let voucher = &mut order.vouchers[unit];
         if until < voucher.expires_at {
             let number = unit + 1;
-            let expiry = event::rfc3339(voucher.expires_at);
+            let expiry = event::format_rfc3339(voucher.expires_at);
             let expected = format!("a time after {expiry}, when voucher {number} expires");
             return Err(Refusal::invalid("valid_until", expected).into());
         }
@@ -125,8 +125,9 @@ fn extendable_units(order: &Order, numbers: &[u32], now: Timestamp) -> Result<Ve
     if numbers.iter().any(|number| !(1..=order.units).contains(number)) {
         return Err(Refusal::invalid("vouchers", format!("numbers from 1 to {}", order.units)));
     }
-    let is_extendable =
-        |unit: &usize| matches!(order.vouchers[*unit].state(now), VoucherState::Issued | VoucherState::Expired);
+    let is_extendable = |unit: &usize| {
+        matches!(order.vouchers[*unit].state_ignoring_postponement(now), VoucherState::Issued | VoucherState::Expired)
+    };
     let units: Vec<usize> = match numbers {
         [] => (0..order.vouchers.len()).filter(is_extendable).collect(),
         numbers => numbers.iter().map(|number| *number as usize - 1).collect(),

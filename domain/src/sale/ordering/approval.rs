@@ -50,7 +50,7 @@ pub(crate) fn schedule_request(
 /// Applies the executor's decision. A decision that comes after the end of the hold changes nothing.
 pub(crate) fn apply_decision(cx: &mut Context, command: DecideOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     let now = cx.now();
-    let stored_order = read::order(cx, cx.namespace(), &command.sale, &command.order)?;
+    let stored_order = read::get_order(cx, cx.namespace(), &command.sale, &command.order)?;
     let Some(mut order) =
         stored_order.filter(|order| order.awaits_approval && order.state_at(now) == OrderState::Pending)
     else {
@@ -60,7 +60,7 @@ pub(crate) fn apply_decision(cx: &mut Context, command: DecideOrder) -> Result<C
     if command.approved && order.price_won > 0 {
         transition::add_event_and_notify_seller(cx, &mut order, OrderChange::Approved, "approved, to be paid")?;
     } else {
-        holds::remove_from_deadline_index(cx, &order)?;
+        holds::remove_from_hold_expiry_index(cx, &order)?;
         holds::cancel_expiry_trigger(cx, &order)?;
         if command.approved { complete(cx, &mut order) } else { reject(cx, &mut order, command.reason) }?;
     }
@@ -69,7 +69,7 @@ pub(crate) fn apply_decision(cx: &mut Context, command: DecideOrder) -> Result<C
 }
 
 fn complete(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
-    let expires_at = transition::item_of(cx, order)?.most_generous_voucher_expiry(order, cx.now());
+    let expires_at = transition::item_of(cx, order)?.latest_voucher_expiry_since_ordered(order, cx.now());
     if expires_at <= cx.now().as_millis() {
         return holds::end_order_and_free_units(cx, order, OrderState::Failed, "approved too late to use its vouchers");
     }
@@ -78,7 +78,8 @@ fn complete(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
 }
 
 fn reject(cx: &mut Context, order: &mut Order, reason: String) -> Result<(), DomainError> {
-    order.rejection = if reason.is_empty() { "no reason given".to_owned() } else { truncate(reason, REASON_CHARS_MAX) };
+    order.rejection_reason =
+        if reason.is_empty() { "no reason given".to_owned() } else { truncate(reason, REASON_CHARS_MAX) };
     transition::update_item_counts(cx, order, |counts| counts.rejected += 1)?;
     holds::end_order_and_free_units(cx, order, OrderState::Failed, "rejected")
 }

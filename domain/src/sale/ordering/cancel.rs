@@ -16,10 +16,10 @@ use crate::payment::{self, RefundState};
 use crate::sale::command::{Answer, CancelOrder};
 
 pub(crate) fn cancel(cx: &mut Context, command: &CancelOrder) -> Result<CommandOutcome<Answer>, DomainError> {
-    let mut order = transition::find_order(cx, &command.sale, &command.order)?;
+    let mut order = transition::require_order(cx, &command.sale, &command.order)?;
     let qualified_id = order.sale_and_order_id();
     let request = IdempotentRequest::new(RequestKind::CancelOrder, &command.request_id, command);
-    if request.find_original(cx, &qualified_id, &order.recent_requests)?.is_some() {
+    if request.find_earlier_application(cx, &qualified_id, &order.recent_requests)?.is_some() {
         return Ok(CommandOutcome::replayed(Answer::with_order(order)));
     }
     let quote = quote_cancellation(&order, command, cx.now(), cx.feature_level())?;
@@ -32,7 +32,7 @@ pub(crate) fn cancel(cx: &mut Context, command: &CancelOrder) -> Result<CommandO
         return Err(Refusal::from_public_reason("REFUND_CHANGED", text, [Detail::text("refundWon", won)]).into());
     }
     if order.state() == OrderState::Pending {
-        holds::remove_from_deadline_index(cx, &order)?;
+        holds::remove_from_hold_expiry_index(cx, &order)?;
         holds::cancel_expiry_trigger(cx, &order)?;
         holds::abort_approval_request(cx, &order)?;
         let description =
@@ -41,7 +41,7 @@ pub(crate) fn cancel(cx: &mut Context, command: &CancelOrder) -> Result<CommandO
     } else {
         revoke_and_refund(cx, &mut order, &quote)?;
     }
-    request.remember(cx, &qualified_id, &mut order.recent_requests)?;
+    request.record_as_applied(cx, &qualified_id, &mut order.recent_requests)?;
     transition::save(cx, &mut order)?;
     Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
@@ -49,15 +49,15 @@ pub(crate) fn cancel(cx: &mut Context, command: &CancelOrder) -> Result<CommandO
 /// Revokes the vouchers of a quote, and refunds its sum.
 pub(crate) fn revoke_and_refund(cx: &mut Context, order: &mut Order, quote: &CancelQuote) -> Result<(), DomainError> {
     let mut freed_units = Vec::new();
-    for &(unit, won) in &quote.unit_refunds {
-        let voucher = &mut order.vouchers[unit];
+    for &(unit_index, won) in &quote.unit_refunds {
+        let voucher = &mut order.vouchers[unit_index];
         voucher.revoked_at = cx.now().as_millis();
         if cx.has_feature_level_3() {
             voucher.refunded_won += won;
         }
         // A unit whose voucher was used, even in part, cannot be sold again, and still counts toward its user's limit.
-        if !cx.has_feature_level_3() || !voucher.is_used() {
-            freed_units.push(unit);
+        if !cx.has_feature_level_3() || !voucher.has_unreturned_use() {
+            freed_units.push(unit_index);
         }
     }
     transition::release_units(cx, order, freed_units)?;
@@ -74,7 +74,7 @@ pub(crate) fn revoke_and_refund(cx: &mut Context, order: &mut Order, quote: &Can
         start_refund(cx, order, won, "the order was cancelled")?;
     } else if order.state() == OrderState::Cancelled
         && order.refund_won > 0
-        && !payment::find(cx, &order.sale_and_order_id())?.owes_refund()
+        && !payment::get_or_reject(cx, &order.sale_and_order_id())?.owes_refund()
     {
         transition::change_state(cx, order, OrderState::Refunded, "the money of earlier cancellations is back")?;
     }
@@ -83,7 +83,7 @@ pub(crate) fn revoke_and_refund(cx: &mut Context, order: &mut Order, quote: &Can
 
 /// Asks the provider to refund a part of the order's payment.
 pub(crate) fn start_refund(cx: &mut Context, order: &mut Order, won: u64, reason: &str) -> Result<(), DomainError> {
-    let mut payment = payment::find(cx, &order.sale_and_order_id())?;
+    let mut payment = payment::get_or_reject(cx, &order.sale_and_order_id())?;
     // In the ledger, `Delivered` has the money of completed orders, and `InTransit` that of refunds in flight.
     ledger::post_movement(cx, &payment.id, Account::Delivered, Account::InTransit, won)?;
     let had_failed = payment.refund() == RefundState::Failed;

@@ -24,8 +24,8 @@ use crate::sale::waiting_line::line;
 pub(crate) fn begin_and_schedule_expiry(cx: &mut Context, order: &mut Order, item: &Item) -> Result<(), DomainError> {
     add_history_event(cx, order, if order.awaits_approval { "placed, to be approved" } else { "placed, to be paid" });
     occupy_seats_and_index_hold(cx, order)?;
-    let end = CommandKind::ExpireOrder(ExpireOrder { sale: order.sale.clone(), order: order.id.clone() });
-    timer::schedule_command(cx, &order.sale_and_order_id(), Purpose::EndOrderHold, order.expires_at, end)?;
+    let expire_command = CommandKind::ExpireOrder(ExpireOrder { sale: order.sale.clone(), order: order.id.clone() });
+    timer::schedule_command(cx, &order.sale_and_order_id(), Purpose::EndOrderHold, order.expires_at, expire_command)?;
     seller_events::schedule(cx, order, &item.topic, OrderChange::NewState)
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn occupy_seats_and_index_hold(cx: &mut Context, order: &Order) -> Re
 }
 
 /// Removes the order from the index of holds.
-pub(crate) fn remove_from_deadline_index(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
+pub(crate) fn remove_from_hold_expiry_index(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     cx.delete(&index_key(cx.namespace(), order))
 }
 
@@ -70,7 +70,7 @@ pub(crate) fn expire(cx: &mut Context, command: &ExpireOrder) -> Result<CommandO
     if order.state() != OrderState::Pending || order.state_at(cx.now()) != OrderState::Failed {
         return Ok(CommandOutcome::replayed(Answer::default()));
     }
-    remove_from_deadline_index(cx, &order)?;
+    remove_from_hold_expiry_index(cx, &order)?;
     abort_approval_request(cx, &order)?;
     let description = if order.awaits_approval { "not approved in time" } else { "not paid in time" };
     end_order_and_free_units(cx, &mut order, OrderState::Failed, description)?;
@@ -91,7 +91,7 @@ pub(crate) fn end_order_and_free_units(
     // The order may have extended the time of its user's place in the waiting line.
     line::undo_time_extension(cx, order)?;
     // The order may have codes from an attempt to pay.
-    voucher::delete_all(cx, order)
+    voucher::delete_all_of_order(cx, order)
 }
 
 /// Returns the earliest end of a hold whose order is not being paid, if the item has one. Units can become free then.

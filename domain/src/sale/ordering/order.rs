@@ -64,7 +64,7 @@ pub fn evaluate_order(
     order: &PlaceOrder,
 ) -> Result<OrderEvaluation, StoreError> {
     let reject = |refusal: Refusal| Ok(OrderEvaluation::Rejected(Box::new(refusal)));
-    if let Some(existing) = read::order(rows, namespace, &order.sale, &order.id)? {
+    if let Some(existing) = read::get_order(rows, namespace, &order.sale, &order.id)? {
         return if is_duplicate(order, &existing) {
             Ok(OrderEvaluation::Duplicate(Box::new(existing)))
         } else {
@@ -111,12 +111,19 @@ pub fn evaluate_order(
     if !is_from_operator && user_units + order.units > item.user_limit {
         let limit_scope = if item.show.is_empty() { &item.id } else { &item.show };
         let text = format!("a user can have {} of {limit_scope:?}, and this one has {user_units}", item.user_limit);
-        let order_id = live_order_id(rows, namespace, now, order, &item, other_buyer_row.as_ref().unwrap_or(&buyer))?;
+        let order_id = order_id_counting_toward_limit(
+            rows,
+            namespace,
+            now,
+            order,
+            &item,
+            other_buyer_row.as_ref().unwrap_or(&buyer),
+        )?;
         return reject(Refusal::from_public_reason("LIMIT_REACHED", text, [Detail::text("order", order_id)]));
     }
     let counts_key = keys::item_counts(namespace, &order.sale, &order.item);
     let counts: ItemCounts = stored::read(rows, "counts", &counts_key)?.unwrap_or_default();
-    let taken_over_item_ids = match seats::check_free(rows, namespace, now, order, &item)? {
+    let taken_over_item_ids = match seats::check_free_and_list_takeovers(rows, namespace, now, order, &item)? {
         Ok(taken_over) => taken_over,
         Err(refusal) => return reject(refusal),
     };
@@ -156,7 +163,7 @@ fn sold_out_error(order: &PlaceOrder, item: &Item, counts: &ItemCounts, free: u3
 }
 
 /// Returns the id of a pending or complete order that counts toward the user's limit; empty if none is found.
-fn live_order_id(
+fn order_id_counting_toward_limit(
     rows: &dyn Read,
     namespace: &str,
     now: Timestamp,
@@ -164,7 +171,7 @@ fn live_order_id(
     item: &Item,
     buyer: &BuyerUnits,
 ) -> Result<String, StoreError> {
-    let is_live = |order: &Order| {
+    let counts_toward_limit = |order: &Order| {
         (&order.sale, &order.user) == (&command.sale, &command.user)
             && (order.item_storage_name() == item.storage_name()
                 || item.other_storage_names.iter().any(|storage_name| *storage_name == order.item_storage_name()))
@@ -172,9 +179,11 @@ fn live_order_id(
     };
     let newest = stored::read::<Order>(rows, "order", &keys::order(namespace, &command.sale, &buyer.newest_order_id))?;
     let live = match newest {
-        Some(order) if !is_live(&order) => {
+        Some(order) if !counts_toward_limit(&order) => {
             // With the cursor 0, the list starts at the newest order.
-            read::orders_of_user(rows, namespace, &command.user, 0, ORDERS_SEARCHED_MAX)?.into_iter().find(is_live)
+            read::orders_of_user(rows, namespace, &command.user, 0, ORDERS_SEARCHED_MAX)?
+                .into_iter()
+                .find(counts_toward_limit)
         }
         newest => newest,
     };
@@ -242,10 +251,10 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
             cx.put(&key, &ItemCounts { held_units: other.held_units - 1, ..other })?;
         }
     }
-    // `pending` counts orders, not units.
+    // `pending_orders` counts orders, not units.
     if is_pending {
         counts.held_units += units;
-        counts.pending += 1;
+        counts.pending_orders += 1;
     } else {
         counts.sold_units += units;
     }
@@ -305,7 +314,7 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
     cx.put(&keys::order(namespace, &order.sale, &order.id), &order)?;
     let index_row = OrderLocation { sale: order.sale.clone(), order: order.id.clone() };
     cx.put(
-        &keys::order_of_user(namespace, &order.user, Generation::from_number(order.created_generation)),
+        &keys::user_order_index(namespace, &order.user, Generation::from_number(order.created_generation)),
         &index_row,
     )?;
     Ok(CommandOutcome::applied(Answer::with_order(order)))
@@ -324,5 +333,5 @@ pub(crate) fn prefetch_keys(command: &PlaceOrder, namespace: &str, prefetch_key:
     prefetch_key(keys::item_of_sale(namespace, sale, item));
     prefetch_key(keys::buyer_units(namespace, sale, item, user));
     prefetch_key(keys::item_counts(namespace, sale, item));
-    codes.iter().for_each(|code| prefetch_key(keys::voucher(namespace, &code.hash)));
+    codes.iter().for_each(|code| prefetch_key(keys::voucher_of_code(namespace, &code.hash)));
 }

@@ -93,7 +93,7 @@ pub struct Order {
     pub expires_at: u64,
     /// The start of the payment, in replicated time; 0: none has begun, or the provider was not reached.
     #[prost(uint64, tag = "14")]
-    pub paying_since: u64,
+    pub payment_started_at: u64,
     /// The generation of the last command that changed it; 0: unchanged since it was placed.
     #[prost(uint64, tag = "15")]
     pub version: u64,
@@ -126,7 +126,7 @@ pub struct Order {
     pub awaits_approval: bool,
     /// The reason that the executor gave for rejecting it.
     #[prost(string, tag = "25")]
-    pub rejection: String,
+    pub rejection_reason: String,
     /// The trigger that asks for its approval; empty: none.
     #[prost(string, tag = "26")]
     pub approval_trigger_id: String,
@@ -178,12 +178,12 @@ impl Order {
 
     /// Returns whether its show waits for a new date. Always false below feature level 4.
     pub fn is_show_awaiting_new_date(&self, feature_level: u32) -> bool {
-        feature_level >= LEVEL_0_4 && self.refund_terms.as_ref().is_some_and(RefundTerms::is_postponed)
+        feature_level >= LEVEL_0_4 && self.refund_terms.as_ref().is_some_and(RefundTerms::is_postponed_without_date)
     }
 
     /// Returns the state of one of its vouchers at `now`. The tickets of a postponed show do not expire.
     pub fn voucher_state(&self, voucher: &Voucher, now: Timestamp, feature_level: u32) -> VoucherState {
-        match voucher.state(now) {
+        match voucher.state_ignoring_postponement(now) {
             VoucherState::Expired if self.is_show_awaiting_new_date(feature_level) => VoucherState::Issued,
             state => state,
         }
@@ -198,7 +198,7 @@ impl Order {
     /// that expires it has not run yet.
     pub fn state_at(&self, now: Timestamp) -> OrderState {
         let is_hold_over =
-            self.state() == OrderState::Pending && self.paying_since == 0 && now.as_millis() >= self.expires_at;
+            self.state() == OrderState::Pending && self.payment_started_at == 0 && now.as_millis() >= self.expires_at;
         if is_hold_over { OrderState::Failed } else { self.state() }
     }
 }
@@ -213,7 +213,7 @@ pub struct Voucher {
     pub expires_at: u64,
     /// The newest uses, in order.
     #[prost(message, repeated, tag = "3")]
-    pub uses: Vec<VoucherUse>,
+    pub newest_uses: Vec<VoucherUse>,
     /// The time at which it was revoked; 0: it was not.
     #[prost(uint64, tag = "4")]
     pub revoked_at: u64,
@@ -263,17 +263,17 @@ impl Voucher {
     }
 
     /// Returns whether it has a use that was not returned.
-    pub fn is_used(&self) -> bool {
+    pub fn has_unreturned_use(&self) -> bool {
         self.spent_won > 0 || self.last_unreturned_use().is_some()
     }
 
     /// Returns the newest use that was not returned.
     pub fn last_unreturned_use(&self) -> Option<&VoucherUse> {
-        self.uses.iter().rfind(|voucher_use| voucher_use.returned_at == 0)
+        self.newest_uses.iter().rfind(|voucher_use| voucher_use.returned_at == 0)
     }
 
     /// Returns the state at `now` by its own expiry. [`Order::voucher_state`] also considers the show.
-    pub fn state(&self, now: Timestamp) -> VoucherState {
+    pub fn state_ignoring_postponement(&self, now: Timestamp) -> VoucherState {
         match self.last_unreturned_use() {
             _ if self.revoked_at != 0 => VoucherState::Revoked,
             Some(_) if self.balance_won() == 0 => VoucherState::Used,

@@ -21,7 +21,7 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
     // `codes` are the codes for the order's vouchers.
     let PayOrder { sale, order: id, payment, codes } = command;
     let authorization = payment.ok_or_else(|| Refusal::invalid("payment", "present"))?;
-    let mut order = transition::find_order(cx, &sale, &id)?;
+    let mut order = transition::require_order(cx, &sale, &id)?;
     let payment_id = order.sale_and_order_id();
     if let Some(existing) = payment::get(cx, cx.namespace(), &payment_id)? {
         let is_same_key = existing.payment_key == authorization.payment_key;
@@ -39,11 +39,11 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
             return Err(wrong_state_error(OrderState::Pending, "the order has not been approved yet").into());
         }
         OrderState::Pending => {}
-        OrderState::Failed if !order.rejection.is_empty() => {
+        OrderState::Failed if !order.rejection_reason.is_empty() => {
             return Err(wrong_state_error(OrderState::Failed, "the order was rejected: it cannot be paid").into());
         }
         // The order expired while no payment was in flight.
-        OrderState::Failed if order.paying_since == 0 => {
+        OrderState::Failed if order.payment_started_at == 0 => {
             let details = [Detail::text("state", "FAILED"), Detail::timestamp("expiredAt", order.expires_at)];
             return Err(Refusal::from_public_reason("TOO_LATE", "the order was not paid in time", details).into());
         }
@@ -66,9 +66,9 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
     if order.vouchers.is_empty() {
         order.vouchers = voucher::issue(cx, &order, codes, 0)?;
     }
-    payment::begin(cx, &payment_id, authorization, order.price_won)?;
-    holds::remove_from_deadline_index(cx, &order)?;
-    order.paying_since = now.as_millis();
+    payment::create_and_schedule_confirmation(cx, &payment_id, authorization, order.price_won)?;
+    holds::remove_from_hold_expiry_index(cx, &order)?;
+    order.payment_started_at = now.as_millis();
     // Now that the payment has a start time, the rewritten rows reserve the seats without an expiry.
     seats::write_seat_rows(cx, &order)?;
     transition::update_item_counts(cx, &order, |counts| counts.paying += 1)?;
@@ -90,7 +90,9 @@ fn answer_second_payment(
         return Err(Refusal::from_public_reason("WRONG_STATE", text, details).into());
     }
     // A duplicate is answered with the log index and time of the command that began the payment.
-    let original =
-        OriginalLogEntry::new(Generation::from_number(existing.created_generation).log_index(), order.paying_since);
+    let original = OriginalLogEntry::new(
+        Generation::from_number(existing.created_generation).log_index(),
+        order.payment_started_at,
+    );
     Ok(original.replayed_outcome(Answer::with_order(order)))
 }

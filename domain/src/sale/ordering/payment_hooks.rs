@@ -27,10 +27,10 @@ const RESOLVABLE_AFTER: Delay = Delay::from_secs(600);
 pub(crate) struct OrderPaymentHooks;
 
 impl payment::PaymentHooks for OrderPaymentHooks {
-    type Record = ();
+    type SubjectInReply = ();
 
     fn handle_paid(&self, cx: &mut Context, payment: &mut Payment, _refundable_until: u64) -> Result<(), DomainError> {
-        let mut order = find_by_payment(cx, &payment.id)?;
+        let mut order = require_order_of_payment(cx, &payment.id)?;
         end_review(cx, &mut order)?;
         holds::cancel_expiry_trigger(cx, &order)?;
         payment_metrics::record_outcome(cx, &order, payment, Outcome::Captured)?;
@@ -52,7 +52,7 @@ impl payment::PaymentHooks for OrderPaymentHooks {
         payment: &Payment,
         was_captured: bool,
     ) -> Result<(), DomainError> {
-        let mut order = find_by_payment(cx, &payment.id)?;
+        let mut order = require_order_of_payment(cx, &payment.id)?;
         end_review(cx, &mut order)?;
         if order.state() == OrderState::Pending {
             payment_metrics::record_outcome(cx, &order, payment, Outcome::Declined)?;
@@ -71,20 +71,20 @@ impl payment::PaymentHooks for OrderPaymentHooks {
 
     /// Returns `None` if it is too late to use the vouchers, so that a capture would only be refunded. The deadline of
     /// the hold is not checked, because an order keeps its units until its payment has a result.
-    fn awaits_payment_since(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
-        let order = find_by_payment(cx, id)?;
-        Ok(voucher_expiry_if_usable(cx, &order)?.map(|_| Timestamp::from_millis(order.paying_since)))
+    fn payment_start_if_still_wanted(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
+        let order = require_order_of_payment(cx, id)?;
+        Ok(voucher_expiry_if_usable(cx, &order)?.map(|_| Timestamp::from_millis(order.payment_started_at)))
     }
 
     /// Deletes the payment. The order can be paid again in the rest of its hold.
     fn undo_unsent_payment(&self, cx: &mut Context, id: &str) -> Result<(), DomainError> {
-        let mut order = find_by_payment(cx, id)?;
+        let mut order = require_order_of_payment(cx, id)?;
         if order.state() != OrderState::Pending {
             return Err(wrong_state_error(order.state(), "the order does not wait for its payment").into());
         }
-        payment_metrics::record_outcome(cx, &order, &payment::find(cx, id)?, Outcome::NotReached)?;
+        payment_metrics::record_outcome(cx, &order, &payment::get_or_reject(cx, id)?, Outcome::NotReached)?;
         cx.delete(&keys::payment(cx.namespace(), id))?;
-        order.paying_since = 0;
+        order.payment_started_at = 0;
         add_history_event(cx, &mut order, "the provider was not reached");
         // If the hold has ended meanwhile, the order now counts as failed.
         match order.state_at(cx.now()) {
@@ -97,14 +97,14 @@ impl payment::PaymentHooks for OrderPaymentHooks {
     }
 
     fn handle_result_unknown(&self, cx: &mut Context, payment: &Payment) -> Result<(), DomainError> {
-        let mut order = find_by_payment(cx, &payment.id)?;
+        let mut order = require_order_of_payment(cx, &payment.id)?;
         payment_metrics::record_outcome(cx, &order, payment, Outcome::Unknown)?;
         add_history_event(cx, &mut order, "the provider's answer is not known: it is asked again");
         save(cx, &mut order)
     }
 
     fn handle_refunded(&self, cx: &mut Context, payment: &Payment) -> Result<(), DomainError> {
-        let mut order = find_by_payment(cx, &payment.id)?;
+        let mut order = require_order_of_payment(cx, &payment.id)?;
         end_review(cx, &mut order)?;
         match order.state() {
             _ if payment.owes_refund() => add_history_event(cx, &mut order, "a part of the money is back"),
@@ -115,7 +115,7 @@ impl payment::PaymentHooks for OrderPaymentHooks {
     }
 
     fn request_review(&self, cx: &mut Context, id: &str, reason: &str) -> Result<(), DomainError> {
-        let mut order = find_by_payment(cx, id)?;
+        let mut order = require_order_of_payment(cx, id)?;
         // Alert the operators only once. The notice was made for gifts, so its field `gift` holds the payment's id.
         if !order.attention && cx.has_feature_level_5() {
             let notice = Notice {
@@ -134,14 +134,14 @@ impl payment::PaymentHooks for OrderPaymentHooks {
     }
 
     fn needs_review(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError> {
-        let order = find_by_payment(cx, &payment.id)?;
-        let is_overdue = cx.now() >= Timestamp::from_millis(order.paying_since).after(RESOLVABLE_AFTER);
+        let order = require_order_of_payment(cx, &payment.id)?;
+        let is_overdue = cx.now() >= Timestamp::from_millis(order.payment_started_at).after(RESOLVABLE_AFTER);
         Ok(order.attention || is_overdue && payment.state() == PaymentState::Unknown)
     }
 
     fn is_payment_stalled(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError> {
-        let order = find_by_payment(cx, &payment.id)?;
-        let resolvable_at = Timestamp::from_millis(order.paying_since).after(RESOLVABLE_AFTER);
+        let order = require_order_of_payment(cx, &payment.id)?;
+        let resolvable_at = Timestamp::from_millis(order.payment_started_at).after(RESOLVABLE_AFTER);
         // An order's `expires_at` is the end of its hold.
         Ok(cx.now() >= resolvable_at.max(Timestamp::from_millis(order.expires_at)))
     }
@@ -152,8 +152,10 @@ impl payment::PaymentHooks for OrderPaymentHooks {
         id: &str,
         request: &IdempotentRequest,
     ) -> Result<Option<CommandOutcome<()>>, DomainError> {
-        let order = find_by_payment(cx, id)?;
-        Ok(request.find_original(cx, id, &order.recent_requests)?.map(|original| original.replayed_outcome(())))
+        let order = require_order_of_payment(cx, id)?;
+        Ok(request
+            .find_earlier_application(cx, id, &order.recent_requests)?
+            .map(|original| original.replayed_outcome(())))
     }
 
     fn record_operator_decision(
@@ -163,23 +165,23 @@ impl payment::PaymentHooks for OrderPaymentHooks {
         request: &IdempotentRequest,
         description: &str,
     ) -> Result<(), DomainError> {
-        let mut order = find_by_payment(cx, id)?;
-        request.remember(cx, id, &mut order.recent_requests)?;
+        let mut order = require_order_of_payment(cx, id)?;
+        request.record_as_applied(cx, id, &mut order.recent_requests)?;
         end_review(cx, &mut order)?;
         add_history_event(cx, &mut order, description);
         save(cx, &mut order)
     }
 }
 
-fn find_by_payment(cx: &Context, payment: &str) -> Result<Order, DomainError> {
+fn require_order_of_payment(cx: &Context, payment: &str) -> Result<Order, DomainError> {
     let (sale, order) = subject::parse_sale_and_order(payment).ok_or_else(|| Refusal::not_found("order"))?;
-    transition::find_order(cx, sale, order)
+    transition::require_order(cx, sale, order)
 }
 
 /// Returns the expiry of the order's vouchers if they are issued now, or `None` if it is too late to use them.
 fn voucher_expiry_if_usable(cx: &Context, order: &Order) -> Result<Option<u64>, DomainError> {
     let item = transition::item_of(cx, order)?;
-    let expires_at = item.most_generous_voucher_expiry(order, cx.now());
+    let expires_at = item.latest_voucher_expiry_since_ordered(order, cx.now());
     Ok((expires_at > cx.now().as_millis() && !item.has_show_begun(cx.now())).then_some(expires_at))
 }
 
@@ -198,7 +200,7 @@ pub(crate) fn end_hold(cx: &mut Context, command: &ExpireOrder) -> Result<Comman
     if cx.has_feature_level_3()
         && let Some(payment) = payment::get(cx, cx.namespace(), &subject::id_of_order(&command.sale, &command.order))?
         && payment.state() == PaymentState::InProgress
-        && cx.now().as_millis() >= find_by_payment(cx, &payment.id)?.expires_at
+        && cx.now().as_millis() >= require_order_of_payment(cx, &payment.id)?.expires_at
     {
         payment::mark_overdue_as_unknown(cx, &OrderPaymentHooks, payment)?;
         return Ok(CommandOutcome::applied(Answer::default()));
@@ -222,7 +224,7 @@ pub(crate) fn handle_order_dead_letter(
         payment::handle_dead_letter(cx, &OrderPaymentHooks, id, trigger.purpose, payment)?;
     }
     // A limit kept the order's next trigger from being scheduled, so the order would be stuck.
-    if cx.take_has_skipped_trigger() {
+    if cx.take_skipped_trigger_flag() {
         payment::PaymentHooks::request_review(
             &OrderPaymentHooks,
             cx,

@@ -37,7 +37,7 @@ pub(crate) fn record_outcome(
     cx.add_to_counter(&keys::payment_outcome_counter(cx.namespace(), &payment.provider, name), 1)?;
     let unknown_key = keys::order_with_unknown_payment(cx.namespace(), &order.sale, &order.id);
     if outcome == Outcome::Unknown {
-        return cx.put_raw(&unknown_key, &order.paying_since.to_be_bytes());
+        return cx.put_raw(&unknown_key, &order.payment_started_at.to_be_bytes());
     }
     // The provider is queried only about a payment that has been UNKNOWN, so no other one is in the index.
     if payment.status_query_count > 0 {

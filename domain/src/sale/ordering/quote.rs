@@ -40,7 +40,7 @@ pub fn quote_cancellation(
     }
     let units = selected_units(order, command)?;
     match state {
-        OrderState::Pending if order.paying_since != 0 => {
+        OrderState::Pending if order.payment_started_at != 0 => {
             Err(wrong_state_error(state, "the order is being paid: cancel it when that is over"))
         }
         OrderState::Pending if units.len() < order.units as usize => {
@@ -151,7 +151,7 @@ fn unit_refund(
     }
     let days_since_order =
         KoreanDay::containing(now).0.saturating_sub(KoreanDay::containing(Timestamp::from_millis(order.placed_at)).0);
-    match (voucher.state(now), &terms.gift_card) {
+    match (voucher.state_ignoring_postponement(now), &terms.gift_card) {
         (VoucherState::Used, _) => Err(Refusal::from_public_reason(
             "WRONG_STATE",
             "a voucher of the order was used",

@@ -35,7 +35,7 @@ pub struct RejectedOrder {
 }
 
 /// Returns whether rejections with this reason are reported. An item whose seats are sold out answers SEAT_TAKEN.
-pub fn is_reported_to_seller(reason: &str) -> bool {
+pub fn is_rejection_reported_to_seller(reason: &str) -> bool {
     matches!(reason, "SOLD_OUT" | "SEAT_TAKEN" | "LIMIT_REACHED")
 }
 
@@ -77,12 +77,12 @@ pub(crate) fn schedule_event(
         user_id: &rejection.user,
         units: rejection.units,
         reason: &rejection.reason,
-        at: event::rfc3339(rejection.at),
+        at: event::format_rfc3339(rejection.at),
     });
     let orders: Vec<_> = orders.collect();
     let omitted = total.saturating_sub(orders.len() as u64);
     let payload = event::encode_json(&EventJson { event: EVENT_NAME, sale_id: sale, orders, omitted })?;
-    let subject = subject::of_sale(sale);
+    let subject = subject::id_of_sale(sale);
     event::schedule(
         cx,
         SellerEvent { name: EVENT_NAME, subject: &subject, purpose: Purpose::GiftOrSaleEvent, topic: &topic, payload },

@@ -17,7 +17,7 @@ const REASONS_MAX: usize = 16;
 
 /// Adds the orders that the leader answered without a log entry to the counters of a sale.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Tally {
+pub struct UnloggedOrderTally {
     #[prost(string, tag = "1")]
     pub sale: String,
     /// The term of the leader that counted.
@@ -37,7 +37,7 @@ pub struct Tally {
     pub closed_as_sold_out: u64,
 }
 
-/// The counts of a [`Tally`] for one item.
+/// The counts of a [`UnloggedOrderTally`] for one item.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct TallyOfItem {
     #[prost(string, tag = "1")]
@@ -50,8 +50,11 @@ pub struct TallyOfItem {
     pub refused: Vec<RejectionCount>,
 }
 
-pub(crate) fn add_to_counts(cx: &mut Context, command: Tally) -> Result<CommandOutcome<Answer>, DomainError> {
-    let Tally { sale, term, number, items, rejections: listed_rejections, closed_as_sold_out } = command;
+pub(crate) fn add_to_counts(
+    cx: &mut Context,
+    command: UnloggedOrderTally,
+) -> Result<CommandOutcome<Answer>, DomainError> {
+    let UnloggedOrderTally { sale, term, number, items, rejections: listed_rejections, closed_as_sold_out } = command;
     // The id of the last tally is stored among the items' counters, under an empty item id.
     let last_tally_key = keys::item_counts(cx.namespace(), &sale, "");
     let last_tally = cx.get::<TallyId>("tallied", &last_tally_key)?.unwrap_or_default();
@@ -63,7 +66,7 @@ pub(crate) fn add_to_counts(cx: &mut Context, command: Tally) -> Result<CommandO
     let reported = items
         .iter()
         .flat_map(|item| &item.refused)
-        .filter(|rejection| rejections::is_reported_to_seller(&rejection.reason));
+        .filter(|rejection| rejections::is_rejection_reported_to_seller(&rejection.reason));
     let closed_count = if cx.has_feature_level_5() { closed_as_sold_out } else { 0 };
     rejections::schedule_event(
         cx,

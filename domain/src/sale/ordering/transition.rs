@@ -13,8 +13,8 @@ use crate::sale::waiting_line::line;
 use crate::sale::{dates, read, sold_out};
 
 /// Returns the order, or rejects with NOT_FOUND.
-pub(crate) fn find_order(cx: &Context, sale: &str, id: &str) -> Result<Order, DomainError> {
-    let order = read::order(cx, cx.namespace(), sale, id)?;
+pub(crate) fn require_order(cx: &Context, sale: &str, id: &str) -> Result<Order, DomainError> {
+    let order = read::get_order(cx, cx.namespace(), sale, id)?;
     Ok(order.ok_or_else(|| Refusal::not_found("order"))?)
 }
 
@@ -38,8 +38,8 @@ pub(crate) fn save(cx: &mut Context, order: &mut Order) -> Result<(), DomainErro
 }
 
 /// Returns the id under which watchers learn of an order's changes. It cannot collide with a trigger id.
-pub fn order_watch_id(qualified_id: &str) -> String {
-    format!("order {qualified_id}")
+pub fn order_watch_id(sale_and_order_id: &str) -> String {
+    format!("order {sale_and_order_id}")
 }
 
 /// Appends an event to the order's history.
@@ -67,14 +67,14 @@ pub(crate) fn change_state(
         );
     }
     update_item_counts(cx, order, |counts| {
-        counts.pending -= u64::from(from == OrderState::Pending);
+        counts.pending_orders -= u64::from(from == OrderState::Pending);
         match to {
             OrderState::Completed => {
                 counts.held_units -= order.units;
                 counts.sold_units += order.units;
             }
-            OrderState::Failed => counts.failed += 1,
-            OrderState::Cancelled => counts.cancelled += 1,
+            OrderState::Failed => counts.failed_orders += 1,
+            OrderState::Cancelled => counts.cancelled_orders += 1,
             OrderState::Unspecified | OrderState::Pending | OrderState::Refunded => {}
         }
     })?;

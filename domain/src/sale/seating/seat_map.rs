@@ -80,7 +80,7 @@ impl SeatBlock {
     }
 
     /// Returns the name of the first seat.
-    pub(crate) fn first_seat(&self) -> String {
+    pub(crate) fn first_seat_name(&self) -> String {
         self.seat_name(self.first_row, 1)
     }
 

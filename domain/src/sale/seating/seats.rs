@@ -62,8 +62,12 @@ pub(crate) fn check_seats_match_item(item: &Item, seats: &[String]) -> Result<()
     };
     let expected = match (item.seats.first(), seats.iter().find(|name| !exists(name))) {
         (None, Some(_)) => format!("none: {:?} has no named seats", item.id),
-        (Some(block), Some(name)) => format!("seats of {:?}, such as {:?}, got {name:?}", item.id, block.first_seat()),
-        (Some(block), None) if seats.is_empty() => format!("seats of {:?}, such as {:?}", item.id, block.first_seat()),
+        (Some(block), Some(name)) => {
+            format!("seats of {:?}, such as {:?}, got {name:?}", item.id, block.first_seat_name())
+        }
+        (Some(block), None) if seats.is_empty() => {
+            format!("seats of {:?}, such as {:?}", item.id, block.first_seat_name())
+        }
         (_, None) => return Ok(()),
     };
     Err(Refusal::invalid("seats", expected))
@@ -71,7 +75,7 @@ pub(crate) fn check_seats_match_item(item: &Item, seats: &[String]) -> Result<()
 
 /// Checks that the seats of a new order are free. The inner error names those that are not. On success, it returns an
 /// item id for each seat that is taken over: that of the expired order, which still counts the seat as held.
-pub(crate) fn check_free(
+pub(crate) fn check_free_and_list_takeovers(
     rows: &dyn Read,
     namespace: &str,
     now: Timestamp,
@@ -101,7 +105,7 @@ pub(crate) fn check_free(
 /// Writes the seat rows of an order from its current state. All its seats must be its own or free.
 pub(crate) fn write_seat_rows(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     let sold = order.state() == OrderState::Completed;
-    let is_being_paid = order.paying_since != 0 && !injected_bugs::is_enabled(Bug::FreesSeatBeingPaid);
+    let is_being_paid = order.payment_started_at != 0 && !injected_bugs::is_enabled(Bug::FreesSeatBeingPaid);
     let free_at = if sold || is_being_paid { 0 } else { order.expires_at };
     let item = if order.show.is_empty() { String::new() } else { order.item.clone() };
     let seat = Seat { order: order.id.clone(), free_at, sold, item };

@@ -30,10 +30,10 @@ pub(crate) fn reissue(cx: &mut Context, mut command: ReissueVoucher) -> Result<C
     }
     // Every retry brings another random code, so the code is left out of the digest that identifies duplicates.
     let code = command.code.take().unwrap_or_default();
-    let mut order = transition::find_order(cx, &command.sale, &command.order)?;
+    let mut order = transition::require_order(cx, &command.sale, &command.order)?;
     let qualified_id = order.sale_and_order_id();
     let request = IdempotentRequest::new(RequestKind::ReissueVoucher, &command.request_id, &command);
-    if let Some(original) = request.find_original(cx, &qualified_id, &order.recent_requests)? {
+    if let Some(original) = request.find_earlier_application(cx, &qualified_id, &order.recent_requests)? {
         return Ok(original.replayed_outcome(Answer::with_order(order)));
     }
     let index = reissuable_index(cx, &order, command.voucher_number)?;
@@ -50,7 +50,7 @@ pub(crate) fn reissue(cx: &mut Context, mut command: ReissueVoucher) -> Result<C
         OrderChange::VoucherReissued,
         &format!("voucher {} {description}", index + 1),
     )?;
-    request.remember(cx, &qualified_id, &mut order.recent_requests)?;
+    request.record_as_applied(cx, &qualified_id, &mut order.recent_requests)?;
     transition::save(cx, &mut order)?;
     Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
@@ -67,7 +67,7 @@ fn reissuable_index(cx: &Context, order: &Order, number: u32) -> Result<usize, R
         number if (1..=order.units).contains(&number) => number as usize - 1,
         _ => return Err(Refusal::invalid("voucher", format!("the number of a voucher, 1 to {}", order.units))),
     };
-    let state = match order.vouchers[index].state(cx.now()) {
+    let state = match order.vouchers[index].state_ignoring_postponement(cx.now()) {
         // An expired voucher can still be extended or refunded.
         VoucherState::Issued | VoucherState::Expired => return Ok(index),
         VoucherState::Used => "USED",
@@ -88,12 +88,12 @@ fn change_holder(cx: &mut Context, order: &mut Order, index: usize, user: String
     let is_buyer = user == order.user;
     if !is_buyer {
         let row = OrderLocation { sale: order.sale.clone(), order: order.id.clone() };
-        cx.put(&keys::order_of_user(namespace, &user, created_generation), &row)?;
+        cx.put(&keys::user_order_index(namespace, &user, created_generation), &row)?;
     }
     let former_holder =
         std::mem::replace(&mut order.vouchers[index].transferred_to, if is_buyer { String::new() } else { user });
     if !former_holder.is_empty() && order.vouchers.iter().all(|voucher| voucher.transferred_to != former_holder) {
-        cx.delete(&keys::order_of_user(namespace, &former_holder, created_generation))?;
+        cx.delete(&keys::user_order_index(namespace, &former_holder, created_generation))?;
     }
     Ok(if is_buyer { "was passed back to the buyer" } else { "was passed to another user" })
 }

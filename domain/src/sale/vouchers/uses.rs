@@ -50,7 +50,7 @@ pub fn list_voucher_uses(
 
 /// Returns the number of the newest use; 0 if there is none.
 pub(crate) fn count(found: &VoucherWithOrder) -> u32 {
-    found.voucher().archived_use_count + found.voucher().uses.len() as u32
+    found.voucher().archived_use_count + found.voucher().newest_uses.len() as u32
 }
 
 pub(crate) fn get(
@@ -60,7 +60,7 @@ pub(crate) fn get(
     number: u32,
 ) -> Result<Option<VoucherUse>, StoreError> {
     match inline_index(found, number) {
-        Some(index) => Ok(found.voucher().uses.get(index).cloned()),
+        Some(index) => Ok(found.voucher().newest_uses.get(index).cloned()),
         None => stored::read(rows, "use", &use_key(namespace, found, number)),
     }
 }
@@ -76,7 +76,7 @@ pub(crate) fn find_by_request_id(
     }
     let voucher = found.voucher();
     if let Some((number, voucher_use)) = (voucher.archived_use_count + 1..)
-        .zip(&voucher.uses)
+        .zip(&voucher.newest_uses)
         .find(|(_, voucher_use)| voucher_use.request_id == request_id)
     {
         return Ok(Some(KnownRequest::Use(number, voucher_use.clone())));
@@ -92,8 +92,8 @@ pub(crate) fn find_by_request_id(
 
 /// Adds a use. The caller saves the order.
 pub(crate) fn push(cx: &mut Context, found: &mut VoucherWithOrder, new_use: VoucherUse) -> Result<(), DomainError> {
-    if found.voucher().uses.len() >= INLINE_USES_MAX {
-        let oldest = found.voucher_mut().uses.remove(0);
+    if found.voucher().newest_uses.len() >= INLINE_USES_MAX {
+        let oldest = found.voucher_mut().newest_uses.remove(0);
         if cx.has_feature_level_3() {
             found.voucher_mut().archived_use_count += 1;
             let number = found.voucher().archived_use_count;
@@ -106,7 +106,7 @@ pub(crate) fn push(cx: &mut Context, found: &mut VoucherWithOrder, new_use: Vouc
             }
         }
     }
-    found.voucher_mut().uses.push(new_use);
+    found.voucher_mut().newest_uses.push(new_use);
     Ok(())
 }
 
@@ -118,7 +118,7 @@ pub(crate) fn replace(
     changed_use: VoucherUse,
 ) -> Result<(), DomainError> {
     match inline_index(found, number) {
-        Some(index) => found.voucher_mut().uses[index] = changed_use,
+        Some(index) => found.voucher_mut().newest_uses[index] = changed_use,
         None => cx.put(&use_key(cx.namespace(), found, number), &changed_use)?,
     }
     Ok(())
@@ -143,9 +143,9 @@ fn inline_index(found: &VoucherWithOrder, number: u32) -> Option<usize> {
 }
 
 fn use_key(namespace: &str, found: &VoucherWithOrder, number: u32) -> Vec<u8> {
-    keys::voucher_use(namespace, &found.order.sale_and_order_id(), found.voucher_index as u32, number)
+    keys::archived_voucher_use(namespace, &found.order.sale_and_order_id(), found.voucher_index as u32, number)
 }
 
 pub(super) fn request_id_key(namespace: &str, found: &VoucherWithOrder, request_id: &[u8]) -> Vec<u8> {
-    keys::voucher_request(namespace, &found.order.sale_and_order_id(), found.voucher_index as u32, request_id)
+    keys::voucher_use_request_id(namespace, &found.order.sale_and_order_id(), found.voucher_index as u32, request_id)
 }

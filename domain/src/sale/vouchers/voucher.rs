@@ -48,7 +48,7 @@ pub(crate) fn issue(
 
 /// Makes a new code lead to the order's voucher at index `unit`.
 fn index_code(cx: &mut Context, order: &Order, unit: u32, code: &HashedAndEncryptedSecret) -> Result<(), DomainError> {
-    let key = keys::voucher(cx.namespace(), &code.hash);
+    let key = keys::voucher_of_code(cx.namespace(), &code.hash);
     if code.hash.is_empty() || cx.get_raw(&key)?.is_some() {
         return Err(Refusal::secret_collision("code").into());
     }
@@ -66,15 +66,15 @@ pub(crate) fn replace_code(
     let row = VoucherLocation { sale: order.sale.clone(), order: order.id.clone(), voucher_index: unit as u32 };
     let voucher = &mut order.vouchers[unit];
     let old_hash = voucher.code.replace(code).unwrap_or_default().hash;
-    cx.delete(&keys::voucher(cx.namespace(), &old_hash))?;
-    if voucher.uses.is_empty() {
+    cx.delete(&keys::voucher_of_code(cx.namespace(), &old_hash))?;
+    if voucher.newest_uses.is_empty() {
         return Ok(());
     }
     // A shop retries or returns a use with the code that it saw, so the old code must still lead to the voucher.
     if voucher.former_code_hashes.len() >= FORMER_CODES_MAX {
-        cx.delete(&keys::voucher(cx.namespace(), &replaced_code_name(&voucher.former_code_hashes.remove(0))))?;
+        cx.delete(&keys::voucher_of_code(cx.namespace(), &replaced_code_name(&voucher.former_code_hashes.remove(0))))?;
     }
-    cx.put(&keys::voucher(cx.namespace(), &replaced_code_name(&old_hash)), &row)?;
+    cx.put(&keys::voucher_of_code(cx.namespace(), &replaced_code_name(&old_hash)), &row)?;
     voucher.former_code_hashes.push(old_hash);
     Ok(())
 }
@@ -97,18 +97,18 @@ impl read::VoucherWithOrder {
 }
 
 /// Removes an order's vouchers, with the index rows of their codes and holders.
-pub(crate) fn delete_all(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
+pub(crate) fn delete_all_of_order(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
     for Voucher { code, transferred_to: holder, former_code_hashes: former_codes, .. } in
         std::mem::take(&mut order.vouchers)
     {
         if let Some(code) = code {
-            cx.delete(&keys::voucher(cx.namespace(), &code.hash))?;
+            cx.delete(&keys::voucher_of_code(cx.namespace(), &code.hash))?;
         }
         former_codes
             .iter()
-            .try_for_each(|hash| cx.delete(&keys::voucher(cx.namespace(), &replaced_code_name(hash))))?;
+            .try_for_each(|hash| cx.delete(&keys::voucher_of_code(cx.namespace(), &replaced_code_name(hash))))?;
         if !holder.is_empty() {
-            cx.delete(&keys::order_of_user(
+            cx.delete(&keys::user_order_index(
                 cx.namespace(),
                 &holder,
                 Generation::from_number(order.created_generation),
@@ -122,7 +122,7 @@ pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<CommandOut
     check_request_id(&command.request_id)?;
     let mut found = find(cx, &command.code_hash, &command.request_id)?;
     check_expected_item(&found, &command)?;
-    let UseVoucher { request_id: request, shop, amount_won, key_id, shop_key, .. } = command;
+    let UseVoucher { request_id: request, shop, amount_won, api_key_id: key_id, shop_key, .. } = command;
     let now = cx.now();
     let key_id = if cx.has_feature_level_3() { key_id } else { String::new() };
     let shop = cx.truncate_text(shop, SHOP_CHARS_MAX);
@@ -297,7 +297,7 @@ struct CountedUsage {
 fn counted_usage(voucher: &Voucher) -> CountedUsage {
     // Uses below feature level 3 were not counted. They are added with the voucher's next use or return.
     if voucher.are_uses_in_item_counts {
-        CountedUsage { used: voucher.is_used().into(), spent_won: voucher.spent_won }
+        CountedUsage { used: voucher.has_unreturned_use().into(), spent_won: voucher.spent_won }
     } else {
         CountedUsage::default()
     }
@@ -317,12 +317,12 @@ fn save(
     found.voucher_mut().are_uses_in_item_counts = true;
     let after = counted_usage(found.voucher());
     transition::update_item_counts(cx, &found.order, |counts| {
-        counts.used = counts.used + after.used - before.used;
+        counts.used_vouchers = counts.used_vouchers + after.used - before.used;
         counts.spent_won = counts.spent_won + after.spent_won - before.spent_won;
     })?;
     transition::save(cx, &mut found.order)?;
-    let topic = transition::item_of(cx, &found.order)?.topic;
-    seller_events::schedule(cx, &found.order, &topic, change)
+    let order_events_topic = transition::item_of(cx, &found.order)?.topic;
+    seller_events::schedule(cx, &found.order, &order_events_topic, change)
 }
 
 fn revoked_error(at: u64) -> Refusal {

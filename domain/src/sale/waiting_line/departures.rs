@@ -84,7 +84,7 @@ pub(crate) fn remove(cx: &mut Context, sale: &str, queue: &mut Queue, place: &Pl
 /// Makes up to `offers_max` offers to the users who still wait in a queue, and returns how many.
 ///
 /// It may stop early, after [`BLOCKS_PER_COMMAND`] blocks. The next call continues there.
-pub(crate) fn admit_skipping_leavers(
+pub(crate) fn make_offers_skipping_leavers(
     cx: &mut Context,
     sale: &str,
     is_priority: bool,
@@ -94,7 +94,7 @@ pub(crate) fn admit_skipping_leavers(
     let mut offers = 0;
     for _ in 0..BLOCKS_PER_COMMAND {
         if queue.leavers_to_skip == 0 || offers == offers_max {
-            return Ok(offers + queue.admit(offers_max - offers));
+            return Ok(offers + queue.make_offers_up_to(offers_max - offers));
         }
         let first_number = queue.last_offered_or_skipped + 1;
         let leavers_before = queue.leavers_to_skip;
@@ -104,7 +104,7 @@ pub(crate) fn admit_skipping_leavers(
             if block.remove(queue.last_offered_or_skipped + 1) {
                 queue.skip_leaver();
             } else {
-                offers += queue.admit(1);
+                offers += queue.make_offers_up_to(1);
             }
         }
         if queue.leavers_to_skip != leavers_before {

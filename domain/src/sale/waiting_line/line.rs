@@ -21,7 +21,7 @@ use crate::base::refusal::{Detail, Refusal};
 use crate::base::triggers::{self, Purpose};
 use crate::base::user_id::check_user_id;
 use crate::base::{keys, stored, subject};
-use crate::sale::command::{Answer, CommandKind, ExpireOffers, LineAction, MoveInLine};
+use crate::sale::command::{Answer, ChangePlaceInLine, CommandKind, ExpireOffers, LineAction};
 use crate::sale::ordering::order_record::Order;
 use crate::sale::record::{Sale, State};
 use crate::sale::timer;
@@ -34,7 +34,7 @@ const OFFER_EXPIRY_INTERVAL_MS: u64 = 20_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LineStatus {
     pub sale: Sale,
-    pub line: LineCounters,
+    pub counters: LineCounters,
     /// The user's newest place.
     pub place: Option<Place>,
 }
@@ -43,7 +43,7 @@ pub struct LineStatus {
 pub fn line_status(rows: &dyn Read, namespace: &str, sale: &str, user: &str) -> Result<Option<LineStatus>, StoreError> {
     let Some(stored_sale) = stored::read(rows, "sale", &keys::sale(namespace, sale))? else { return Ok(None) };
     let place = stored::read(rows, "place", &keys::place_in_line(namespace, sale, user))?;
-    Ok(Some(LineStatus { sale: stored_sale, line: read_counters(rows, namespace, sale)?, place }))
+    Ok(Some(LineStatus { sale: stored_sale, counters: read_counters(rows, namespace, sale)?, place }))
 }
 
 pub(crate) fn read_counters(rows: &dyn Read, namespace: &str, sale: &str) -> Result<LineCounters, StoreError> {
@@ -53,7 +53,7 @@ pub(crate) fn read_counters(rows: &dyn Read, namespace: &str, sale: &str) -> Res
 impl LineStatus {
     /// Returns whether a command would change anything, or its rejection. The leader checks this first, so that
     /// duplicates and rejections cost no log entry.
-    pub fn would_be_changed_by(&self, command: &MoveInLine, now: Timestamp) -> Result<bool, Refusal> {
+    pub fn would_be_changed_by(&self, command: &ChangePlaceInLine, now: Timestamp) -> Result<bool, Refusal> {
         // The generation identifies the place that the command is for. 0 means the user's newest place.
         let place = self
             .place
@@ -70,7 +70,7 @@ impl LineStatus {
                 if self.sale.state(now) == State::Closed {
                     return Err(self.sale.closed_error());
                 }
-                let position = self.line.position(place);
+                let position = self.counters.position(place);
                 if position > 0 {
                     let details = [Detail::text("state", state.name()), Detail::text("position", position)];
                     return Err(Refusal::from_public_reason(
@@ -100,7 +100,7 @@ impl LineStatus {
     /// place must never be shown as EXPIRED, because clients then stop polling.
     pub fn preview_rejoin_if_due(&self, now: Timestamp) -> Option<LineStatus> {
         let mut next = self.is_due_to_rejoin(now).then(|| self.clone())?;
-        next.line.rejoin(next.place.as_mut()?, now);
+        next.counters.rejoin(next.place.as_mut()?, now);
         Some(next)
     }
 
@@ -118,8 +118,8 @@ impl LineStatus {
                 let opens = Detail::timestamp("opensAt", settings.opens_at.min(self.sale.opens_at));
                 Err(Refusal::from_public_reason("NOT_OPEN", "the line is not open yet", [opens]))
             }
-            _ if self.line.waiting_count() >= u64::from(settings.waiting_max) => {
-                let waiting = self.line.waiting_count();
+            _ if self.counters.waiting_count() >= u64::from(settings.waiting_max) => {
+                let waiting = self.counters.waiting_count();
                 Err(Refusal::from_public_reason(
                     "LINE_FULL",
                     format!("the line is full: {waiting} users wait"),
@@ -134,22 +134,22 @@ impl LineStatus {
     pub fn estimated_wait_ms(&self, position: u64, now: Timestamp) -> u64 {
         let settings = line_settings(&self.sale);
         let is_normal = self.place.as_ref().is_some_and(|place| !place.priority);
-        let LineCounters { priority, normal, .. } = &self.line;
+        let LineCounters { priority_queue: priority, normal_queue: normal, .. } = &self.counters;
         let priority_users_ahead = if is_normal { priority.waiting_count() } else { 0 };
         let own_queue = if is_normal { normal } else { priority };
         // A position also counts users who left.
         let users = priority_users_ahead + position.min(own_queue.waiting_count());
-        let room = self.line.free_capacity(settings.active_max);
+        let room = self.counters.free_capacity(settings.active_max);
         let until_open = self.sale.opens_at.saturating_sub(now.as_millis());
         if position == 0 {
             0
         } else {
-            until_open + self.line.estimated_wait_ms(&settings, users.saturating_sub(room), now)
+            until_open + self.counters.estimated_wait_ms(&settings, users.saturating_sub(room), now)
         }
     }
 
     fn into_answer(self) -> Answer {
-        Answer { sale: Some(self.sale), line_counters: Some(self.line), place: self.place, ..Answer::default() }
+        Answer { sale: Some(self.sale), line_counters: Some(self.counters), place: self.place, ..Answer::default() }
     }
 }
 
@@ -175,7 +175,7 @@ pub fn not_admitted_error(state: PlaceState) -> Refusal {
     Refusal::from_public_reason("NOT_ADMITTED", text, [Detail::text("state", state.name())])
 }
 
-pub(crate) fn apply(cx: &mut Context, command: &MoveInLine) -> Result<CommandOutcome<Answer>, DomainError> {
+pub(crate) fn apply(cx: &mut Context, command: &ChangePlaceInLine) -> Result<CommandOutcome<Answer>, DomainError> {
     check_user_id("user_id", &command.user)?;
     let status =
         line_status(cx, cx.namespace(), &command.sale, &command.user)?.ok_or_else(|| Refusal::not_found("sale"))?;
@@ -183,7 +183,7 @@ pub(crate) fn apply(cx: &mut Context, command: &MoveInLine) -> Result<CommandOut
         return Ok(CommandOutcome::replayed(status.into_answer()));
     }
     let is_due_to_rejoin = status.is_due_to_rejoin(cx.now());
-    let LineStatus { sale, mut line, place } = status;
+    let LineStatus { sale, counters: mut line, place } = status;
     let mut place = place.unwrap_or_default();
     match command.action() {
         LineAction::Join | LineAction::Enter | LineAction::Expire if is_due_to_rejoin => {
@@ -193,9 +193,10 @@ pub(crate) fn apply(cx: &mut Context, command: &MoveInLine) -> Result<CommandOut
             // The trigger that ends the previous place may not have run yet.
             end_place(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?;
             place = join(cx, command, &mut line, &place)?;
-            if injected_bugs::is_enabled(Bug::PriorityPushesBack) && place.priority && line.normal.new_offers > 0 {
-                line.normal.last_offered_or_skipped -= 1;
-                line.normal.new_offers -= 1;
+            if injected_bugs::is_enabled(Bug::PriorityPushesBack) && place.priority && line.normal_queue.new_offers > 0
+            {
+                line.normal_queue.last_offered_or_skipped -= 1;
+                line.normal_queue.new_offers -= 1;
             }
         }
         LineAction::Enter => enter(cx, &sale, &mut line, &mut place)?,
@@ -207,15 +208,15 @@ pub(crate) fn apply(cx: &mut Context, command: &MoveInLine) -> Result<CommandOut
         }
     }
     save_place(cx, &sale.id, &place)?;
-    admit_and_save(cx, &sale, &mut line)?;
-    Ok(CommandOutcome::applied(LineStatus { sale, line, place: Some(place) }.into_answer()))
+    make_offers_and_save(cx, &sale, &mut line)?;
+    Ok(CommandOutcome::applied(LineStatus { sale, counters: line, place: Some(place) }.into_answer()))
 }
 
 /// Makes a new place. A user gets the former number back if the offers have not reached it yet: other users' positions
 /// still count it, so they lose nothing, and leaving and joining uses up no numbers.
 fn join(
     cx: &mut Context,
-    command: &MoveInLine,
+    command: &ChangePlaceInLine,
     line: &mut LineCounters,
     former_place: &Place,
 ) -> Result<Place, DomainError> {
@@ -246,19 +247,19 @@ fn enter(cx: &mut Context, sale: &Sale, line: &mut LineCounters, place: &mut Pla
         place.priority = true;
         line.enqueue(place);
         make_offers(cx, sale, line)?;
-        if !line.priority.try_consume_offer(place.number) {
+        if !line.priority_queue.try_consume_offer(place.number) {
             return Ok(());
         }
     }
     place.state = PlaceState::Active.into();
-    place.ends_at = cx.now().as_millis() + settings.active_for;
-    line.active += 1;
+    place.ends_at = cx.now().as_millis() + settings.active_for_ms;
+    line.active_count += 1;
     line.entered_total += 1;
     schedule_place_end(cx, sale, place)
 }
 
 fn schedule_place_end(cx: &mut Context, sale: &Sale, place: &mut Place) -> Result<(), DomainError> {
-    let end = MoveInLine {
+    let end = ChangePlaceInLine {
         sale: sale.id.clone(),
         user: place.user.clone(),
         action: LineAction::Expire.into(),
@@ -267,10 +268,10 @@ fn schedule_place_end(cx: &mut Context, sale: &Sale, place: &mut Place) -> Resul
     };
     place.expiry_trigger_id = timer::schedule_command(
         cx,
-        &subject::of_sale(&sale.id),
+        &subject::id_of_sale(&sale.id),
         Purpose::EndPlaceInLine,
         place.ends_at,
-        CommandKind::MoveInLine(end),
+        CommandKind::ChangePlaceInLine(end),
     )?;
     Ok(())
 }
@@ -328,15 +329,21 @@ pub fn place_watch_id(sale: &str, user: &str) -> String {
 }
 
 /// Makes offers if the sale is open, schedules their expiry, and writes the counters.
-fn admit_and_save(cx: &mut Context, sale: &Sale, line: &mut LineCounters) -> Result<(), DomainError> {
-    let mut is_unfinished = false;
+fn make_offers_and_save(cx: &mut Context, sale: &Sale, line: &mut LineCounters) -> Result<(), DomainError> {
+    let mut has_more_offers_to_make = false;
     if sale.state(cx.now()) == State::Open {
-        is_unfinished = make_offers(cx, sale, line)?;
+        has_more_offers_to_make = make_offers(cx, sale, line)?;
     }
-    if (line.open_offer_count() > 0 || is_unfinished) && line.offer_expiry_at == 0 {
+    if (line.open_offer_count() > 0 || has_more_offers_to_make) && line.offer_expiry_at == 0 {
         line.offer_expiry_at = cx.now().as_millis() + OFFER_EXPIRY_INTERVAL_MS;
-        let sweep = CommandKind::ExpireOffers(ExpireOffers { sale: sale.id.clone() });
-        timer::schedule_command(cx, &subject::of_sale(&sale.id), Purpose::ExpireOffers, line.offer_expiry_at, sweep)?;
+        let expiry_command = CommandKind::ExpireOffers(ExpireOffers { sale: sale.id.clone() });
+        timer::schedule_command(
+            cx,
+            &subject::id_of_sale(&sale.id),
+            Purpose::ExpireOffers,
+            line.offer_expiry_at,
+            expiry_command,
+        )?;
     }
     cx.put(&keys::line_counters(cx.namespace(), &sale.id), line)
 }
@@ -345,8 +352,8 @@ fn admit_and_save(cx: &mut Context, sale: &Sale, line: &mut LineCounters) -> Res
 /// limit of work for one command; the next change of the line, or the next `ExpireOffers`, then continues.
 fn make_offers(cx: &mut Context, sale: &Sale, line: &mut LineCounters) -> Result<bool, DomainError> {
     let mut room = line.free_capacity(line_settings(sale).active_max);
-    for (priority, queue) in [(true, &mut line.priority), (false, &mut line.normal)] {
-        room -= departures::admit_skipping_leavers(cx, &sale.id, priority, queue, room)?;
+    for (priority, queue) in [(true, &mut line.priority_queue), (false, &mut line.normal_queue)] {
+        room -= departures::make_offers_skipping_leavers(cx, &sale.id, priority, queue, room)?;
         if queue.waiting_count() > 0 {
             return Ok(room > 0);
         }
@@ -355,9 +362,9 @@ fn make_offers(cx: &mut Context, sale: &Sale, line: &mut LineCounters) -> Result
 }
 
 /// Makes offers after the sale has opened or its settings have changed.
-pub(crate) fn admit_waiting(cx: &mut Context, sale: &Sale) -> Result<(), DomainError> {
+pub(crate) fn make_offers_to_waiting_users(cx: &mut Context, sale: &Sale) -> Result<(), DomainError> {
     let mut line = read_counters(cx, cx.namespace(), &sale.id)?;
-    if line.waiting_count() > 0 { admit_and_save(cx, sale, &mut line) } else { Ok(()) }
+    if line.waiting_count() > 0 { make_offers_and_save(cx, sale, &mut line) } else { Ok(()) }
 }
 
 /// Expires old offers, if that is due. `offer_expiry_at` is 0 while no expiry is scheduled.
@@ -370,7 +377,7 @@ pub(crate) fn expire_offers(cx: &mut Context, sale: &Sale) -> Result<(), DomainE
     if !injected_bugs::is_enabled(Bug::OffersNeverEnd) {
         line.offer_expiry_at = 0;
     }
-    admit_and_save(cx, sale, &mut line)
+    make_offers_and_save(cx, sale, &mut line)
 }
 
 /// Returns the end of a new order's *hold*, its time to be paid or approved. The first order of a place extends the
@@ -394,7 +401,7 @@ pub(crate) fn extend_place_for_order(cx: &mut Context, order: &Order, mut place:
 /// The user's next order may extend the place again. It must be placed within the place's own time, so a place never
 /// lasts longer than that time plus one hold.
 pub(crate) fn undo_time_extension(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
-    let Some(LineStatus { sale, mut line, place: Some(mut place) }) =
+    let Some(LineStatus { sale, counters: mut line, place: Some(mut place) }) =
         line_status(cx, cx.namespace(), &order.sale, &order.user)?
     else {
         return Ok(());
@@ -409,14 +416,15 @@ pub(crate) fn undo_time_extension(cx: &mut Context, order: &Order) -> Result<(),
     // If the original end is still ahead, the place's trigger is already due at that time.
     if cx.now().as_millis() >= place.ends_at {
         rejoin_or_expire(cx, &sale, &mut line, &mut place)?;
-        admit_and_save(cx, &sale, &mut line)?;
+        make_offers_and_save(cx, &sale, &mut line)?;
     }
     save_place(cx, &sale.id, &place)
 }
 
 /// Ends the place of a user whose order is complete, and admits the next user.
 pub(crate) fn leave_after_completed_order(cx: &mut Context, sale: &str, user: &str) -> Result<(), DomainError> {
-    let Some(LineStatus { sale, mut line, place: Some(mut place) }) = line_status(cx, cx.namespace(), sale, user)?
+    let Some(LineStatus { sale, counters: mut line, place: Some(mut place) }) =
+        line_status(cx, cx.namespace(), sale, user)?
     else {
         return Ok(());
     };
@@ -429,5 +437,5 @@ pub(crate) fn leave_after_completed_order(cx: &mut Context, sale: &str, user: &s
     };
     end_place(cx, &sale.id, &mut line, &mut place, new_state)?;
     save_place(cx, &sale.id, &place)?;
-    admit_and_save(cx, &sale, &mut line)
+    make_offers_and_save(cx, &sale, &mut line)
 }

@@ -33,7 +33,7 @@ pub struct LineSettings {
     pub active_max: u32,
     /// The time that a user may stay inside, in milliseconds.
     #[prost(uint64, tag = "4")]
-    pub active_for: u64,
+    pub active_for_ms: u64,
     /// The most users who can wait.
     #[prost(uint32, tag = "5")]
     pub waiting_max: u32,
@@ -51,7 +51,7 @@ impl LineSettings {
         opens_at: 0,
         opens_at_local: None,
         active_max: 6_000,
-        active_for: 300_000,
+        active_for_ms: 300_000,
         waiting_max: 110_000,
         rejoin_max: 0,
         restrict_reads: false,
@@ -66,13 +66,13 @@ impl LineSettings {
 pub struct LineCounters {
     /// The queue that is admitted first.
     #[prost(message, required, tag = "1")]
-    pub priority: Queue,
+    pub priority_queue: Queue,
     /// The queue of all other users.
     #[prost(message, required, tag = "2")]
-    pub normal: Queue,
+    pub normal_queue: Queue,
     /// The number of ACTIVE places.
     #[prost(uint64, tag = "3")]
-    pub active: u64,
+    pub active_count: u64,
     /// The number of places that have ever been ACTIVE.
     #[prost(uint64, tag = "4")]
     pub entered_total: u64,
@@ -129,7 +129,7 @@ impl Queue {
     }
 
     /// Makes up to `room` offers, and returns how many.
-    pub(crate) fn admit(&mut self, room: u64) -> u64 {
+    pub(crate) fn make_offers_up_to(&mut self, room: u64) -> u64 {
         let count = room.min(self.last_number - self.last_offered_or_skipped);
         self.last_offered_or_skipped += count;
         self.new_offers += count;
@@ -153,12 +153,12 @@ impl Queue {
 impl LineCounters {
     /// Returns the number of users who still wait for an offer.
     pub fn waiting_count(&self) -> u64 {
-        self.priority.waiting_count() + self.normal.waiting_count()
+        self.priority_queue.waiting_count() + self.normal_queue.waiting_count()
     }
 
     /// Returns the number of offers that can still be used.
     pub fn open_offer_count(&self) -> u64 {
-        [&self.priority, &self.normal].iter().map(|queue| queue.old_offers + queue.new_offers).sum()
+        [&self.priority_queue, &self.normal_queue].iter().map(|queue| queue.old_offers + queue.new_offers).sum()
     }
 
     /// Returns the position of a place in its queue: 1 is admitted next, and 0 was admitted or does not wait.
@@ -166,7 +166,7 @@ impl LineCounters {
     /// Users who left still count until admission has passed their numbers, so the position does not grow when one of
     /// them returns.
     pub fn position(&self, place: &Place) -> u64 {
-        let queue = if place.priority { &self.priority } else { &self.normal };
+        let queue = if place.priority { &self.priority_queue } else { &self.normal_queue };
         if place.state() == PlaceState::Waiting {
             place.number.saturating_sub(queue.last_offered_or_skipped)
         } else {
@@ -179,12 +179,12 @@ impl LineCounters {
     pub fn estimated_wait_ms(&self, settings: &LineSettings, users: u64, now: Timestamp) -> u64 {
         let (this_minute, last_minute) = self.recent_end_counts(now);
         let per_minute = this_minute + last_minute * (MINUTE_MS - now.as_millis() % MINUTE_MS) / MINUTE_MS;
-        let slowest_ms = users * settings.active_for / u64::from(settings.active_max.max(1));
+        let slowest_ms = users * settings.active_for_ms / u64::from(settings.active_max.max(1));
         (users * MINUTE_MS).checked_div(per_minute).map_or(slowest_ms, |recent_ms| recent_ms.min(slowest_ms))
     }
 
     pub(crate) fn queue_of(&mut self, place: &Place) -> &mut Queue {
-        if place.priority { &mut self.priority } else { &mut self.normal }
+        if place.priority { &mut self.priority_queue } else { &mut self.normal_queue }
     }
 
     /// Gives a place the next number of its queue.
@@ -213,12 +213,12 @@ impl LineCounters {
     /// Returns the number of offers that can be made.
     pub(crate) fn free_capacity(&self, active_max: u32) -> u64 {
         let offers = if injected_bugs::is_enabled(Bug::ForgetsOffers) { 0 } else { self.open_offer_count() };
-        u64::from(active_max).saturating_sub(self.active + offers)
+        u64::from(active_max).saturating_sub(self.active_count + offers)
     }
 
     /// Expires the offers from before the last sweep.
     pub(crate) fn expire_old_offers(&mut self) {
-        for queue in [&mut self.priority, &mut self.normal] {
+        for queue in [&mut self.priority_queue, &mut self.normal_queue] {
             queue.expired_up_to = queue.old_offers_up_to;
             queue.old_offers_up_to = queue.last_offered_or_skipped;
             queue.old_offers = std::mem::take(&mut queue.new_offers);
@@ -227,7 +227,7 @@ impl LineCounters {
 
     /// Removes all waiting users and all offers.
     pub(crate) fn clear_waiting_and_offers(&mut self) {
-        for queue in [&mut self.priority, &mut self.normal] {
+        for queue in [&mut self.priority_queue, &mut self.normal_queue] {
             let issued = queue.last_number;
             *queue = Queue {
                 last_number: issued,
@@ -245,7 +245,7 @@ impl LineCounters {
         self.last_end_minute = now.as_millis() / MINUTE_MS;
         self.ends_in_minute = this_minute + 1;
         self.ends_in_previous_minute = last_minute;
-        self.active -= 1;
+        self.active_count -= 1;
     }
 
     /// Returns the numbers of places that ended in this minute and in the one before.

@@ -3,7 +3,7 @@
 
 use domain::gift::prepared::{self, PreparedGiftBusiness};
 use domain::gift::{
-    GiftPrivacyBusiness, GiftSupportBusiness, IndexBackfillBusiness, Level4CleanupBusiness, PrivacyAction,
+    FeatureLevel4MigrationBusiness, GiftPrivacyBusiness, GiftSupportBusiness, IndexBackfillBusiness, PrivacyAction,
     SupportAction, TimeZoneMoveBusiness, UndoRedemptionBusiness,
 };
 use domain::recovery::{self, BackupRestoreBusiness};
@@ -127,7 +127,7 @@ fn of_business(own: &BusinessCommand) -> Option<&'static str> {
         },
         BackupRestoreBusiness::ID_IN_LOG => {
             let recovery::Command {
-                backup_at: _,
+                completed_backup_time: _,
                 gift_id: gift,
                 restored_at: _,
                 pre_restore_secrets: _,
@@ -138,7 +138,7 @@ fn of_business(own: &BusinessCommand) -> Option<&'static str> {
         }
         TimeZoneMoveBusiness::ID_IN_LOG => Step::Move,
         IndexBackfillBusiness::ID_IN_LOG => Step::Backfill,
-        Level4CleanupBusiness::ID_IN_LOG => Step::Cleanup,
+        FeatureLevel4MigrationBusiness::ID_IN_LOG => Step::Cleanup,
         UndoRedemptionBusiness::ID_IN_LOG => Step::Return,
         _ => return None,
     };
@@ -155,7 +155,7 @@ pub fn check_businesses() {
         debounce::DebounceBusiness::ID_IN_LOG,
         series::SeriesBusiness::ID_IN_LOG,
         calendar::CalendarBusiness::ID_IN_LOG,
-        domain::shifts::ShiftBusiness::ID_IN_LOG,
+        domain::shifts::BulkShiftBusiness::ID_IN_LOG,
     ];
     for number in (1..100).filter(|number| !unrelated.contains(number)) {
         let own = BusinessCommand { business: number, ..BusinessCommand::default() };

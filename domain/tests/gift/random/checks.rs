@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use domain::Domains;
+use domain::AllBusinesses;
 use domain::gift::prepared::PreparedGift;
 use domain::gift::{self, Gift, GiftSecrets, State};
 use domain::ledger::report;
@@ -166,10 +166,10 @@ fn nothing_is_sent_twice(id: &str, case: &Case) {
 /// Applies the log on a replica that restarts in the middle of it.
 fn replayed(world: &World) -> MemoryStore {
     let mut store = MemoryStore::default();
-    let mut machine = Machine::new(Domains);
+    let mut machine = Machine::new(AllBusinesses);
     for (place, entry) in world.log.iter().enumerate() {
         if place == world.log.len() / 2 {
-            machine = Machine::open(Domains, &store).expect("opened");
+            machine = Machine::open(AllBusinesses, &store).expect("opened");
         }
         store.apply(&mut machine, place as u64 + 1, entry.clone()).expect("applied");
     }

@@ -134,7 +134,7 @@ impl Run {
         let command =
             Transfer { link_hash: link, request_id: self.request(), to: Some(to.clone()), secrets: Some(draw.clone()) };
         let is_transferred = self.ask_with_retry(&gift.id, CommandKind::Transfer(command));
-        assert_eq!(is_transferred, is_usable && !gift.transferred && !to.gift_channels().is_empty());
+        assert_eq!(is_transferred, is_usable && !gift.transferred && !to.gift_delivery_channels().is_empty());
         if is_transferred {
             let level = self.world.level;
             self.case(&gift.id).hand_over(to, draw, level);

@@ -131,7 +131,7 @@ impl Run {
             let begin = vec![crate::prepared::begin_command(&self.world, id, self.world.gift(id).version)];
             let answer = self
                 .own::<PreparedGiftBusiness>(id, &prepared::Command { turns_to_begin: begin, ..Default::default() });
-            if let Some(granted) = answer.granted.first() {
+            if let Some(granted) = answer.granted_turns.first() {
                 return granted.to_send_turn();
             }
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use domain::gift::{
-    self, DeleteGifts, GiftPrivacyBusiness, GiftToDelete, IndexBackfillBusiness, Level4CleanupBusiness, Party,
+    self, DeleteGifts, FeatureLevel4MigrationBusiness, GiftPrivacyBusiness, GiftToDelete, IndexBackfillBusiness, Party,
     PersonIdentifier, PrivacyAction, PrivacyCommand,
 };
 use domain::users::{self, Block, LogIn, PasswordHash, Session, SignUp, UserBusiness};
@@ -25,7 +25,7 @@ impl Run {
     pub fn upgrade(&mut self) {
         self.world.level = FEATURE_LEVEL;
         while !self.own::<IndexBackfillBusiness>("", &()) {}
-        while !self.own::<Level4CleanupBusiness>("", &()) {}
+        while !self.own::<FeatureLevel4MigrationBusiness>("", &()) {}
     }
 
     /// Erases the sender or the recipient of a gift, by one of the ways to name them.
@@ -74,7 +74,7 @@ impl Run {
         };
         let is_blocked = users::get(&self.world.store, SHOP, &user).expect("read").expect("a user").blocked;
         let kind = match self.below(6) {
-            0 if !is_blocked => users::CommandKind::LogIn(LogIn { session, verified_password: None }),
+            0 if !is_blocked => users::CommandKind::LogIn(LogIn { session, verified_password_hash: None }),
             1 => users::CommandKind::LogOut(session.token_hash),
             2 => users::CommandKind::SetPassword(PasswordHash { hash: session.token_hash, ..PasswordHash::default() }),
             0 | 3 => users::CommandKind::Block(Block {

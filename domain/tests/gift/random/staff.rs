@@ -168,7 +168,7 @@ impl Run {
 
     /// Makes a backup, sends the gifts that become due, and then loses the cluster and restores the backup.
     pub fn restore(&mut self) {
-        let backup = recovery::Command { backup_at: self.world.now, ..Default::default() };
+        let backup = recovery::Command { completed_backup_time: self.world.now, ..Default::default() };
         self.own::<BackupRestoreBusiness>("", &backup);
         let mut restored = self.world.fork();
         let waiting = self.gifts().into_iter().filter(|gift| gift.state() == State::Reserved);

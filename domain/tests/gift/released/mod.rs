@@ -21,7 +21,7 @@ use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
-use domain::Domains;
+use domain::AllBusinesses;
 use prost::Message;
 use scheduler::command::Entry;
 use scheduler::machine::Machine;
@@ -64,7 +64,7 @@ fn released_logs_lead_to_the_same_rows_and_replies() {
 
 /// A replica, and the sums of its tables.
 struct Partition {
-    machine: Machine<Domains>,
+    machine: Machine<AllBusinesses>,
     store: MemoryStore,
     tables: Tables,
     entries: usize,
@@ -72,7 +72,12 @@ struct Partition {
 
 impl Default for Partition {
     fn default() -> Self {
-        Partition { machine: Machine::new(Domains), store: MemoryStore::default(), tables: Tables::new(), entries: 0 }
+        Partition {
+            machine: Machine::new(AllBusinesses),
+            store: MemoryStore::default(),
+            tables: Tables::new(),
+            entries: 0,
+        }
     }
 }
 
@@ -83,7 +88,7 @@ impl Partition {
         let bytes = Bytes::from(::golden::unhex(entry).expect("an entry"));
         self.entries += 1;
         if self.entries.is_multiple_of(RESTART_EVERY) {
-            self.machine = Machine::open(Domains, &self.store).expect("opened");
+            self.machine = Machine::open(AllBusinesses, &self.store).expect("opened");
         }
         let mut overlay = Overlay::new(&self.store);
         let applied = self.machine.apply(index.parse().expect("an index"), bytes.clone(), &mut overlay);

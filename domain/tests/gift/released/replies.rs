@@ -49,7 +49,17 @@ fn scheduled(found: &Receipt, replayed: bool, local: Option<&LocalTime>) -> Stri
 }
 
 fn receipt(receipt: &Receipt) -> String {
-    let Receipt { log_index, generation, due, fired, outcome, decided_at: decided, executor, attempt, token } = receipt;
+    let Receipt {
+        log_index,
+        generation,
+        due,
+        fired,
+        outcome,
+        decided_at: decided,
+        executor,
+        attempt,
+        fencing_token: token,
+    } = receipt;
     let outcome = match outcome {
         TriggerStatus::Scheduled => "scheduled",
         TriggerStatus::Fired => "fired",

@@ -2,8 +2,8 @@
 
 use domain::payment::{PaymentAuthorization, WALLET_PROVIDER};
 use domain::sale::{
-    self, CancelOrder, CancelQuote, CommandKind, LineAction, MoveInLine, OrderState, PayOrder, PlaceOrder, PlaceState,
-    State,
+    self, CancelOrder, CancelQuote, ChangePlaceInLine, CommandKind, LineAction, OrderState, PayOrder, PlaceOrder,
+    PlaceState, State,
 };
 use domain::secret::HashedAndEncryptedSecret;
 use domain::subject;
@@ -15,7 +15,7 @@ use crate::world::*;
 
 fn make_move(run: &mut Run, user: &str, what: LineAction) {
     let (sale, user, priority) = (SALE.into(), user.into(), run.rng.chance(20));
-    run.send(of_sales(CommandKind::MoveInLine(MoveInLine {
+    run.send(of_sales(CommandKind::ChangePlaceInLine(ChangePlaceInLine {
         sale,
         user,
         action: what.into(),

@@ -78,7 +78,11 @@ fn vouchers(run: &mut Run, order: &Order) {
         assert!(voucher.expires_at >= held.valid_until || held.is_revoked, "{held:?} expires earlier: {order:?}");
         held.valid_until = voucher.expires_at;
         assert_eq!(
-            (voucher.state(now) == VoucherState::Issued, voucher.revoked_at != 0, voucher.is_used()),
+            (
+                voucher.state_ignoring_postponement(now) == VoucherState::Issued,
+                voucher.revoked_at != 0,
+                voucher.has_unreturned_use()
+            ),
             (held.is_usable(now), held.is_revoked, !held.uses.is_empty()),
             "{held:?}: {order:?}"
         );
@@ -170,17 +174,20 @@ fn counters(run: &Run, stocked: &ItemWithCounts, orders: &[Order]) {
     let of = |state: OrderState| orders.iter().filter(move |order| order.state() == state);
     let held = || orders.iter().flat_map(|order| &run.model.orders[&order.id].held);
     assert_eq!(counts.sold_units as usize, held().filter(|held| held.is_sold()).count());
-    assert_eq!(counts.used as usize, held().filter(|held| !held.uses.is_empty()).count());
+    assert_eq!(counts.used_vouchers as usize, held().filter(|held| !held.uses.is_empty()).count());
     assert_eq!(counts.spent_won, held().map(Held::spent_won).sum::<u64>());
     // Another order may have taken over the seats of a hold that has ended.
-    if item.seats.is_empty() || counts.pending == 0 {
+    if item.seats.is_empty() || counts.pending_orders == 0 {
         assert_eq!(counts.held_units, of(OrderState::Pending).map(|order| order.units).sum::<u32>());
     }
     assert!(counts.sold_or_held_units() + stocked.taken_by_other_price_classes <= item.stock, "{stocked:?}");
-    let paying = of(OrderState::Pending).filter(|order| order.paying_since != 0).count();
+    let paying = of(OrderState::Pending).filter(|order| order.payment_started_at != 0).count();
     let cancelled = of(OrderState::Cancelled).count() + of(OrderState::Refunded).count();
     let found = [of(OrderState::Pending).count(), paying, of(OrderState::Failed).count(), cancelled];
-    assert_eq!([counts.pending, counts.paying, counts.failed, counts.cancelled], found.map(|count| count as u64));
+    assert_eq!(
+        [counts.pending_orders, counts.paying, counts.failed_orders, counts.cancelled_orders],
+        found.map(|count| count as u64)
+    );
     let numbers: BTreeSet<u64> = orders.iter().map(|order| order.number).collect();
     assert!(numbers.len() == orders.len() && numbers.into_iter().eq(1..=counts.orders_placed));
 }
@@ -220,7 +227,7 @@ fn lists(run: &Run) {
         assert_eq!(listed.iter().map(|order| &order.id).collect::<BTreeSet<_>>(), expected, "the orders of {user}");
         let standing = sale::line_status(store, SHOP, SALE, user).expect("read").expect("there");
         active += u64::from(standing.place.is_some_and(|place| place.state() == PlaceState::Active));
-        counted = standing.line.active;
+        counted = standing.counters.active_count;
     }
     assert_eq!(counted, active, "the active places");
 }
@@ -243,7 +250,7 @@ pub fn retention(run: &mut Run) {
     assert_eq!(run.world.money(), before);
     let of_orders = [
         keys::ORDER,
-        keys::ORDER_OF_USER,
+        keys::USER_ORDER_INDEX,
         keys::ORDER_NEEDING_REVIEW,
         keys::ORDER_WITH_UNKNOWN_PAYMENT,
         keys::UNPAID_ORDER,
@@ -251,8 +258,8 @@ pub fn retention(run: &mut Run) {
     let others = [
         keys::PAYMENT,
         keys::IDEMPOTENCY_RECORD,
-        keys::VOUCHER,
-        keys::VOUCHER_REQUEST,
+        keys::VOUCHER_OF_CODE,
+        keys::VOUCHER_USE_REQUEST_ID,
         keys::BUYER_UNITS,
         keys::PLACE_IN_LINE,
     ];

@@ -24,7 +24,7 @@ macro_rules! variants {
 }
 
 variants!(SALES, of_sale, sale::CommandKind, drawn: [
-    Put, Open, Close, PlaceOrder, Tally, UseVoucher, ReturnVoucher, PayOrder, CancelOrder, ExpireOrder, MoveInLine,
+    Put, Open, Close, PlaceOrder, UnloggedOrderTally, UseVoucher, ReturnVoucher, PayOrder, CancelOrder, ExpireOrder, ChangePlaceInLine,
     ExpireOffers, Housekeeping, DecideOrder, RefundOrder, ExtendVoucher, ReissueVoucher
 ], others: []);
 variants!(MOVES, of_move, LineAction, drawn: [Join, Enter, Leave, Expire], others: [Unspecified]);
@@ -58,7 +58,7 @@ pub fn names(command: &Asked) -> impl Iterator<Item = &'static str> + use<> {
     let detail = match (command, &sale) {
         (Asked::SettlePayment(settle), _) => of_outcome(&settle.outcome()),
         (Asked::SettleRefund(settle), _) => of_refund(&settle.outcome()),
-        (_, Some(sale::CommandKind::MoveInLine(command))) => of_move(&command.action()),
+        (_, Some(sale::CommandKind::ChangePlaceInLine(command))) => of_move(&command.action()),
         _ => None,
     };
     let wallet = opened::<WalletBusiness>(command).and_then(|command| of_wallet(&command.kind()));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use domain::recovery::{self, BackupRestoreBusiness};
-use domain::{BusinessCommand, CommandKind as Asked, Domains};
+use domain::{AllBusinesses, BusinessCommand, CommandKind as Asked};
 use scheduler::command::TopicSettings;
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
@@ -49,7 +49,7 @@ pub fn back_up_or_restore(run: &mut Run) {
     match run.backup.take() {
         Some(backup) if run.rng.chance(40) => restore(run, backup),
         _ => {
-            let command = recovery::Command { backup_at: run.world.now, ..recovery::Command::default() };
+            let command = recovery::Command { completed_backup_time: run.world.now, ..recovery::Command::default() };
             assert!(run.send(Asked::Business(BusinessCommand::wrap::<BackupRestoreBusiness>(&command))));
             let (store, model, charges) = (run.world.store.clone(), run.model.clone(), run.provider.charges.clone());
             run.backup = Some(Backup { store, model, charges });
@@ -61,7 +61,7 @@ fn restore(run: &mut Run, backup: Backup) {
     run.print(|| "restores the backup".into());
     let mut heir = Heir::default();
     domain::split::divide_rows(&backup.store, &mut heir).expect("divided");
-    run.world.machine = Machine::open(Domains, &heir.0).expect("opened");
+    run.world.machine = Machine::open(AllBusinesses, &heir.0).expect("opened");
     (run.world.store, run.model) = (heir.0, backup.model);
     for (id, charge) in run.provider.charges.iter().filter(|(id, charge)| backup.charges.get(*id) != Some(charge)) {
         run.provider.lost.insert(id.clone(), charge.refunded_won);

@@ -123,11 +123,11 @@ impl Run {
     }
 
     pub fn sale(&self) -> Sale {
-        sale::get(&self.world.store, SHOP, SALE).expect("read").and_then(|found| found.sale).expect("there")
+        sale::get_with_items(&self.world.store, SHOP, SALE).expect("read").and_then(|found| found.sale).expect("there")
     }
 
     pub fn orders(&self) -> Vec<Order> {
-        sale::orders(&self.world.store, SHOP, SALE, "", usize::MAX).expect("read")
+        sale::list_orders(&self.world.store, SHOP, SALE, "", usize::MAX).expect("read")
     }
 
     pub fn payment(&self, order: &str) -> Option<Payment> {

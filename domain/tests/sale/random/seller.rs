@@ -2,7 +2,7 @@
 
 use domain::sale::{
     self, CancelOrder, CancelTerms, CloseSale, CommandKind, GiftCardTerms, Item, LineSettings, OpenSale, Order,
-    PutSale, RefundStep, RejectedOrder, RejectionCount, Sale, State, Tally, TallyOfItem,
+    PutSale, RefundStep, RejectedOrder, RejectionCount, Sale, State, TallyOfItem, UnloggedOrderTally,
 };
 
 use super::commands::of_sales;
@@ -18,7 +18,7 @@ fn steps() -> Vec<RefundStep> {
 
 fn line(run: &mut Run) -> Option<LineSettings> {
     let (active_max, rejoin_max) = (run.rng.of(&[1, 3]), run.rng.of(&[0, 1]));
-    Some(LineSettings { active_max, rejoin_max, active_for: 60_000, waiting_max: 10, ..LineSettings::default() })
+    Some(LineSettings { active_max, rejoin_max, active_for_ms: 60_000, waiting_max: 10, ..LineSettings::default() })
 }
 
 /// Opens a sale of gift cards, coupons and two kinds of ticket.
@@ -190,7 +190,14 @@ pub fn tally(run: &mut Run) {
     let items = vec![TallyOfItem { item: "coupon".into(), duplicate_requests: 1, refused }];
     let (item, reason) = ("coupon".into(), "SOLD_OUT".into());
     let rejections = vec![RejectedOrder { item, reason, units: 1, at: run.world.now, ..RejectedOrder::default() }];
-    let tally = Tally { sale: SALE.into(), term: 1, number: run.serial(), items, rejections, closed_as_sold_out: 0 };
-    assert!(run.send_once(of_sales(CommandKind::Tally(tally))));
+    let tally = UnloggedOrderTally {
+        sale: SALE.into(),
+        term: 1,
+        number: run.serial(),
+        items,
+        rejections,
+        closed_as_sold_out: 0,
+    };
+    assert!(run.send_once(of_sales(CommandKind::UnloggedOrderTally(tally))));
     run.announced.push((String::new(), "sale.orders_rejected"));
 }

@@ -81,7 +81,7 @@ pub fn change_account(run: &mut Run) {
         return;
     }
     let kind = match run.rng.below(6) {
-        0 => CommandKind::LogIn(LogIn { session, verified_password: None }),
+        0 => CommandKind::LogIn(LogIn { session, verified_password_hash: None }),
         1 => CommandKind::LogOut(private),
         2 => CommandKind::SetPassword(password),
         3 => CommandKind::Block(Block { blocked: run.rng.chance(70), reason: marker(user) }),

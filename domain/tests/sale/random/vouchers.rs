@@ -20,7 +20,7 @@ fn pick(run: &mut Run, fits: impl Fn(&Bought) -> bool) -> Option<(String, usize,
 }
 
 fn shop_key(key: &str) -> Option<ShopApiKey> {
-    (key != SERVICE).then(|| ShopApiKey { id: key.into(), shop: String::new() })
+    (key != SERVICE).then(|| ShopApiKey { id: key.into(), bound_shop: String::new() })
 }
 
 pub fn spend(run: &mut Run) {
@@ -36,7 +36,7 @@ pub fn spend(run: &mut Run) {
         code_hash: held.code.clone(),
         request_id: Bytes::from(vec![request; 16]),
         amount_won,
-        key_id: key.into(),
+        api_key_id: key.into(),
         shop_key: shop_key(key),
         ..UseVoucher::default()
     };

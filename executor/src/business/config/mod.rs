@@ -76,7 +76,7 @@ use slack::SlackSection;
 
 /// The highest `settle_ms`, which is the time until a search at the provider finds a sent message.
 const SETTLE_MS_MAX: u64 = 180_000;
-const RATE_MAX: u32 = 100_000;
+const RATE_PER_SECOND_MAX: u32 = 100_000;
 
 /// An invalid setting in the file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -226,14 +226,14 @@ impl Config {
             }
             services.settle = Duration::from_millis(ms);
         }
-        self.add_payments(&mut services)?;
+        self.add_payment_provider(&mut services)?;
         self.add_message_providers(&mut services)?;
         self.add_templates(&mut services)?;
         let topics = self.select_topics(&services)?;
         Ok((services, topics))
     }
 
-    fn add_payments(&self, services: &mut Services) -> Result<(), Error> {
+    fn add_payment_provider(&self, services: &mut Services) -> Result<(), Error> {
         let Some(section) = &self.toss else { return Ok(()) };
         let mut config = toss::Config::new(self.resolve_path(&section.secret_key_file));
         self.configure_endpoint(&mut config.endpoint, &section.base_url, section.timeout_ms, &section.ca_file);
@@ -390,8 +390,8 @@ impl Config {
 
 fn check_rate(section: &str, per_s: Option<u32>) -> Result<Option<u32>, Error> {
     match per_s {
-        Some(rate) if !(1..=RATE_MAX).contains(&rate) => {
-            Err(Error::new(format!("{section}.rate_per_s"), format!("expected 1 to {RATE_MAX}, not {rate}")))
+        Some(rate) if !(1..=RATE_PER_SECOND_MAX).contains(&rate) => {
+            Err(Error::new(format!("{section}.rate_per_s"), format!("expected 1 to {RATE_PER_SECOND_MAX}, not {rate}")))
         }
         rate => Ok(rate),
     }

@@ -33,14 +33,18 @@ impl SlackSection {
     /// `directory`.
     pub(super) fn add_to(&self, messengers: Messengers, directory: &Path) -> Result<Messengers, Error> {
         self.check_names()?;
-        let rate = check_rate("slack", self.rate_per_s)?.unwrap_or(slack::MESSAGES_PER_S);
+        let rate_per_s = check_rate("slack", self.rate_per_s)?.unwrap_or(slack::MESSAGES_PER_S);
         let messengers =
-            messengers.with(self.create_adapter("webhook_file", &self.webhook_file, directory)?, Some(rate));
+            messengers.with(self.create_adapter("webhook_file", &self.webhook_file, directory)?, Some(rate_per_s));
         let mut webhooks = BTreeMap::new();
         for (name, file) in &self.channels {
             webhooks.insert(name.clone(), self.create_adapter(&format!("channels.{name}"), file, directory)?);
         }
-        Ok(if webhooks.is_empty() { messengers } else { messengers.with_named_channels(&webhooks, &self.routes, rate) })
+        Ok(if webhooks.is_empty() {
+            messengers
+        } else {
+            messengers.with_named_channels(&webhooks, &self.routes, rate_per_s)
+        })
     }
 
     fn check_names(&self) -> Result<(), Error> {

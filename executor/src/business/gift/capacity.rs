@@ -81,7 +81,7 @@ pub(super) struct HeldPermits<'a> {
 }
 
 /// A guard that counts a handler as calling a provider. It is empty if the channel has no provider.
-pub(super) struct ProviderCall<'a>(Option<CounterGuard<'a>>);
+pub(super) struct ProviderCallGuard<'a>(Option<CounterGuard<'a>>);
 
 /// A guard that decrements one of a gate's counters when it is dropped.
 struct CounterGuard<'a> {
@@ -112,7 +112,7 @@ impl ProviderCapacity {
 
     /// Waits for a permit of the first provider, which is the one for phones if there is one, unless it is degraded.
     /// Most gifts need that provider, and would otherwise have to request their turn twice.
-    pub(super) async fn acquire_for_first_provider(&self) -> HeldPermits<'_> {
+    pub(super) async fn acquire_first_provider_permit(&self) -> HeldPermits<'_> {
         let mut held = Vec::new();
         if let Some(gate) = self.0.first() {
             // `false`: it is not known yet whether the gift needs this provider.
@@ -145,25 +145,25 @@ impl<'a> HeldPermits<'a> {
 
     /// Keeps or waits for a permit for this channel, and frees the others. The error is the delay by which to postpone
     /// the gift.
-    pub(super) async fn acquire_only_for(&mut self, channel: Channel) -> Result<(), Duration> {
+    pub(super) async fn acquire_and_release_others(&mut self, channel: Channel) -> Result<(), Duration> {
         let Some(gate) = self.capacity.gate_of(channel) else { return Ok(()) };
         self.held.retain(|(held, _)| held.channels == gate.channels);
         if self.held.is_empty() {
             // `true`: the gift is known to need this provider.
-            self.held.push((gate, gate.acquire_permit(true).await.ok_or_else(|| gate.postponement())?));
+            self.held.push((gate, gate.acquire_permit(true).await.ok_or_else(|| gate.postponement_delay())?));
         }
         Ok(())
     }
 
     /// Counts a call to this channel's provider as in flight, until the result is dropped.
-    pub(super) fn start_call(&self, channel: Channel) -> ProviderCall<'a> {
-        ProviderCall(
+    pub(super) fn count_call_in_flight(&self, channel: Channel) -> ProviderCallGuard<'a> {
+        ProviderCallGuard(
             self.capacity.gate_of(channel).map(|gate| gate.increment_while_held(|state| &mut state.calls_in_flight)),
         )
     }
 }
 
-impl ProviderCall<'_> {
+impl ProviderCallGuard<'_> {
     /// Records what the outcome of a send shows about the provider.
     pub(super) fn record_outcome(&self, outcome: &SendOutcome) {
         let pause = match outcome {
@@ -248,7 +248,7 @@ impl ProviderGate {
     }
 
     /// Returns the delay of a postponed gift. It varies, so that the gifts do not all return at once.
-    fn postponement(&self) -> Duration {
+    fn postponement_delay(&self) -> Duration {
         let state = self.state.lock();
         let now = Instant::now();
         let degraded_for = state.degraded_since.map_or(Duration::ZERO, |since| now - since);
@@ -297,15 +297,15 @@ mod tests {
 
     /// Handles a gift like `gift.send`, with a cluster and a provider that take this long. Returns whether it was sent.
     async fn handle(capacity: &ProviderCapacity, channel: Channel, cluster: Duration, provider: Duration) -> bool {
-        let mut slots = capacity.acquire_for_first_provider().await;
+        let mut slots = capacity.acquire_first_provider_permit().await;
         loop {
             let is_busy = slots.acquire_free_and_list_busy().contains(&channel);
             sleep(cluster).await;
-            if slots.acquire_only_for(channel).await.is_err() {
+            if slots.acquire_and_release_others(channel).await.is_err() {
                 return false;
             }
             if !is_busy {
-                let _call = slots.start_call(channel);
+                let _call = slots.count_call_in_flight(channel);
                 sleep(provider).await;
                 return true;
             }
@@ -340,12 +340,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_failing_provider_gets_one_gift_a_second_after_its_delay() {
         let capacity = capacity();
-        let enters = async || capacity.acquire_for_first_provider().await.acquire_only_for(Channel::Sms).await;
-        let slots = capacity.acquire_for_first_provider().await;
-        let (call, delay) = (slots.start_call(Channel::Sms), Duration::from_secs(20));
+        let enters =
+            async || capacity.acquire_first_provider_permit().await.acquire_and_release_others(Channel::Sms).await;
+        let slots = capacity.acquire_first_provider_permit().await;
+        let (call, delay) = (slots.count_call_in_flight(Channel::Sms), Duration::from_secs(20));
         call.record_outcome(&SendOutcome::Unknown { error: String::new() });
         assert_eq!([enters().await.is_ok(), enters().await.is_ok()], [true, false]);
-        assert_eq!(capacity.acquire_for_first_provider().await.acquire_free_and_list_busy(), PHONE_CHANNELS);
+        assert_eq!(capacity.acquire_first_provider_permit().await.acquire_free_and_list_busy(), PHONE_CHANNELS);
 
         call.record_outcome(&SendOutcome::throttled(Some(delay), ""));
         sleep(delay / 2).await;

@@ -129,7 +129,7 @@ impl FindGift {
                 &last_attempt.idempotency_key,
                 &to,
                 first_turn_at,
-                turns::listing_delay_after_grant(self.listing_delay),
+                turns::listing_delay_from_turn_grant(self.listing_delay),
             )
             .await
         {

@@ -35,7 +35,7 @@ pub(super) struct SharedLostSendFinder(Arc<Mutex<Weak<LostSendFinder>>>);
 pub(super) struct LostSendFinder {
     restored_at: Option<Timestamp>,
     /// The time from which a search at the providers finds every message of the original cluster.
-    as_of: Instant,
+    all_listed_at: Instant,
     /// The longest time from the grant of a turn until a search at the provider finds its message.
     listing_delay: Duration,
     search_permits: Semaphore,
@@ -53,12 +53,12 @@ impl SharedLostSendFinder {
             return finder;
         }
         let restored_at = lost_sends.restored_at;
-        let listing_delay = turns::listing_delay_after_grant(provider_listing_delay);
-        let as_of =
+        let listing_delay = turns::listing_delay_from_turn_grant(provider_listing_delay);
+        let all_listed_at =
             Instant::now() + listing_delay.saturating_sub(time_or_epoch(restored_at).elapsed().unwrap_or_default());
         let finder = Arc::new(LostSendFinder {
             restored_at,
-            as_of,
+            all_listed_at,
             listing_delay,
             search_permits: Semaphore::new(SEARCHES_MAX),
         });
@@ -77,7 +77,7 @@ impl LostSendFinder {
         lost_sends: &LostSends,
     ) -> Result<Option<(Channel, String)>, String> {
         // A provider may take some time to list the original cluster's last messages.
-        let LostSendFinder { as_of, listing_delay, .. } = *self;
+        let LostSendFinder { all_listed_at: as_of, listing_delay, .. } = *self;
         tokio::time::sleep_until(as_of).await;
         let _permit = self.search_permits.acquire().await;
         for keys in &lost_sends.keys {
@@ -119,10 +119,10 @@ mod tests {
             restores.get_or_create(&lost, Duration::ZERO)
         };
         let first = of(1).await;
-        assert_eq!(of(1).await.as_of, first.as_of);
+        assert_eq!(of(1).await.all_listed_at, first.all_listed_at);
         drop(first);
         let repeated = of(1).await;
-        assert_eq!(repeated.as_of, Instant::now());
-        assert_eq!(of(2).await.as_of, Instant::now());
+        assert_eq!(repeated.all_listed_at, Instant::now());
+        assert_eq!(of(2).await.all_listed_at, Instant::now());
     }
 }

@@ -8,7 +8,7 @@ use crate::business::report;
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 use crate::providers::fcm;
-use crate::providers::throttling::{with_throttled_prefix, without_throttled_mark};
+use crate::providers::throttling::{with_throttled_prefix, without_throttled_prefix};
 
 /// The channels that have not accepted a notification in this delivery.
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl ChannelFailures {
         self.may_have_sent = true;
     }
 
-    pub(super) fn is_rejected(&self, channel: Channel) -> bool {
+    pub(super) fn has_rejected_permanently(&self, channel: Channel) -> bool {
         self.permanently_rejected.contains(&channel)
     }
 
@@ -60,7 +60,7 @@ impl ChannelFailures {
 
     /// Records that a rate limit ended this delivery.
     pub(super) fn record_throttle(&mut self, channel: Channel, retry_after: Option<Duration>, error: &str) {
-        self.record_temporary_failure(channel, retry_after, without_throttled_mark(error));
+        self.record_temporary_failure(channel, retry_after, without_throttled_prefix(error));
         self.is_throttled = true;
     }
 

@@ -24,7 +24,7 @@ use crate::providers::throttling::is_throttling_error;
 
 use super::bulkhead::Bulkhead;
 use super::interruption::InterruptGuard;
-use super::messengers::{Messenger, Messengers};
+use super::messengers::{Messengers, RateLimitedMessageProvider};
 use super::recipient;
 use super::report::{self, Report};
 use super::texts::{self, Subject, Templates, TextValues};
@@ -66,7 +66,7 @@ pub struct Notify {
 /// A notification as the message for one channel, with that channel's provider.
 struct ChannelMessage<'a> {
     channel: Channel,
-    provider: &'a Messenger,
+    provider: &'a RateLimitedMessageProvider,
     message: Message,
 }
 
@@ -181,7 +181,7 @@ impl Notify {
         link: &str,
     ) -> Result<ChannelMessage<'_>, &'static str> {
         let provider = match channel {
-            Channel::Operator => self.messengers.for_operators(subject.name()),
+            Channel::Operator => self.messengers.for_operator_notification(subject.name()),
             _ => self.messengers.provider_for_sending(channel),
         };
         let provider = provider.ok_or("NOT_CONFIGURED")?;
@@ -255,7 +255,7 @@ impl Notify {
                     result => return result,
                 }
             }
-            if failures.is_rejected(candidate.channel) {
+            if failures.has_rejected_permanently(candidate.channel) {
                 continue;
             }
             match self.send(delivery, interrupt_guard, candidate, relies_on_deduplication, failures).await {
@@ -272,7 +272,7 @@ impl Notify {
         &self,
         delivery: &Delivery,
         candidates: &[ChannelMessage<'_>],
-        as_of: Instant,
+        listed_by: Instant,
         failures: &mut ChannelFailures,
     ) -> ChannelResult {
         let searched: Vec<&ChannelMessage<'_>> = candidates
@@ -285,7 +285,7 @@ impl Notify {
         for ChannelMessage { provider, message, .. } in &searched {
             // The search goes back to the trigger's due time, before which nothing was sent.
             let search = Search::new(std::slice::from_ref(&message.idempotency_key), &message.to, delivery.due());
-            searches.push(provider.search(Search { as_of, listing_delay: self.listing_delay, ..search }));
+            searches.push(provider.search(Search { as_of: listed_by, listing_delay: self.listing_delay, ..search }));
         }
         let results = join_all(searches).await;
         if results.len() == candidates.len() && results.iter().all(|found| *found == FindOutcome::NotFound) {
@@ -324,7 +324,7 @@ impl Notify {
         let provider = candidate.provider;
         // `Unregistered` means that the address does not exist, and `Later` that nothing was sent and a retry may
         // succeed.
-        let outcome = provider.send(&candidate.message, &|| interrupt_guard.mark_call_in_flight()).await;
+        let outcome = provider.send(&candidate.message, &|| interrupt_guard.defer_stop_during_call()).await;
         let is_throttled = outcome.is_throttled();
         match outcome {
             SendOutcome::Accepted { provider_id } => return ChannelResult::Sent(channel, provider_id),

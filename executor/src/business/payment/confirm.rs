@@ -51,13 +51,13 @@ impl ConfirmPayment {
             // A new key for each delivery is safe, because the provider captures a payment at most once.
             idempotency_key: payments::per_delivery_idempotency_key(&work.idempotency_key, &delivery),
         };
-        metrics::confirms_counter(provider.name(), "begun").increment(1);
+        metrics::captures_counter(provider.name(), "begun").increment(1);
         let response = provider.capture(request).await;
         if matches!(
             response.outcome,
             ConfirmOutcome::Done(_) | ConfirmOutcome::Mismatch(_) | ConfirmOutcome::Declined { .. }
         ) {
-            metrics::confirms_counter(provider.name(), "decided").increment(1);
+            metrics::captures_counter(provider.name(), "decided").increment(1);
         }
         Ok(outcome_of_response(&*provider, work.payment, &delivery, response))
     }
@@ -104,7 +104,7 @@ fn outcome_of_response(
 
 /// Like [`report::retry_or_throttle`], but with the short delays and the deadline of a confirmation.
 fn retry_confirmation(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
-    let delay = after.unwrap_or_default().max(report::shortest_retry_delay(delivery).min(BACKOFF_MAX));
+    let delay = after.unwrap_or_default().max(report::min_retry_delay_for_attempt(delivery).min(BACKOFF_MAX));
     match after {
         _ if is_throttling_error(&error) && !payments::is_past_capture_window(delivery) => {
             // This outcome postpones the job without using an attempt.

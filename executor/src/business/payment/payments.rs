@@ -62,7 +62,7 @@ impl Payments {
     /// that a hung one does not block the others.
     pub fn with(mut self, provider: impl PaymentProvider, rate_per_s: Option<u32>) -> Self {
         // These are the counters of confirmations, by their `result` label.
-        metrics::export_as_zero(["begun", "decided"].map(|result| metrics::confirms_counter(provider.name(), result)));
+        metrics::export_as_zero(["begun", "decided"].map(|result| metrics::captures_counter(provider.name(), result)));
         let entry = LimitedProvider {
             provider: Box::new(provider),
             rate_limiter: RateLimiter::new(rate_per_s),

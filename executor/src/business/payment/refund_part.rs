@@ -43,10 +43,10 @@ impl RefundPart {
         let work: RefundWork = report::decode_payload(&delivery)?;
         let provider =
             self.payments.acquire_provider_within_limits(&work.provider, PaymentJobKind::Refund, &delivery).await?;
-        let queried = provider.query_balance(work.payment_key.clone()).await;
+        let provider_balance = provider.query_balance(work.payment_key.clone()).await;
         // The empty text: no call has failed yet.
-        require_still_owed(&work, &delivery, &queried, "")?;
-        let response = Self::send_refund(&work, &provider, queried.tax_free_won, delivery.attempt()).await;
+        require_still_owed(&work, &delivery, &provider_balance, "")?;
+        let response = Self::send_refund(&work, &provider, provider_balance.tax_free_won, delivery.attempt()).await;
         let (error, needs_review) = match response.outcome {
             CancelOutcome::Done { .. } => return Ok(refund_done_outcome(&work)),
             // `Later` is a temporary rejection. If the provider is throttling, the retry uses no attempt.
@@ -102,10 +102,10 @@ report::impl_handler!(RefundPart::refund);
 fn require_still_owed(
     work: &RefundWork,
     delivery: &Delivery,
-    queried: &Balance,
+    provider_balance: &Balance,
     last_error: &str,
 ) -> Result<(), Outcome> {
-    let left_won = amounts_or_early_outcome(work, delivery, queried)?.remaining_won;
+    let left_won = amounts_or_early_outcome(work, delivery, provider_balance)?.remaining_won;
     match work.balance_won.checked_sub(left_won) {
         Some(0) => Ok(()),
         Some(refunded_won) if refunded_won == work.amount_won => Err(refund_done_outcome(work)),

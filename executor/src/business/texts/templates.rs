@@ -66,7 +66,7 @@ impl Templates {
             // Kakao rejects a message with an empty value.
             let value =
                 non_empty_or(values.template_field(field).unwrap_or_default(), default_value(field, subject, language));
-            (placeholder.clone(), input::text::truncate(value, VARIABLE_CHARS_MAX).to_owned())
+            (placeholder.clone(), input::text::truncate_to_code_points(value, VARIABLE_CHARS_MAX).to_owned())
         });
         Some(Template { id: template.id.clone(), variables: variables.collect() })
     }

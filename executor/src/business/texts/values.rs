@@ -144,7 +144,7 @@ fn ellipsize(text: &str, chars_max: usize) -> String {
     if text.chars().count() <= chars_max {
         return text.to_owned();
     }
-    let kept = input::text::truncate(text, chars_max - 1);
+    let kept = input::text::truncate_to_code_points(text, chars_max - 1);
     format!("{}…", kept.trim_end())
 }
 

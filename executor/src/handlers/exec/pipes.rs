@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use crate::outcome::OUTPUT_BYTES_MAX;
 
 /// How much of the end of standard error is kept for the error text.
-const TAIL_BYTES: usize = 2_048;
+const STDERR_TAIL_BYTES: usize = 2_048;
 /// The usual capacity of a pipe, so that one read empties it.
 const CHUNK_BYTES: usize = 65_536;
 /// How long the pipe is still read after the command has ended. A filter such as `tee` may have the last lines.
@@ -20,7 +20,7 @@ const READ_AFTER_EXIT: Duration = Duration::from_millis(200);
 
 /// Copies standard error to that of the executor, and returns its end.
 pub(super) async fn relay_stderr_keeping_tail(pipe: ChildStderr, command_ended: impl Future) -> Vec<u8> {
-    let keep_tail = |captured: &mut Vec<u8>| drop(captured.drain(..captured.len().saturating_sub(TAIL_BYTES)));
+    let keep_tail = |captured: &mut Vec<u8>| drop(captured.drain(..captured.len().saturating_sub(STDERR_TAIL_BYTES)));
     copy_and_capture(pipe, tokio::io::stderr(), command_ended, keep_tail).await
 }
 

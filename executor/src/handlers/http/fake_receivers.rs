@@ -27,7 +27,7 @@ pub(super) enum Framework {
 }
 
 /// An application with one route, `/orders`, whose handler records the call and responds with 200.
-pub(super) struct Receiver {
+pub(super) struct FakeWebApp {
     address: String,
     received_bodies: ReceivedBodies,
     server: JoinHandle<()>,
@@ -36,14 +36,14 @@ pub(super) struct Receiver {
 /// The body of each call of the handler, or `None` for a call without one.
 type ReceivedBodies = Arc<Mutex<Vec<Option<Value>>>>;
 
-impl Receiver {
+impl FakeWebApp {
     pub(super) async fn start(framework: Framework) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
         let received_bodies = ReceivedBodies::default();
         let app = Router::new().fallback(handle_request).with_state((framework, received_bodies.clone()));
         let server = tokio::spawn(async move { axum::serve(listener, app).await.unwrap_or(()) });
-        Receiver { address, received_bodies, server }
+        FakeWebApp { address, received_bodies, server }
     }
 
     pub(super) fn url(&self, path: &str) -> String {
@@ -56,7 +56,7 @@ impl Receiver {
     }
 }
 
-impl Drop for Receiver {
+impl Drop for FakeWebApp {
     fn drop(&mut self) {
         self.server.abort();
     }

@@ -164,10 +164,12 @@ impl Http {
                         (_, Some(error)) => no_response_outcome(&delivery, &error),
                     };
                 }
-                Redirect::None => return response::outcome(&delivery, response, &self.retried_statuses).await,
+                Redirect::None => {
+                    return response::outcome_of_response(&delivery, response, &self.retried_statuses).await;
+                }
                 Redirect::Follow(next) => url = next,
                 Redirect::Refuse(reason) => {
-                    return response::retry_outcome(&delivery, response::requested_delay(response.headers()), reason);
+                    return response::retry_outcome(&delivery, response::retry_after_delay(response.headers()), reason);
                 }
             }
         }

@@ -64,12 +64,16 @@ pub(super) fn decide_redirect(from: &Url, status: StatusCode, headers: &HeaderMa
 }
 
 /// Returns the outcome for a response that is not a redirect.
-pub(super) async fn outcome(delivery: &Delivery, response: Response, retried_statuses: &ErrorStatusSet) -> Outcome {
+pub(super) async fn outcome_of_response(
+    delivery: &Delivery,
+    response: Response,
+    retried_statuses: &ErrorStatusSet,
+) -> Outcome {
     let status = response.status();
     if status.is_success() {
         return Outcome::Success;
     }
-    let retry_after = requested_delay(response.headers());
+    let retry_after = retry_after_delay(response.headers());
     // The receiver is still working on an earlier request with this idempotency key. That request has used an attempt
     // already, and waiting for it must not use up the others.
     let in_progress = status == StatusCode::CONFLICT && response.headers().contains_key(RETRY_AFTER);
@@ -89,7 +93,7 @@ pub(super) async fn outcome(delivery: &Delivery, response: Response, retried_sta
 }
 
 /// Returns the delay that a response asks for.
-pub(super) fn requested_delay(headers: &HeaderMap) -> Option<Duration> {
+pub(super) fn retry_after_delay(headers: &HeaderMap) -> Option<Duration> {
     parse_retry_after(headers, SystemTime::now())
 }
 

@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-use super::fake_receivers::{Framework, Receiver};
+use super::fake_receivers::{FakeWebApp, Framework};
 use super::*;
 use crate::handlers::describe_report;
 
@@ -50,7 +50,7 @@ async fn frameworks_get_the_work_or_get_it_again() {
         (Framework::Spring, "/orders/", order, "again: HTTP 404 Not Found: "),
         (Framework::Spring, "/orders", "[42]", "never: HTTP 400 Bad Request: "),
     ] {
-        let receiver = Receiver::start(framework).await;
+        let receiver = FakeWebApp::start(framework).await;
         let http = Http::new(&receiver.url(path)).expect("a URL");
         let outcome = post(&http, payload).await;
         assert!(outcome.starts_with(expected), "{framework:?} {path} {payload}: {outcome}");

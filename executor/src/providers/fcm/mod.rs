@@ -31,7 +31,7 @@ use super::Error;
 use super::address::Address;
 use super::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
 use super::message::{
-    Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome, first_non_blank,
+    Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome, first_non_blank_or,
     sanitize_provider_text, tag,
 };
 use token::{ServiceAccount, TokenCache, TokenError};
@@ -92,7 +92,7 @@ impl Fcm {
         let oauth_token = match self.0.tokens.get_or_fetch().await {
             Ok(token) => token,
             Err(TokenError::Refused { code, message }) => return SendOutcome::Rejected { code, message },
-            Err(TokenError::Unavailable { after, error }) => return SendOutcome::Later { after, error },
+            Err(TokenError::Unavailable { retry_after: after, error }) => return SendOutcome::Later { after, error },
         };
         let endpoint = &self.0.endpoint;
         let request = endpoint.post(&["v1", "projects", &self.0.project_id, "messages:send"]);
@@ -223,7 +223,10 @@ fn interpret_response(response: &HttpResponse, to: &Address) -> SendOutcome {
     // If the body cannot be parsed, the HTTP status decides alone.
     let error_detail = serde_json::from_slice::<ErrorBody>(&response.body).unwrap_or_default().error;
     let text = sanitize_provider_text(
-        &first_non_blank(&[error_detail.message.as_deref(), Some(&String::from_utf8_lossy(&response.body))], "no text"),
+        &first_non_blank_or(
+            &[error_detail.message.as_deref(), Some(&String::from_utf8_lossy(&response.body))],
+            "no text",
+        ),
         to,
     );
     let error = format!("HTTP {status}: {text}");

@@ -37,7 +37,7 @@ pub(super) struct ServiceAccount {
 }
 
 #[derive(Deserialize)]
-struct File {
+struct ServiceAccountFile {
     project_id: String,
     client_email: String,
     #[serde(default)]
@@ -48,11 +48,12 @@ struct File {
 
 impl ServiceAccount {
     pub(super) fn from_file(path: &Path) -> Result<Self, Error> {
-        let invalid = |problem: String| Error::new("service_account_file", format!("{}: {problem}", path.display()));
+        let invalid =
+            |problem: String| Error::invalid_setting("service_account_file", format!("{}: {problem}", path.display()));
         let text = input::file::read_text(path).map_err(|error| invalid(format!("cannot be read: {error}")))?;
         // The errors below do not reveal the key: serde reports only a position and a kind, and key errors are
         // discarded.
-        let file: File = serde_json::from_str(&text)
+        let file: ServiceAccountFile = serde_json::from_str(&text)
             .map_err(|error| invalid(format!("not a valid service account file: {error}")))?;
         let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:".contains(&byte);
         if file.project_id.is_empty() || !file.project_id.bytes().all(is_valid) {
@@ -62,7 +63,7 @@ impl ServiceAccount {
             .map_err(|_| invalid("private_key: a key in PEM (PKCS #8) is expected".into()))?;
         let key = RsaKeyPair::from_pkcs8(der.secret_pkcs8_der())
             .map_err(|_| invalid("private_key: an RSA key of 2,048 bits or more is expected".into()))?;
-        let File { project_id, client_email, private_key_id, token_uri, .. } = file;
+        let ServiceAccountFile { project_id, client_email, private_key_id, token_uri, .. } = file;
         Ok(ServiceAccount { project_id, client_email, key_id: private_key_id, token_uri, key })
     }
 
@@ -119,7 +120,7 @@ pub(super) enum TokenError {
     /// The account or its key was rejected.
     Refused { code: String, message: String },
     /// The token service is unreachable or temporarily unavailable.
-    Unavailable { after: Option<Duration>, error: String },
+    Unavailable { retry_after: Option<Duration>, error: String },
 }
 
 /// A cache of the current token. One call fetches a new token while the others wait.
@@ -142,7 +143,8 @@ impl TokenCache {
     /// Creates an empty cache. It uses the API's `settings` with the token address of `account`.
     pub(super) fn new(settings: &EndpointConfig, account: ServiceAccount) -> Result<Self, Error> {
         let settings = EndpointConfig { base_url: account.token_uri.clone(), ..settings.clone() };
-        let invalid = |error: Error| Error::new("service_account_file", format!("token_uri: {}", error.message));
+        let invalid =
+            |error: Error| Error::invalid_setting("service_account_file", format!("token_uri: {}", error.message));
         let endpoint = Endpoint::new(&settings).map_err(invalid)?;
         Ok(TokenCache { endpoint, account, cache: Mutex::default() })
     }
@@ -174,8 +176,8 @@ impl TokenCache {
     }
 
     async fn fetch(&self) -> Result<(Token, Duration), TokenError> {
-        let later = |error| TokenError::Unavailable { after: None, error };
-        let assertion = self.account.sign_assertion(SystemTime::now()).map_err(later)?;
+        let unavailable = |error| TokenError::Unavailable { retry_after: None, error };
+        let assertion = self.account.sign_assertion(SystemTime::now()).map_err(unavailable)?;
         // Only the colons in these two values need form encoding.
         let body = format!("grant_type={}&assertion={assertion}", GRANT_TYPE.replace(':', "%3A"));
         // No path segments are added, because the endpoint's base URL is the whole token address.
@@ -184,7 +186,7 @@ impl TokenCache {
             Ok(response) => interpret_response(&response),
             // Fetching a token twice is harmless, so an unknown outcome is simply retried.
             Err(NoResponse::NotReached(error) | NoResponse::MayHaveArrived(error)) => {
-                Err(later(format!("no token: {error}")))
+                Err(unavailable(format!("no token: {error}")))
             }
         }
     }
@@ -217,11 +219,11 @@ fn interpret_response(response: &HttpResponse) -> Result<(Token, Duration), Toke
             message: format!("no token: {}", parsed.error_description.as_deref().unwrap_or("refused")),
         }),
         429 => Err(TokenError::Unavailable {
-            after: retry_after.or(Some(super::DEFAULT_WAIT_AFTER_429)),
+            retry_after: retry_after.or(Some(super::DEFAULT_WAIT_AFTER_429)),
             // The prefix keeps this failure from counting against the limit of attempts.
             error: with_throttled_prefix(format!("no token: HTTP {status}")),
         }),
-        _ => Err(TokenError::Unavailable { after: *retry_after, error: format!("no token: HTTP {status}") }),
+        _ => Err(TokenError::Unavailable { retry_after: *retry_after, error: format!("no token: HTTP {status}") }),
     }
 }
 

@@ -129,37 +129,45 @@ impl Smtp {
         let Config { host, port, tls, user, password_file, sender, timeout, content_timeout, connections_max } = config;
         let is_host_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-.:".contains(&byte);
         if host.is_empty() || !host.bytes().all(is_host_byte) {
-            return Err(Error::new("host", "a name or an address is expected"));
+            return Err(Error::invalid_setting("host", "a name or an address is expected"));
         }
         if tls == Tls::None && !is_loopback(&host) {
-            return Err(Error::new("tls", "\"none\" is allowed only for a loopback host"));
+            return Err(Error::invalid_setting("tls", "\"none\" is allowed only for a loopback host"));
         }
         for (field, value, max) in
             [("timeout", timeout, COMMAND_TIMEOUT_MAX), ("content_timeout", content_timeout, CONTENT_TIMEOUT_MAX)]
         {
             if !(Duration::from_millis(100)..=max).contains(&value) {
-                return Err(Error::new(field, format!("100 ms to {} s are expected, not {value:?}", max.as_secs())));
+                return Err(Error::invalid_setting(
+                    field,
+                    format!("100 ms to {} s are expected, not {value:?}", max.as_secs()),
+                ));
             }
         }
         if !(1..=100).contains(&connections_max) {
-            return Err(Error::new("connections_max", format!("1 to 100 are expected, not {connections_max}")));
+            return Err(Error::invalid_setting(
+                "connections_max",
+                format!("1 to 100 are expected, not {connections_max}"),
+            ));
         }
-        let sender: Mailbox =
-            sender.parse().map_err(|_| Error::new("sender", "an e-mail address is expected, or `name <address>`"))?;
+        let sender: Mailbox = sender
+            .parse()
+            .map_err(|_| Error::invalid_setting("sender", "an e-mail address is expected, or `name <address>`"))?;
         let credentials = match (user, password_file) {
             (Some(user), Some(file)) => {
                 Some(Credentials::new(user, Secret::from_file("password_file", &file)?.expose().to_owned()))
             }
             (None, None) => None,
             (Some(_), None) => {
-                return Err(Error::new("password_file", "required when user is set"));
+                return Err(Error::invalid_setting("password_file", "required when user is set"));
             }
-            (None, Some(_)) => return Err(Error::new("user", "required when password_file is set")),
+            (None, Some(_)) => return Err(Error::invalid_setting("user", "required when password_file is set")),
         };
         let tls_parameters = match tls {
-            Tls::Implicit | Tls::StartTls => {
-                Some(TlsParameters::new_rustls(host.clone()).map_err(|error| Error::new("tls", error.to_string()))?)
-            }
+            Tls::Implicit | Tls::StartTls => Some(
+                TlsParameters::new_rustls(host.clone())
+                    .map_err(|error| Error::invalid_setting("tls", error.to_string()))?,
+            ),
             Tls::None => None,
         };
         let client_id = ClientId::Domain(sender.email.domain().to_owned());

@@ -18,7 +18,7 @@ use crate::providers::batching::{Batcher, QueuedItem};
 /// of them is unknown.
 pub(super) const BATCH_MAX: usize = 500;
 /// The number of messages in flight that fills every call at the default rate limit, if a message takes 250 ms.
-pub(super) const MESSAGES_IN_FLIGHT: usize = 2_048;
+pub(super) const CONCURRENCY_THAT_FILLS_BATCHES: usize = 2_048;
 
 /// The outcome of a message is `None` if it expired unsent.
 type Batch = Vec<QueuedItem<PreparedMessage, Option<SendOutcome>>>;

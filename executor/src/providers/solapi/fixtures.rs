@@ -10,7 +10,7 @@ use crate::providers::address::Address;
 use crate::providers::endpoint::HttpResponse;
 use crate::providers::message::{Language, Link, Message, Template};
 
-pub(super) fn account() -> Solapi {
+pub(super) fn test_account() -> Solapi {
     let directory = tempfile::tempdir().expect("a directory");
     let secret = directory.path().join("secret");
     std::fs::write(&secret, "SECRET").expect("written");

@@ -155,11 +155,11 @@ impl TagIndex {
         now: Instant,
         wall_time: SystemTime,
     ) {
-        let is_usable = searches.iter().all(|search| self.can_grow_to_cover(search));
+        let can_reuse_index = searches.iter().all(|search| self.can_grow_to_cover(search));
         let existing = self.coverage.map(|old| (old, self.complete_until(&old, now, wall_time)));
         let (from, until, coverage_when_done) = match existing {
             // Extend the index into the past.
-            Some((old, _)) if is_usable && from < old.created_from => {
+            Some((old, _)) if can_reuse_index && from < old.created_from => {
                 let from = saturating_earlier(from, PERIOD_SLACK);
                 (
                     from,
@@ -168,7 +168,7 @@ impl TagIndex {
                 )
             }
             // Read what the previous pass can have missed.
-            Some((old, complete_until)) if is_usable && from <= complete_until => {
+            Some((old, complete_until)) if can_reuse_index && from <= complete_until => {
                 let provider_time = old.provider_time.map(|time| saturating_later(time, now - old.as_of));
                 (complete_until, old.created_until, Coverage { as_of: now, provider_time, ..old })
             }

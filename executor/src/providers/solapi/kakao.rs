@@ -29,12 +29,12 @@ use crate::providers::message::{InvalidMessage, Link, Message};
 pub struct Kakao {
     pub(super) account: Solapi,
     /// The id of the sender's Kakao channel in SOLAPI's console.
-    pub(super) pf_id: String,
+    pub(super) kakao_channel_id: String,
 }
 
 impl Kakao {
     /// Validates a message, and builds the body of its request.
-    pub(super) fn prepare(&self, message: &Message) -> Result<MessageBody, InvalidMessage> {
+    pub(super) fn validate_and_build_body(&self, message: &Message) -> Result<MessageBody, InvalidMessage> {
         message.validate()?;
         let to = message.to.as_korean_phone().ok_or_else(|| {
             InvalidMessage::new("to", format!("a Korean phone number is expected, not {}", message.to.describe_kind()))
@@ -51,7 +51,7 @@ impl Kakao {
         }
 
         let options = KakaoOptions {
-            pf_id: self.pf_id.clone(),
+            pf_id: self.kakao_channel_id.clone(),
             template_id: template.id.clone(),
             disable_sms: false,
             variables,
@@ -59,11 +59,11 @@ impl Kakao {
         };
         Ok(MessageBody {
             to,
-            from: self.account.0.sender.clone(),
+            from: self.account.0.sender_number.clone(),
             kind: "ATA",
             kakao_options: Some(options),
             // The replacement is the fallback text message. If it is too long, SOLAPI uses the template's text instead.
-            replacements: self.account.sms().prepare(message).into_iter().collect(),
+            replacements: self.account.sms().validate_and_build_body(message).into_iter().collect(),
             ..MessageBody::default()
         })
     }
@@ -90,14 +90,14 @@ fn link_buttons(link: &Link) -> Result<[Button; 1], InvalidMessage> {
 mod tests {
     use serde_json::{Value, json};
 
-    use super::super::fixtures::{account, message, request_json};
+    use super::super::fixtures::{message, request_json, test_account};
     use super::*;
     use crate::providers::address::Address;
 
     #[test]
     fn a_notification_is_a_template_and_the_text_that_replaces_it() {
-        let kakao = account().kakao("KA01PF").expect("a channel");
-        let body = request_json(kakao.prepare(&message()).expect("valid"));
+        let kakao = test_account().kakao("KA01PF").expect("a channel");
+        let body = request_json(kakao.validate_and_build_body(&message()).expect("valid"));
         assert_eq!(body["to"], "01012345678");
         assert_eq!(body["from"], "021234567");
         assert_eq!(body["type"], "ATA");
@@ -124,7 +124,7 @@ mod tests {
         for (field, spoil) in cases {
             let mut message = message();
             spoil(&mut message);
-            assert_eq!(kakao.prepare(&message).expect_err(field).field, field);
+            assert_eq!(kakao.validate_and_build_body(&message).expect_err(field).field, field);
         }
     }
 }

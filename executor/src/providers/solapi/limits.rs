@@ -45,7 +45,7 @@ impl Limits {
     pub(super) fn rate_limiters(self) -> Result<(RateLimiter, RateLimiter), Error> {
         let rate_limiter = |field, calls: u32, min: u32| match (min..=CALLS_MAX).contains(&calls) {
             true => Ok(RateLimiter::one_call_per(PACED_WINDOW / calls)),
-            false => Err(Error::new(field, format!("expected {min} to {CALLS_MAX}, not {calls}"))),
+            false => Err(Error::invalid_setting(field, format!("expected {min} to {CALLS_MAX}, not {calls}"))),
         };
         let send_limiter = rate_limiter("send_calls_per_5s", self.send_calls_per_5s, SEND_CALLS_MIN)?;
         Ok((send_limiter, rate_limiter("read_calls_per_5s", self.read_calls_per_5s, 1)?))

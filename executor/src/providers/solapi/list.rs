@@ -10,7 +10,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::TAG_FIELD;
-use super::status::{DeliveryState, QUEUED, delivery_state_of, is_about_account, is_server_error, was_accepted};
+use super::status::{
+    DeliveryState, QUEUED_STATUS_CODE, delivery_state_of, is_about_account, is_server_error, was_accepted_for_sending,
+};
 use crate::providers::address::Address;
 use crate::providers::endpoint::HttpResponse;
 use crate::providers::message::sanitize_provider_text;
@@ -67,16 +69,16 @@ impl MessageJson {
     /// Returns the id of the message's group while the message is queued at SOLAPI. Only the group's status shows
     /// whether it will ever be sent.
     fn group_id_if_queued(&self) -> Option<&str> {
-        self.group_id.as_deref().filter(|_| self.status_code.as_deref() == Some(QUEUED))
+        self.group_id.as_deref().filter(|_| self.status_code.as_deref() == Some(QUEUED_STATUS_CODE))
     }
 
     /// Returns whether this is a failed AlimTalk, for which SOLAPI sends a text message.
     pub(super) fn falls_back_to_text(&self) -> bool {
         let options = self.kakao_options.as_ref();
         let is_fallback_disabled = options.and_then(|options| options.get("disableSms")).and_then(Value::as_bool);
-        let has_failed =
-            self.delivery_state() == DeliveryState::Failed && self.status_code.as_deref().is_some_and(was_accepted);
-        self.kind.as_deref() == Some("ATA") && has_failed && is_fallback_disabled != Some(true)
+        let has_failed_after_acceptance = self.delivery_state() == DeliveryState::Failed
+            && self.status_code.as_deref().is_some_and(was_accepted_for_sending);
+        self.kind.as_deref() == Some("ATA") && has_failed_after_acceptance && is_fallback_disabled != Some(true)
     }
 }
 
@@ -94,7 +96,7 @@ pub(super) struct Page {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MessageStatus<'a> {
     /// The message has this status.
-    Plain(DeliveryState),
+    InState(DeliveryState),
     /// It failed because of the account or of SOLAPI.
     AccountFailure,
     /// It has not left SOLAPI, and never will if this group has failed.
@@ -127,7 +129,7 @@ impl Page {
                 MessageStatus::ReplacedByText { to, tag, since }
             }
             _ if message.is_account_failure() => MessageStatus::AccountFailure,
-            _ => message.group_id_if_queued().map_or(MessageStatus::Plain(message.delivery_state()), |group| {
+            _ => message.group_id_if_queued().map_or(MessageStatus::InState(message.delivery_state()), |group| {
                 MessageStatus::Queued { group_id: group }
             }),
         })
@@ -193,7 +195,7 @@ mod tests {
         let body = format!(r#"{{"startKey":null,"limit":20,"messageList":{{{}}}}}"#, entries.join(","));
         let page = parse_page(&http_response(200, None, &body), &recipient()).expect("a page");
         let found = page.tagged_messages().filter(|(its, _)| *its == tag).map(|(_, found)| found);
-        combined_status(found.collect()).map(|(id, delivery_state)| (id, delivery_state.delivered()))
+        combined_status(found.collect()).map(|(id, delivery_state)| (id, delivery_state.is_delivered_if_final()))
     }
 
     fn message(kind: &str, code: &str, tag: &str) -> String {
@@ -222,7 +224,7 @@ mod tests {
 
     /// Fails if an AlimTalk counts as failed while a text message replaces it.
     #[test]
-    fn an_alimtalk_that_failed_is_where_its_replacement_is() {
+    fn a_failed_alimtalk_has_the_status_of_its_replacement() {
         let combined_status = |codes: &[(&str, &str)]| {
             let messages: Vec<_> = codes.iter().map(|(kind, code)| message(kind, code, "a")).collect();
             search_list(&messages, 0xa).expect("found").1
@@ -254,7 +256,7 @@ mod tests {
 
     /// Fails if a number counts as unreachable while a text message to it is pending.
     #[test]
-    fn an_alimtalk_that_failed_is_looked_for_by_its_replacement() {
+    fn a_failed_alimtalk_leads_to_a_search_for_its_replacement() {
         let rest = r#""to":"01012345678","dateCreated":"2027-02-13T15:00:00.000Z","customFields":{"bosingakTag":"a"}"#;
         let body = format!(
             r#"{{"messageList":{{
@@ -266,9 +268,9 @@ mod tests {
         let replaced = MessageStatus::ReplacedByText { to: "01012345678", tag: 0xa, since };
         for (id, expected) in [
             ("M1", Some(replaced)),
-            ("M2", Some(MessageStatus::Plain(DeliveryState::Failed))),
-            ("M3", Some(MessageStatus::Plain(DeliveryState::Delivered))),
-            ("M4", Some(MessageStatus::Plain(DeliveryState::Pending))),
+            ("M2", Some(MessageStatus::InState(DeliveryState::Failed))),
+            ("M3", Some(MessageStatus::InState(DeliveryState::Delivered))),
+            ("M4", Some(MessageStatus::InState(DeliveryState::Pending))),
             ("M5", None),
         ] {
             assert_eq!(page.status_of(id), expected, "{id}");

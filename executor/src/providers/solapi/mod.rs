@@ -127,7 +127,7 @@ struct Account {
     endpoint: Endpoint,
     api_key: String,
     api_secret: Secret,
-    sender: String,
+    sender_number: String,
     send_queue: SendQueue,
     status_lookups: StatusLookups,
     search_queue: SearchQueue,
@@ -147,15 +147,15 @@ impl Solapi {
     pub fn with_limits(config: Config, limits: Limits) -> Result<Self, Error> {
         let (send_limiter, read_limiter) = limits.rate_limiters()?;
         let sender = Address::phone(&config.sender).ok().and_then(|number| number.as_korean_phone());
-        let sender = sender.ok_or_else(|| Error::new("sender", "a Korean phone number is expected"))?;
+        let sender = sender.ok_or_else(|| Error::invalid_setting("sender", "a Korean phone number is expected"))?;
         if config.api_key.is_empty() || !config.api_key.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-            return Err(Error::new("api_key", "letters and digits are expected"));
+            return Err(Error::invalid_setting("api_key", "letters and digits are expected"));
         }
         Ok(Solapi(Arc::new(Account {
             endpoint: Endpoint::new(&config.endpoint)?,
             api_key: config.api_key,
             api_secret: Secret::from_file("api_secret_file", &config.api_secret_file)?,
-            sender,
+            sender_number: sender,
             send_queue: SendQueue::with_rate_limiter(send_limiter.clone(), BATCH_MAX),
             status_lookups: StatusLookups::with_rate_limiter(read_limiter.clone(), IDS_PER_LOOKUP_MAX),
             search_queue: SearchQueue::new(config.endpoint.timeout + LISTING_DELAY),
@@ -169,14 +169,14 @@ impl Solapi {
     /// 100 characters.
     pub fn kakao(&self, pf_id: &str) -> Result<Kakao, Error> {
         if !(1..=100).contains(&pf_id.len()) || !pf_id.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(Error::new("pf_id", "1 to 100 bytes of printable ASCII are expected"));
+            return Err(Error::invalid_setting("pf_id", "1 to 100 bytes of printable ASCII are expected"));
         }
-        Ok(Kakao { account: self.clone(), pf_id: pf_id.to_owned() })
+        Ok(Kakao { account: self.clone(), kakao_channel_id: pf_id.to_owned() })
     }
 
     /// Returns a provider that can search for the account's KakaoTalk notifications. It must not be used to send.
     pub(crate) fn search_only_kakao(&self) -> Kakao {
-        Kakao { account: self.clone(), pf_id: String::new() }
+        Kakao { account: self.clone(), kakao_channel_id: String::new() }
     }
 
     /// Returns a provider of text messages.
@@ -249,7 +249,7 @@ fn authorization(key: &str, secret: &str, date: &str, salt: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::fixtures::account;
+    use super::fixtures::test_account;
     use super::*;
 
     #[test]
@@ -273,7 +273,7 @@ mod tests {
         assert_eq!(field(|c| c.api_key = "a b".into()), "api_key");
         assert_eq!(field(|c| c.endpoint.base_url = "http://api.solapi.com".into()), "base_url");
         assert_eq!(field(|c| c.api_secret_file = "/nowhere".into()), "api_secret_file");
-        assert_eq!(account().kakao("").expect_err("refused").field, "pf_id");
-        assert!(!format!("{:?}", account()).contains("SECRET"));
+        assert_eq!(test_account().kakao("").expect_err("refused").field, "pf_id");
+        assert!(!format!("{:?}", test_account()).contains("SECRET"));
     }
 }

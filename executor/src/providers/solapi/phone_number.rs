@@ -21,13 +21,16 @@ pub(super) struct PhoneNumber {
 impl PhoneNumber {
     /// Returns `None` if the address is not a phone number.
     pub(super) fn from_address(address: &Address) -> Option<Self> {
-        if let Some(to) = address.as_korean_phone() {
-            return Some(PhoneNumber { national_number: to, foreign_country_code: None });
+        if let Some(national_number) = address.as_korean_phone() {
+            return Some(PhoneNumber { national_number, foreign_country_code: None });
         }
         // The digits start with the country code, without `+`.
         let digits = address.as_phone()?;
-        let (country, to) = digits.split_at(country_code_length(digits));
-        Some(PhoneNumber { national_number: to.to_owned(), foreign_country_code: Some(country.to_owned()) })
+        let (country, national_number) = digits.split_at(country_code_length(digits));
+        Some(PhoneNumber {
+            national_number: national_number.to_owned(),
+            foreign_country_code: Some(country.to_owned()),
+        })
     }
 }
 

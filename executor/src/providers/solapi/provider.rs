@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 
-use super::batch::MESSAGES_IN_FLIGHT;
+use super::batch::CONCURRENCY_THAT_FILLS_BATCHES;
 use super::responses::Fallback;
 use super::{Kakao, Sms, status};
 use crate::providers::address::Address;
@@ -31,11 +31,11 @@ macro_rules! message_provider {
             }
 
             fn concurrency(&self) -> usize {
-                MESSAGES_IN_FLIGHT
+                CONCURRENCY_THAT_FILLS_BATCHES
             }
 
             fn send<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, SendOutcome> {
-                let outcome = self.account.send(message, self.prepare(message), $fallback, None);
+                let outcome = self.account.send(message, self.validate_and_build_body(message), $fallback, None);
                 Box::pin(async move { outcome.await.expect("a message without a deadline does not expire") })
             }
 
@@ -44,7 +44,7 @@ macro_rules! message_provider {
                 message: &'a Message,
                 deadline: Instant,
             ) -> BoxFuture<'a, Option<SendOutcome>> {
-                Box::pin(self.account.send(message, self.prepare(message), $fallback, Some(deadline)))
+                Box::pin(self.account.send(message, self.validate_and_build_body(message), $fallback, Some(deadline)))
             }
 
             // `query`, `query_any` and `search` look for a message that may have been sent, by its idempotency key.

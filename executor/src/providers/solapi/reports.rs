@@ -32,7 +32,7 @@ pub fn parse_reports(body: &[u8]) -> Result<Vec<Report>, String> {
 fn to_report(message: MessageJson) -> Result<Report, String> {
     let tag = message.custom_fields.as_ref().and_then(|fields| fields.get(super::TAG_FIELD));
     let tag = tag.and_then(|tag| tag.as_str()).map(str::to_owned);
-    let delivered = message.delivery_state().delivered().filter(|_| !message.falls_back_to_text());
+    let delivered = message.delivery_state().is_delivered_if_final().filter(|_| !message.falls_back_to_text());
     let status_code = message.status_code.ok_or("statusCode: four digits are expected")?;
     Ok(Report {
         provider_id: message.message_id.filter(|id| !id.is_empty()).ok_or("messageId: a text is expected")?,

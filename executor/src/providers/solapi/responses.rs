@@ -12,11 +12,12 @@ use serde_json::Value;
 use super::TAG_FIELD;
 use super::batch::PreparedMessage;
 use super::status::{
-    DeliveryState, GROUP_FAILED, QUEUED, delivery_state_of, is_about_account, is_server_error, was_accepted,
+    DeliveryState, GROUP_FAILED, QUEUED_STATUS_CODE, delivery_state_of, is_about_account, is_server_error,
+    was_accepted_for_sending,
 };
 use crate::providers::address::Address;
 use crate::providers::endpoint::HttpResponse;
-use crate::providers::message::{SendOutcome, first_non_blank, sanitize_provider_text};
+use crate::providers::message::{SendOutcome, first_non_blank_or, sanitize_provider_text};
 
 /// The body of an error response.
 #[derive(Debug, Default, Deserialize)]
@@ -36,11 +37,11 @@ pub(super) enum Fallback {
 
 fn error_outcome(response: &HttpResponse, to: &Address) -> SendOutcome {
     let status = response.status;
-    let after = response.retry_after;
+    let retry_after = response.retry_after;
     let body = String::from_utf8_lossy(&response.body);
     // If the body cannot be parsed, the HTTP status decides alone.
     let error_body: ErrorBody = serde_json::from_str(&body).unwrap_or_default();
-    let text = first_non_blank(&[error_body.error_message.as_deref(), Some(&body)], "no text");
+    let text = first_non_blank_or(&[error_body.error_message.as_deref(), Some(&body)], "no text");
     let text = sanitize_provider_text(&text, to);
     let error = format!("HTTP {status}: {text}");
     let code = || match error_body.error_code.clone() {
@@ -51,10 +52,10 @@ fn error_outcome(response: &HttpResponse, to: &Address) -> SendOutcome {
     };
     match status {
         // The request was not processed, so a retry cannot send a duplicate. It gets a new signature.
-        408 | 425 => SendOutcome::Later { after, error },
-        429 => SendOutcome::throttled(after, error),
+        408 | 425 => SendOutcome::Later { after: retry_after, error },
+        429 => SendOutcome::throttled(retry_after, error),
         403 if matches!(error_body.error_code.as_deref(), Some("RequestTimeTooSkewed" | "DuplicatedSignature")) => {
-            SendOutcome::Later { after, error }
+            SendOutcome::Later { after: retry_after, error }
         }
         400..=499 => SendOutcome::Rejected { code: code(), message: text },
         // A proxy responded, or the server failed while it processed the request.
@@ -84,7 +85,7 @@ fn status_outcome(
 ) -> SendOutcome {
     match delivery_state_of(code) {
         // SOLAPI sends a text message instead, and a query will find it.
-        DeliveryState::Failed if fallback == Fallback::TextMessage && was_accepted(code) => {
+        DeliveryState::Failed if fallback == Fallback::TextMessage && was_accepted_for_sending(code) => {
             SendOutcome::Unknown { error: format!("{code}: {text}") }
         }
         DeliveryState::Failed if is_server_error(code) => {
@@ -156,7 +157,7 @@ pub(super) fn batch_outcomes(response: &HttpResponse, messages: &[&PreparedMessa
         let tag = message.idempotency_key_hash.as_str();
         let reported = rejected.get(tag).or_else(|| accepted.get(tag)).copied();
         let reported = reported.or_else(|| parsed.rejected_without_tag(message, messages));
-        let is_queued = reported.is_none_or(|result| result.status_code.as_deref() == Some(QUEUED));
+        let is_queued = reported.is_none_or(|result| result.status_code.as_deref() == Some(QUEUED_STATUS_CODE));
         match (group_failure_reason(&parsed.group_info), reported) {
             (Some(reason), _) if is_queued => SendOutcome::Rejected {
                 code: GROUP_FAILED.to_owned(),

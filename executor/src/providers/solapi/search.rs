@@ -47,7 +47,7 @@ impl Solapi {
         // `as_of` is the time by which SOLAPI must have listed the message. Most messages with an unknown outcome were
         // sent, and an early search finds them without that wait. With many searches, it would cost an extra read of
         // the whole list, so it is skipped then.
-        if search.as_of > Instant::now() && self.0.search_queue.has_few_searches() {
+        if search.as_of > Instant::now() && self.0.search_queue.would_read_by_phone_number() {
             match self
                 .run_tag_search(TagSearch { listed_by: Instant::now(), ..tag_search.clone() }, &number, search.to)
                 .await
@@ -66,7 +66,7 @@ impl Solapi {
         };
         match list::combined_status(self.without_account_failures(listed).await) {
             Some((provider_id, delivery_state)) => {
-                FindOutcome::Found { provider_id, delivered: delivery_state.delivered() }
+                FindOutcome::Found { provider_id, delivered: delivery_state.is_delivered_if_final() }
             }
             None => FindOutcome::NotFound,
         }

@@ -26,7 +26,7 @@ use crate::providers::throttling::is_throttling_error;
 /// The number of messages per page of the list.
 const PAGE_SIZE: &str = "500";
 /// Up to this many waiting searches read by number, because a listing can take hundreds of pages.
-const FEW_SEARCHES: usize = 8;
+const SEARCHES_WITHOUT_LISTING_MAX: usize = 8;
 /// More reads by number than this within [`BY_NUMBER_WINDOW`] also justify a listing.
 const BY_NUMBER_MAX: usize = 32;
 const BY_NUMBER_WINDOW: Duration = Duration::from_secs(60);
@@ -99,9 +99,9 @@ impl SearchQueue {
     }
 
     /// Returns whether a further search would be read by number.
-    pub(super) fn has_few_searches(&self) -> bool {
+    pub(super) fn would_read_by_phone_number(&self) -> bool {
         let mut state = self.state.lock();
-        state.waiting.len() < FEW_SEARCHES && state.may_read_by_number(Instant::now())
+        state.waiting.len() < SEARCHES_WITHOUT_LISTING_MAX && state.may_read_by_number(Instant::now())
     }
 }
 
@@ -123,7 +123,7 @@ impl QueueState {
         let due_soon: Vec<Instant> =
             due_times.filter(|listed_by| *listed_by <= now.max(first_due + SEARCH_BATCHING_WINDOW)).collect();
         let by_number = match self.index.current_pass().map(|pass| pass.pages_read) {
-            _ if due_soon.len() <= FEW_SEARCHES && self.may_read_by_number(now) => true,
+            _ if due_soon.len() <= SEARCHES_WITHOUT_LISTING_MAX && self.may_read_by_number(now) => true,
             Some(pages) => pages >= due_soon.len() && self.pages_since_number_read >= PAGES_BETWEEN_NUMBER_READS,
             None => false,
         };
@@ -173,7 +173,7 @@ impl QueueState {
             self.waiting.iter().map(|waiter| &waiter.search).filter(|search| search.listed_by <= now).collect();
         due.sort_by_key(|search| search.created_from);
         // A few old searches must not lengthen the listing for all others. If it misses them, they read by number.
-        let Some(oldest) = due.get(FEW_SEARCHES).or(due.last()) else { return };
+        let Some(oldest) = due.get(SEARCHES_WITHOUT_LISTING_MAX).or(due.last()) else { return };
         self.index.begin_pass(&due, oldest.created_from, now, SystemTime::now());
         self.index_expires_at.get_or_insert(now + INDEX_LIFETIME);
     }

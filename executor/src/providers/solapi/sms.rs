@@ -21,7 +21,7 @@ pub struct Sms {
 
 impl Sms {
     /// Validates a message, and builds its part of the request to SOLAPI.
-    pub(super) fn prepare(&self, message: &Message) -> Result<MessageBody, InvalidMessage> {
+    pub(super) fn validate_and_build_body(&self, message: &Message) -> Result<MessageBody, InvalidMessage> {
         message.validate()?;
         let number = PhoneNumber::from_address(&message.to).ok_or_else(|| {
             InvalidMessage::new("to", format!("a phone number is expected, not {}", message.to.describe_kind()))
@@ -32,7 +32,7 @@ impl Sms {
             Some(link) => format!("{body}\n{}", link.url),
             None => body.clone(),
         };
-        let from = self.account.0.sender.clone();
+        let from = self.account.0.sender_number.clone();
         let short_message = MessageBody {
             to: number.national_number,
             country: number.foreign_country_code,
@@ -88,16 +88,16 @@ fn shorten_for_abroad(body: &str, link: Option<&Link>) -> Result<String, Invalid
 mod tests {
     use serde_json::{Value, json};
 
-    use super::super::fixtures::{account, message, request_json};
+    use super::super::fixtures::{message, request_json, test_account};
     use super::*;
     use crate::providers::address::Address;
 
     #[test]
     fn texts_are_short_or_long_by_their_bytes() {
-        let sms = account().sms();
+        let sms = test_account().sms();
         let of = |body: &str| {
             let message = Message { body: body.into(), link: None, ..message() };
-            sms.prepare(&message).map(request_json)
+            sms.validate_and_build_body(&message).map(request_json)
         };
         let short = of(&"가".repeat(45)).expect("fits");
         assert_eq!((&short["type"], &short["subject"]), (&json!("SMS"), &Value::Null));
@@ -111,18 +111,19 @@ mod tests {
         assert_eq!(of("💕").expect("fits")["text"], "선물이 도착했어요");
         let wordless = Message { title: "🎁".into(), body: "💕".repeat(60), ..message() };
         let text = "새 메시지가 있어요\nhttps://gift.example/g/abc";
-        assert_eq!(request_json(sms.prepare(&wordless).expect("fits"))["text"], text);
-        let linked = request_json(sms.prepare(&message()).expect("fits"));
+        assert_eq!(request_json(sms.validate_and_build_body(&wordless).expect("fits"))["text"], text);
+        let linked = request_json(sms.validate_and_build_body(&message()).expect("fits"));
         assert_eq!(linked["text"], "보신각님의 선물\nhttps://gift.example/g/abc");
     }
 
     #[test]
     fn outside_korea_a_text_is_short_and_keeps_its_link() {
-        let sms = account().sms();
+        let sms = test_account().sms();
         let to = Address::phone("+1 415 555 0100").expect("a number");
         let of = |body: &str, url: Option<&str>| {
             let link = url.map(|url| Link { label: "Open".into(), url: url.into() });
-            sms.prepare(&Message { to: to.clone(), body: body.into(), link, ..message() }).map(request_json)
+            sms.validate_and_build_body(&Message { to: to.clone(), body: body.into(), link, ..message() })
+                .map(request_json)
         };
         let url = "https://gift.example/g/AbCdEfGhIjKlMnOpQrStUv";
         let short = of("A gift", Some(url)).expect("fits");

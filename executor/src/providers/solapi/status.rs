@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// The status of a message that SOLAPI has accepted and not yet passed to a carrier.
-pub(super) const QUEUED: &str = "2000";
+pub(super) const QUEUED_STATUS_CODE: &str = "2000";
 /// Our code for a message whose group (all messages of its call) failed. Once the account's daily quota is used up,
 /// every group fails.
 pub(super) const GROUP_FAILED: &str = "group_failed";
@@ -20,7 +20,7 @@ pub(super) enum DeliveryState {
 }
 
 impl DeliveryState {
-    pub(super) fn delivered(self) -> Option<bool> {
+    pub(super) fn is_delivered_if_final(self) -> Option<bool> {
         match self {
             DeliveryState::Failed => Some(false),
             DeliveryState::Pending => None,
@@ -41,7 +41,7 @@ pub(super) fn delivery_state_of(status_code: &str) -> DeliveryState {
 }
 
 /// Returns whether SOLAPI had accepted the message. Only the failures 1xxx occur before that.
-pub(super) fn was_accepted(status_code: &str) -> bool {
+pub(super) fn was_accepted_for_sending(status_code: &str) -> bool {
     !status_code.starts_with('1')
 }
 

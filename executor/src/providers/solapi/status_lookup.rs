@@ -48,7 +48,7 @@ impl Solapi {
             // The last argument of `found_status` is whether a failure is the fault of the account.
             let outcome = match &page {
                 Ok(page) => match page.status_of(&item) {
-                    Some(list::MessageStatus::Plain(delivery_state)) => found_status(item, delivery_state, false),
+                    Some(list::MessageStatus::InState(delivery_state)) => found_status(item, delivery_state, false),
                     Some(list::MessageStatus::AccountFailure) => found_status(item, DeliveryState::Failed, true),
                     Some(list::MessageStatus::Queued { group_id: group }) => {
                         queued.entry(group).or_default().push((item, reply));
@@ -109,6 +109,6 @@ impl Solapi {
 /// Returns the status of a listed message. `is_about_account` tells whether a failure, if the state is one, was caused
 /// by the account or by SOLAPI.
 fn found_status(provider_id: String, delivery_state: DeliveryState, is_about_account: bool) -> DeliveryStatus {
-    let outcome = FindOutcome::Found { provider_id, delivered: delivery_state.delivered() };
+    let outcome = FindOutcome::Found { provider_id, delivered: delivery_state.is_delivered_if_final() };
     DeliveryStatus { outcome, is_account_failure: is_about_account && delivery_state == DeliveryState::Failed }
 }

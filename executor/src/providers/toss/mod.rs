@@ -91,7 +91,7 @@ impl Toss {
         let secret = Secret::from_file("secret_key_file", &config.secret_key_file)?;
         let basic = format!("Basic {}", BASE64_STANDARD.encode(format!("{}:", secret.expose())));
         let mut authorization = HeaderValue::try_from(basic)
-            .map_err(|_| Error::new("secret_key_file", "a key that fits into a header expected"))?;
+            .map_err(|_| Error::invalid_setting("secret_key_file", "a key that fits into a header expected"))?;
         authorization.set_sensitive(true);
         Ok(Toss { endpoint: Endpoint::new(&config.endpoint)?, authorization })
     }

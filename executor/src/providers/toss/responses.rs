@@ -91,7 +91,7 @@ pub(super) fn interpret_confirm(
     }
     let error_body = parse_error_body(&response);
     let error = describe_error(&response, error_body.as_ref());
-    let after = response.retry_after;
+    let retry_after = response.retry_after;
     let code = error_body.as_ref().and_then(|problem| codes::classify_confirm(&problem.code));
     // The HTTP status decides only if the response has no error code that this adapter knows.
     match (code, codes::classify_by_http_status(response.status, error_body.is_some()), error_body) {
@@ -103,7 +103,10 @@ pub(super) fn interpret_confirm(
             OutcomeOrQuery::Query(InconclusiveError { code, message, is_rejected: false })
         }
         (Some(ConfirmCode::RetryLater), ..) | (None, HttpStatusMeaning::Throttled, _) => {
-            OutcomeOrQuery::Outcome(ConfirmOutcome::Later { after, error: mark_if_throttled(&response, error) })
+            OutcomeOrQuery::Outcome(ConfirmOutcome::Later {
+                after: retry_after,
+                error: mark_if_throttled(&response, error),
+            })
         }
         _ => OutcomeOrQuery::Outcome(ConfirmOutcome::Unknown { error }),
     }
@@ -163,8 +166,8 @@ pub(super) fn interpret_query(request: &PaymentRef, response: Result<HttpRespons
         }
     };
     if response.status != 200 {
-        let problem = parse_error_body(&response);
-        return match problem {
+        let error_body = parse_error_body(&response);
+        return match error_body {
             Some(problem) if codes::is_not_found(&problem.code) => QueryOutcome::NotFound,
             problem => QueryOutcome::Unknown {
                 error: mark_if_throttled(&response, describe_error(&response, problem.as_ref())),
@@ -248,7 +251,7 @@ pub(super) fn interpret_cancel(
     }
     let error_body = parse_error_body(&response);
     let error = describe_error(&response, error_body.as_ref());
-    let after = response.retry_after;
+    let retry_after = response.retry_after;
     let code = error_body.as_ref().and_then(|problem| codes::classify_cancel(&problem.code));
     match (code, codes::classify_by_http_status(response.status, error_body.is_some()), error_body) {
         (Some(CancelCode::AlreadyDone), _, Some(ErrorBody { code, message })) => {
@@ -258,7 +261,10 @@ pub(super) fn interpret_cancel(
             OutcomeOrQuery::Query(InconclusiveError { code, message, is_rejected: true })
         }
         (Some(CancelCode::RetryLater), ..) | (None, HttpStatusMeaning::Throttled, _) => {
-            OutcomeOrQuery::Outcome(CancelOutcome::Later { after, error: mark_if_throttled(&response, error) })
+            OutcomeOrQuery::Outcome(CancelOutcome::Later {
+                after: retry_after,
+                error: mark_if_throttled(&response, error),
+            })
         }
         _ => OutcomeOrQuery::Outcome(CancelOutcome::Unknown { error }),
     }
@@ -363,19 +369,21 @@ fn parse_time(field: &str, text: &str) -> Result<SystemTime, String> {
 }
 
 fn parse_error_body(response: &HttpResponse) -> Option<ErrorBody> {
-    let problem: ErrorBody = serde_json::from_slice(&response.body).ok()?;
+    let error_body: ErrorBody = serde_json::from_slice(&response.body).ok()?;
     let is_code =
         |code: &str| !code.is_empty() && code.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-    is_code(&problem.code)
-        .then(|| ErrorBody { code: truncate_for_error(&problem.code), message: truncate_for_error(&problem.message) })
+    is_code(&error_body.code).then(|| ErrorBody {
+        code: truncate_for_error(&error_body.code),
+        message: truncate_for_error(&error_body.message),
+    })
 }
 
 fn mark_if_throttled(response: &HttpResponse, error: String) -> String {
     if response.status == 429 { with_throttled_prefix(error) } else { error }
 }
 
-fn describe_error(response: &HttpResponse, problem: Option<&ErrorBody>) -> String {
-    match problem {
+fn describe_error(response: &HttpResponse, error_body: Option<&ErrorBody>) -> String {
+    match error_body {
         Some(ErrorBody { code, message }) => format!("HTTP {} {code}: {message}", response.status),
         // The body is left out: a response from a proxy may be long, and may contain other people's data.
         None => format!("HTTP {} without a code, {} bytes", response.status, response.body.len()),

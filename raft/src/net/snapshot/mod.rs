@@ -28,7 +28,7 @@ use tonic::{Status, Streaming};
 
 use super::bandwidth::BandwidthLimiter;
 use super::client::ReplicaClient;
-use super::{Host, link};
+use super::{LocalNode, link};
 use crate::crash;
 use crate::files::sync_dir;
 use crate::metrics;
@@ -142,7 +142,7 @@ pub(super) async fn send(
         // The receiver has these entries already, or knows a later leader.
         Ok(Ok(Body::Installed(SnapshotInstalled { vote: Some(vote) }))) => {
             // Before a replica's message is used, this node must have a durable record that the replica has sent one.
-            client.factory.host.record_sender_durably(client.target_replica_id)?;
+            client.factory.local_node.record_sender_durably(client.target_replica_id)?;
             return Ok(vote.into());
         }
         Ok(Ok(_)) => return Err("unexpected reply type".into()),
@@ -150,7 +150,7 @@ pub(super) async fn send(
         Err(_) => return Err(format!("no answer within {INSTALL_TIMEOUT:?}").into()),
     };
     // The second argument is the bytes that the receiver has from an earlier attempt.
-    transfer.record_accepted(total, total - missing_bytes(&files, &present_bytes), Instant::now());
+    transfer.record_receiver_accepted(total, total - missing_bytes(&files, &present_bytes), Instant::now());
     let sent = send_files(&out, &checkpoint.dir, &files, &present_bytes, bandwidth_limiter, transfer).await;
     drop(out);
     // Read the receiver's reply even after an error. It gives the reason, which a broken pipe does not.
@@ -161,7 +161,7 @@ pub(super) async fn send(
         Err(reason) => return Err(sent.err().map_or(reason.clone(), |e| format!("{e}: {reason}")).into()),
     };
     let bytes = sent?;
-    client.factory.host.record_sender_durably(client.target_replica_id)?;
+    client.factory.local_node.record_sender_durably(client.target_replica_id)?;
     metrics::count_snapshot_sent(partition, bytes);
     tracing::info!(partition, bytes, resumed = total - bytes, "a snapshot was installed by its receiver");
     Ok(vote)
@@ -280,7 +280,7 @@ fn checksum(path: &Path) -> io::Result<u32> {
 type Outgoing = mpsc::Sender<Result<SnapshotFrame, Status>>;
 
 /// Receives and installs one snapshot, and sends the result on `out`. `host` is this node.
-pub(super) async fn receive<H: Host>(
+pub(super) async fn receive<H: LocalNode>(
     host: Arc<H>,
     sender_node: u64,
     mut frames: Streaming<SnapshotFrame>,
@@ -300,7 +300,7 @@ pub(super) async fn receive<H: Host>(
 struct ReceiveGuard(Arc<RunningReplica>);
 
 impl ReceiveGuard {
-    fn take(replica: Arc<RunningReplica>) -> Result<ReceiveGuard, String> {
+    fn try_acquire(replica: Arc<RunningReplica>) -> Result<ReceiveGuard, String> {
         let busy = &replica.rows.progress.is_receiving_snapshot;
         if busy.swap(true, Ordering::AcqRel) {
             return Err(RECEIVER_BUSY.into());
@@ -315,7 +315,7 @@ impl Drop for ReceiveGuard {
     }
 }
 
-async fn receive_and_install<H: Host>(
+async fn receive_and_install<H: LocalNode>(
     host: &H,
     sender_node: u64,
     frames: &mut Streaming<SnapshotFrame>,
@@ -341,7 +341,7 @@ async fn receive_and_install<H: Host>(
     }
     let replica = host.replica(begin.group, begin.to)?;
     host.record_sender_durably(begin.from)?;
-    let guard = ReceiveGuard::take(replica)?;
+    let guard = ReceiveGuard::try_acquire(replica)?;
     let replica = guard.0.clone();
     // Check before deleting or writing anything, so that a stale leader cannot disturb a newer leader's transfer.
     if replica.current_vote() > vote {

@@ -12,8 +12,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use openraft::ChangeMembers;
 
-use crate::error::ChangeError;
-use crate::group::{GroupInner, require_leading_replica};
+use crate::error::GroupChangeError;
+use crate::group::{GroupInner, require_leading_replica_and_metrics};
 use crate::node::cluster::membership::{self, COMMIT_TIMEOUT};
 use crate::node::host::NodeInner;
 use crate::types::{Member, TypeConfig};
@@ -34,7 +34,7 @@ impl NodeInner {
         match member.node == self.id() {
             true if self.config.announce_addresses => self.config.member.clone(),
             true => member.clone(),
-            false => self.peer_links.announced_addresses.resolve(member),
+            false => self.peer_connections.announced_addresses.with_current_addresses(member),
         }
     }
 
@@ -42,11 +42,14 @@ impl NodeInner {
     pub(crate) fn record_announced_address(&self, current: Member) {
         let node = current.node;
         let stored = self.stored_members().into_iter().filter(|member| member.node == node);
-        self.peer_links.announced_addresses.record(current, stored);
+        self.peer_connections.announced_addresses.record(current, stored);
     }
 
     /// Replaces the addresses of a member in all groups, at an operator's request.
-    pub(crate) fn change_member_address(self: &Arc<Self>, member: Member) -> BoxFuture<'_, Result<(), ChangeError>> {
+    pub(crate) fn change_member_address(
+        self: &Arc<Self>,
+        member: Member,
+    ) -> BoxFuture<'_, Result<(), GroupChangeError>> {
         async move {
             let action = Action::Readdress(member.clone().into());
             // The member is asked first, and at its new address, so that its rejection leaves everything as it was. The
@@ -55,17 +58,17 @@ impl NodeInner {
             match self.send_control_request(member.node, &member.peer_endpoint, 0, body, COMMIT_TIMEOUT * 3).await {
                 // `permanent` marks a rejection that a retry cannot change.
                 Ok(Body::AdminReply(reply)) if reply.permanent => {
-                    return Err(ChangeError::Permanent(reply.reason));
+                    return Err(GroupChangeError::Permanent(reply.reason));
                 }
                 Ok(_) => {}
                 Err(error) => {
-                    return Err(ChangeError::no_response(member.node, &error));
+                    return Err(GroupChangeError::no_response(member.node, &error));
                 }
             }
             // A group that needs the member's vote has no leader until its replicas know the address.
             let members = self.members();
             futures::future::join_all(
-                members.iter().map(|to| self.send_admin(to, 0, action.clone(), ANNOUNCE_TIMEOUT)),
+                members.iter().map(|to| self.send_admin_request(to, 0, action.clone(), ANNOUNCE_TIMEOUT)),
             )
             .await;
             self.send_to_all_leaders(action).await
@@ -132,25 +135,29 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         if is_own_address_outdated {
             node.announce_own_addresses(&stored).await;
         }
-        let changes = node.peer_links.announced_addresses.change_count();
+        let changes = node.peer_connections.announced_addresses.change_count();
         pause = if changes == seen_changes { (pause * 2).min(CHECK_INTERVAL_MAX) } else { CHECK_INTERVAL_MIN };
         seen_changes = changes;
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
-            () = node.stop.cancelled() => return,
+            () = node.shutdown_token.cancelled() => return,
         }
     }
 }
 
 /// Stores the corrected addresses of `member` in the membership of a group that this node leads. Fails if `member` is
 /// this node, and it announces other addresses.
-pub(crate) async fn handle_readdress(node: &NodeInner, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
+pub(crate) async fn handle_readdress(
+    node: &NodeInner,
+    group: &GroupInner,
+    member: Member,
+) -> Result<(), GroupChangeError> {
     let own = &node.config.member;
     if member.node != own.node {
         node.record_announced_address(member.clone());
     } else if node.config.announce_addresses && member != *own {
         let Member { node, client_endpoint: endpoint, peer_endpoint } = own;
-        return Err(ChangeError::Permanent(format!(
+        return Err(GroupChangeError::Permanent(format!(
             "node {node} announces its own addresses, {endpoint} for clients and {peer_endpoint} for peers"
         )));
     }
@@ -159,13 +166,13 @@ pub(crate) async fn handle_readdress(node: &NodeInner, group: &GroupInner, membe
         let replicas = replicas.filter(|(_, stored)| stored.node == member.node && **stored != member);
         replicas.map(|(id, _)| (*id, member.clone())).collect()
     };
-    if corrected_members(&require_leading_replica(group)?.1).is_empty() {
+    if corrected_members(&require_leading_replica_and_metrics(group)?.1).is_empty() {
         return Ok(());
     }
     let _guard =
-        tokio::time::timeout(COMMIT_TIMEOUT, group.membership_lock.lock()).await.map_err(|_| ChangeError::Busy)?;
+        tokio::time::timeout(COMMIT_TIMEOUT, group.membership_lock.lock()).await.map_err(|_| GroupChangeError::Busy)?;
     membership::leave_joint_consensus(group).await?;
-    let (replica, raft_metrics) = require_leading_replica(group)?;
+    let (replica, raft_metrics) = require_leading_replica_and_metrics(group)?;
     match corrected_members(&raft_metrics) {
         moved if moved.is_empty() => Ok(()),
         moved => membership::change(&replica, &raft_metrics, ChangeMembers::SetNodes(moved)).await,
@@ -175,7 +182,7 @@ pub(crate) async fn handle_readdress(node: &NodeInner, group: &GroupInner, membe
 /// Writes changed addresses into the group's membership, if this node leads the group.
 async fn store_new_addresses(node: &NodeInner, group: &GroupInner) {
     let Ok(_guard) = group.membership_lock.try_lock() else { return };
-    let Ok((replica, raft_metrics)) = require_leading_replica(group) else { return };
+    let Ok((replica, raft_metrics)) = require_leading_replica_and_metrics(group) else { return };
     let members = raft_metrics.membership_config.membership();
     let moved = members.nodes().map(|(id, member)| (*id, member, node.with_current_addresses(member)));
     let moved: BTreeMap<u64, Member> =

@@ -13,7 +13,7 @@ use openraft::EntryPayload;
 use openraft::errors::{InitializeError, RaftError};
 use openraft::raft::AppendEntriesRequest;
 
-use crate::error::{ChangeError, Error};
+use crate::error::{Error, GroupChangeError};
 use crate::group::GroupInner;
 use crate::node::cluster::cluster_id;
 use crate::node::host::NodeInner;
@@ -92,10 +92,13 @@ pub(crate) async fn bootstrap(
             .check_open_file_limit(missing.iter().filter(|group| layout.has_replica(group.partition, me)).count())?;
         let wait_until = tokio::time::Instant::now() + node.config.wait_before_bootstrap;
         let reported_ids = check_no_earlier_contact(node, &layout.members).await?;
-        check_same_layout(node, &layout).await?;
+        ask_members_to_confirm_layout(node, &layout).await?;
         // A cluster may already exist on nodes that are not among the initial members. This node cannot ask those, so
         // it waits in case one of them calls it.
-        node.stop.run_until_cancelled(tokio::time::sleep_until(wait_until)).await.ok_or_else(shutting_down)?;
+        node.shutdown_token
+            .run_until_cancelled(tokio::time::sleep_until(wait_until))
+            .await
+            .ok_or_else(shutting_down)?;
         let id = choose_cluster_id(node, &layout.members[0], &reported_ids).await?;
         node.check_not_in_other_cluster()?;
         // `true`: this node is an initial member.
@@ -120,7 +123,7 @@ pub(crate) async fn bootstrap(
 }
 
 /// Fails if this initial member has lost its data: it never had a replica, but another member knows one of it.
-pub(crate) fn check_initial_member_data(
+pub(crate) fn fail_if_own_data_lost(
     node: Arc<NodeInner>,
     members: Vec<Member>,
 ) -> BoxFuture<'static, Result<(), Error>> {
@@ -224,7 +227,7 @@ async fn choose_cluster_id(node: &Arc<NodeInner>, first: &Member, reported_ids: 
     }
     if first.node == node.id() {
         return Ok(match node.cluster_id.get() {
-            0 if !reported_ids.contains(&None) => cluster_id::random(),
+            0 if !reported_ids.contains(&None) => cluster_id::random_nonzero_id(),
             // An interrupted bootstrap may have told this id to another member.
             stored => stored,
         });
@@ -237,7 +240,7 @@ async fn choose_cluster_id(node: &Arc<NodeInner>, first: &Member, reported_ids: 
         if id != 0 || reply.has_result(AdminResult::Ok) {
             return Ok(id);
         }
-        node.stop.run_until_cancelled(tokio::time::sleep(RETRY_DELAY / 5)).await.ok_or_else(shutting_down)?;
+        node.shutdown_token.run_until_cancelled(tokio::time::sleep(RETRY_DELAY / 5)).await.ok_or_else(shutting_down)?;
     }
 }
 
@@ -247,7 +250,7 @@ fn shutting_down() -> Error {
 
 /// Checks that every other member bootstraps the same layout. Nodes that disagree, or new nodes that take themselves
 /// for initial members of an existing cluster, could form two groups for one partition.
-async fn check_same_layout(node: &Arc<NodeInner>, layout: &BootstrapLayout) -> Result<(), Error> {
+async fn ask_members_to_confirm_layout(node: &Arc<NodeInner>, layout: &BootstrapLayout) -> Result<(), Error> {
     let ours = wire::Bootstrap { replica: replica_id(node.id(), BOOTSTRAP_REPLICA_SEQUENCE), layout: layout.digest() };
     for member in layout.members.iter().filter(|member| member.node != node.id()) {
         let reply = ask_until_answered(node, member, Action::Bootstrap(ours)).await?;
@@ -260,7 +263,7 @@ async fn check_same_layout(node: &Arc<NodeInner>, layout: &BootstrapLayout) -> R
 
 /// Checks the layout that another node wants to bootstrap against that of this node. Returns `Busy` if this node has
 /// none yet.
-pub(crate) fn check_same_bootstrap_layout(node: &NodeInner, theirs: wire::Bootstrap) -> Result<(), ChangeError> {
+pub(crate) fn check_peer_bootstrap_layout(node: &NodeInner, theirs: wire::Bootstrap) -> Result<(), GroupChangeError> {
     let is_peer_initial_member =
         node.groups[0].best_known_membership().map(|membership| membership.get_node(&theirs.replica).is_some());
     let ours = *node.bootstrap_layout_digest.lock();
@@ -269,17 +272,17 @@ pub(crate) fn check_same_bootstrap_layout(node: &NodeInner, theirs: wire::Bootst
         (_, Some(ours)) if ours != theirs.layout => {
             "was started with other members, partitions or replicas; all initial members need the same settings"
         }
-        (None, None) => return Err(ChangeError::Busy),
+        (None, None) => return Err(GroupChangeError::Busy),
         _ => return Ok(()),
     };
-    Err(ChangeError::Refused(reason.to_owned()))
+    Err(GroupChangeError::Refused(reason.to_owned()))
 }
 
 /// Repeats a request about partition 0 until the member can answer it.
 async fn ask_until_answered(node: &Arc<NodeInner>, member: &Member, action: Action) -> Result<AdminReply, Error> {
     let mut warned = false;
     loop {
-        let error = match node.send_admin(member, 0, action.clone(), REQUEST_TIMEOUT).await {
+        let error = match node.send_admin_request(member, 0, action.clone(), REQUEST_TIMEOUT).await {
             Ok(reply) if reply.has_result(AdminResult::Busy) => "it has not begun to bootstrap".to_owned(),
             Ok(reply) => return Ok(reply),
             Err(error) => error.to_string(),
@@ -287,7 +290,7 @@ async fn ask_until_answered(node: &Arc<NodeInner>, member: &Member, action: Acti
         if !std::mem::replace(&mut warned, true) {
             tracing::info!(peer = member.node, %error, "bootstrap is waiting until every initial member is reachable");
         }
-        node.stop.run_until_cancelled(tokio::time::sleep(RETRY_DELAY)).await.ok_or_else(shutting_down)?;
+        node.shutdown_token.run_until_cancelled(tokio::time::sleep(RETRY_DELAY)).await.ok_or_else(shutting_down)?;
     }
 }
 
@@ -315,7 +318,7 @@ async fn initialize_group(node: &Arc<NodeInner>, group: &GroupInner, layout: &Bo
     for member in layout.members.iter().filter(|member| voters.contains(&member.node)) {
         while Instant::now() < deadline {
             // A member that is willing to lead has its replica running. The value in `MayLead` is ignored.
-            let ready = node.send_admin(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT).await;
+            let ready = node.send_admin_request(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT).await;
             if ready.is_ok_and(|reply| reply.has_result(AdminResult::Ok)) {
                 break;
             }

@@ -8,9 +8,9 @@ use std::time::Duration;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Precondition, RaftMetrics};
 
-use crate::error::{ChangeError, ReadError};
+use crate::error::{GroupChangeError, ReadError};
 use crate::group::transfer::transfer_leadership;
-use crate::group::{GroupInner, has_replied_recently, require_leading_replica};
+use crate::group::{GroupInner, has_replied_recently, require_leading_replica_and_metrics};
 use crate::node::admin;
 use crate::node::host::NodeInner;
 use crate::node::leaders::balance;
@@ -23,38 +23,38 @@ use crate::{crash, metrics, wire};
 pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Confirms with a majority that this node leads the group.
-pub(crate) async fn confirm_leadership(group: &GroupInner) -> Result<(), ChangeError> {
+pub(crate) async fn confirm_leadership(group: &GroupInner) -> Result<(), GroupChangeError> {
     group.read_barrier().await.map(drop).map_err(|error| match error {
-        ReadError::NotLeader { leader } => ChangeError::NotLeader { leader },
+        ReadError::NotLeader { leader } => GroupChangeError::NotLeader { leader },
         ReadError::NoQuorum | ReadError::Unavailable { .. } | ReadError::ShuttingDown => {
-            ChangeError::Unavailable(format!("partition {}: {error}", group.partition))
+            GroupChangeError::Unavailable(format!("partition {}: {error}", group.partition))
         }
     })
 }
 
 fn map_write_error<T>(
     outcome: Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>,
-) -> Result<T, ChangeError> {
+) -> Result<T, GroupChangeError> {
     outcome.map_err(|e| match e {
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
-            ChangeError::NotLeader { leader: forward.leader_node.map(Leader::from) }
+            GroupChangeError::NotLeader { leader: forward.leader_node.map(Leader::from) }
         }
         RaftError::APIError(
             ClientWriteError::PreconditionFailed(_)
             | ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)),
-        ) => ChangeError::Busy,
+        ) => GroupChangeError::Busy,
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
-            ChangeError::TimedOut("the leader changed during the operation".into())
+            GroupChangeError::TimedOut("the leader changed during the operation".into())
         }
-        RaftError::APIError(other) => ChangeError::Refused(other.to_string()),
-        RaftError::Fatal(fatal) => ChangeError::Unavailable(fatal.to_string()),
+        RaftError::APIError(other) => GroupChangeError::Refused(other.to_string()),
+        RaftError::Fatal(fatal) => GroupChangeError::Unavailable(fatal.to_string()),
     })
 }
 
-async fn with_timeout<T>(what: &str, limit: Duration, work: impl Future<Output = T>) -> Result<T, ChangeError> {
+async fn with_timeout<T>(what: &str, limit: Duration, work: impl Future<Output = T>) -> Result<T, GroupChangeError> {
     tokio::time::timeout(limit, work)
         .await
-        .map_err(|_| ChangeError::TimedOut(format!("{what} took more than {limit:?}")))
+        .map_err(|_| GroupChangeError::TimedOut(format!("{what} took more than {limit:?}")))
 }
 
 /// Changes the membership if it is still the one in `raft_metrics`. Replicas that lose their vote leave the group.
@@ -62,7 +62,7 @@ pub(crate) async fn change(
     replica: &RunningReplica,
     raft_metrics: &RaftMetrics<TypeConfig>,
     members: ChangeMembers<u64, Member>,
-) -> Result<(), ChangeError> {
+) -> Result<(), GroupChangeError> {
     change_with_optional_demotion(replica, raft_metrics, members, false).await
 }
 
@@ -72,7 +72,7 @@ pub(crate) async fn change_with_optional_demotion(
     raft_metrics: &RaftMetrics<TypeConfig>,
     members: ChangeMembers<u64, Member>,
     demote_to_learners: bool,
-) -> Result<(), ChangeError> {
+) -> Result<(), GroupChangeError> {
     let precondition =
         Precondition::LastMembershipLogId { last_membership_log_id: *raft_metrics.membership_config.log_id() };
     let wait = replica.raft.wait(Some(COMMIT_TIMEOUT));
@@ -95,10 +95,10 @@ pub(crate) async fn change_with_optional_demotion(
         }
         change.await
     };
-    let change_id =
+    let change_log_id =
         Some(map_write_error(with_timeout("committing the membership change", COMMIT_TIMEOUT, change).await?)?.log_id);
     // The next step is planned from the metrics.
-    let _ = wait.metrics(|m| *m.membership_config.log_id() >= change_id, "the new membership").await;
+    let _ = wait.metrics(|m| *m.membership_config.log_id() >= change_log_id, "the new membership").await;
     Ok(())
 }
 
@@ -106,9 +106,9 @@ pub(crate) async fn change_with_optional_demotion(
 pub(crate) fn find_replica_id(
     raft_metrics: &RaftMetrics<TypeConfig>,
     member: &Member,
-) -> Result<Option<u64>, ChangeError> {
+) -> Result<Option<u64>, GroupChangeError> {
     match raft_metrics.membership_config.nodes().find(|(_, listed)| listed.node == member.node) {
-        Some((_, listed)) if listed.peer_endpoint != member.peer_endpoint => Err(ChangeError::Refused(format!(
+        Some((_, listed)) if listed.peer_endpoint != member.peer_endpoint => Err(GroupChangeError::Refused(format!(
             "node {} is already a member at {}; remove it before adding it at {}",
             member.node, listed.peer_endpoint, member.peer_endpoint
         ))),
@@ -117,13 +117,17 @@ pub(crate) fn find_replica_id(
 }
 
 /// Adds a node as a learner, waits until it has caught up, and promotes it to voter. This node must lead the group.
-pub(crate) async fn add_voter(node: &Arc<NodeInner>, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
-    let _guard = group.membership_lock.try_lock().map_err(|_| ChangeError::Busy)?;
-    let (_, raft_metrics) = require_leading_replica(group)?;
+pub(crate) async fn add_voter(
+    node: &Arc<NodeInner>,
+    group: &GroupInner,
+    member: Member,
+) -> Result<(), GroupChangeError> {
+    let _guard = group.membership_lock.try_lock().map_err(|_| GroupChangeError::Busy)?;
+    let (_, raft_metrics) = require_leading_replica_and_metrics(group)?;
     let membership = raft_metrics.membership_config.membership();
     // Two sets of voters (the joint state) mean that another change is unfinished.
     if membership.get_joint_config().len() > 1 {
-        return Err(ChangeError::Busy);
+        return Err(GroupChangeError::Busy);
     }
     let id = match find_replica_id(&raft_metrics, &member)? {
         Some(id) if membership.voter_ids().any(|voter| voter == id) => return Ok(()),
@@ -135,7 +139,7 @@ pub(crate) async fn add_voter(node: &Arc<NodeInner>, group: &GroupInner, member:
         }
     };
     super::moves::wait_for_catch_up(node, group, &member, id).await?;
-    let (replica, raft_metrics) = require_leading_replica(group)?;
+    let (replica, raft_metrics) = require_leading_replica_and_metrics(group)?;
     change(&replica, &raft_metrics, ChangeMembers::AddVoterIds([id].into())).await?;
     tracing::info!(partition = group.partition, node = member.node, "promoted a node to voter");
     Ok(())
@@ -150,15 +154,15 @@ pub(crate) async fn add_learner(
     node: &Arc<NodeInner>,
     group: &GroupInner,
     member: &Member,
-) -> Result<u64, ChangeError> {
+) -> Result<u64, GroupChangeError> {
     let _guard = group.replica_joining_lock.lock().await;
-    let (replica, raft_metrics) = require_leading_replica(group)?;
+    let (replica, raft_metrics) = require_leading_replica_and_metrics(group)?;
     let sequence = (raft_metrics.last_log_index.unwrap_or(0) + 1) & u64::from(u32::MAX);
     let id = replica_id(member.node, sequence as u32);
-    let create = wire::AdminRequest { term: raft_metrics.current_term, ..Action::Create(id).into() };
-    let reply = node.send_admin(member, group.partition, create, COMMIT_TIMEOUT).await;
-    let reply = reply.map_err(|error| ChangeError::no_response(member.node, &error))?;
-    admin::into_result(Ok(reply))?;
+    let create_replica = wire::AdminRequest { term: raft_metrics.current_term, ..Action::Create(id).into() };
+    let reply = node.send_admin_request(member, group.partition, create_replica, COMMIT_TIMEOUT).await;
+    let reply = reply.map_err(|error| GroupChangeError::no_response(member.node, &error))?;
+    admin::reply_to_result(Ok(reply))?;
     crash::point_during_move("move-created").await;
     change(&replica, &raft_metrics, ChangeMembers::AddNodes([(id, member.clone())].into())).await?;
     Ok(id)
@@ -169,12 +173,12 @@ pub(crate) async fn remove_node(
     node: &Arc<NodeInner>,
     group: &Arc<GroupInner>,
     leaving_node: u64,
-) -> Result<(), ChangeError> {
-    let _guard = group.membership_lock.try_lock().map_err(|_| ChangeError::Busy)?;
-    let (replica, raft_metrics) = require_leading_replica(group)?;
+) -> Result<(), GroupChangeError> {
+    let _guard = group.membership_lock.try_lock().map_err(|_| GroupChangeError::Busy)?;
+    let (replica, raft_metrics) = require_leading_replica_and_metrics(group)?;
     let membership = raft_metrics.membership_config.membership();
     if membership.get_joint_config().len() > 1 {
-        return Err(ChangeError::Busy);
+        return Err(GroupChangeError::Busy);
     }
     let leaving = membership.nodes().filter(|(id, _)| node_of_replica(**id) == leaving_node);
     let leaving: Vec<(u64, Member)> = leaving.map(|(id, m)| (*id, m.clone())).collect();
@@ -184,11 +188,11 @@ pub(crate) async fn remove_node(
     }
     let remaining_voters: BTreeSet<u64> = membership.voter_ids().filter(|voter| !ids.contains(voter)).collect();
     if remaining_voters.is_empty() {
-        return Err(ChangeError::Refused("it is the last voter".into()));
+        return Err(GroupChangeError::Refused("it is the last voter".into()));
     }
     let alive = remaining_voters.iter().filter(|id| has_replied_recently(group, &raft_metrics, **id)).count();
     if alive * 2 <= remaining_voters.len() {
-        return Err(ChangeError::Refused(format!(
+        return Err(GroupChangeError::Refused(format!(
             "only {alive} of the {} remaining voters respond, which is not a majority",
             remaining_voters.len()
         )));
@@ -197,9 +201,9 @@ pub(crate) async fn remove_node(
         // A leader that removed itself would keep leading as a non-voter. Transfer first, and let the next leader
         // remove it.
         let target = balance::best_successor(node, group, &raft_metrics).await;
-        let target = target.ok_or_else(|| ChangeError::Refused("no other voter is ready to lead".into()))?;
+        let target = target.ok_or_else(|| GroupChangeError::Refused("no other voter is ready to lead".into()))?;
         transfer_leadership(group, target.node).await?;
-        return Err(ChangeError::NotLeader { leader: Some(Leader::from(target)) });
+        return Err(GroupChangeError::NotLeader { leader: Some(Leader::from(target)) });
     }
     let voters: BTreeSet<u64> = membership.voter_ids().filter(|voter| ids.contains(voter)).collect();
     let members = if voters.is_empty() { ChangeMembers::RemoveNodes(ids) } else { ChangeMembers::RemoveVoters(voters) };
@@ -211,7 +215,7 @@ pub(crate) async fn remove_node(
         let sender = node.clone();
         let partition = group.partition;
         node.tasks.spawn(async move {
-            let reply = sender.send_admin(&member, partition, Action::Destroy(id), COMMIT_TIMEOUT).await;
+            let reply = sender.send_admin_request(&member, partition, Action::Destroy(id), COMMIT_TIMEOUT).await;
             if let Err(error) = reply {
                 tracing::warn!(partition, node = member.node, %error, "cannot notify a removed node");
             }
@@ -224,7 +228,7 @@ pub(crate) async fn remove_node(
 pub(crate) async fn finish_interrupted_change(group: &GroupInner) {
     let Ok(_guard) = group.membership_lock.try_lock() else { return };
     match leave_joint_consensus(group).await {
-        Ok(()) | Err(ChangeError::Busy | ChangeError::NotLeader { .. }) => {}
+        Ok(()) | Err(GroupChangeError::Busy | GroupChangeError::NotLeader { .. }) => {}
         Err(error) => {
             tracing::warn!(partition = group.partition, %error, "cannot finish the interrupted membership change");
         }
@@ -232,12 +236,12 @@ pub(crate) async fn finish_interrupted_change(group: &GroupInner) {
 }
 
 /// Leaves the joint state, if the group is in it. The caller holds `membership_lock`.
-pub(crate) async fn leave_joint_consensus(group: &GroupInner) -> Result<(), ChangeError> {
-    let (replica, raft_metrics) = require_leading_replica(group)?;
+pub(crate) async fn leave_joint_consensus(group: &GroupInner) -> Result<(), GroupChangeError> {
+    let (replica, raft_metrics) = require_leading_replica_and_metrics(group)?;
     let effective = &raft_metrics.membership_config;
     let [_, last] = effective.membership().get_joint_config().as_slice() else { return Ok(()) };
     if effective.log_id() != raft_metrics.committed_membership_config.log_id() {
-        return Err(ChangeError::Busy);
+        return Err(GroupChangeError::Busy);
     }
     tracing::warn!(partition = group.partition, voters = ?last, "finishing an interrupted membership change");
     // The joint state does not show whether a node was to leave the cluster or only to lose its vote. It stays a member

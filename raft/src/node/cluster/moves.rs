@@ -13,9 +13,9 @@ use futures::future::BoxFuture;
 use openraft::{ChangeMembers, RaftMetrics};
 use tokio::sync::MutexGuard;
 
-use crate::error::ChangeError;
+use crate::error::GroupChangeError;
 use crate::group::transfer::{transfer_candidates_by_lag, transfer_leadership};
-use crate::group::{GroupInner, has_replied_recently, require_leading_replica};
+use crate::group::{GroupInner, has_replied_recently, require_leading_replica_and_metrics};
 use crate::node::admin;
 use crate::node::cluster::membership::{self, COMMIT_TIMEOUT};
 use crate::node::host::NodeInner;
@@ -41,10 +41,10 @@ impl NodeInner {
         self: &'a Arc<Self>,
         partition: u32,
         voters: &'a [u64],
-    ) -> BoxFuture<'a, Result<(), ChangeError>> {
+    ) -> BoxFuture<'a, Result<(), GroupChangeError>> {
         async move {
             if voters.is_empty() || voters.iter().collect::<BTreeSet<_>>().len() != voters.len() {
-                return Err(ChangeError::Refused(format!("voters: {voters:?} is empty or names a node twice")));
+                return Err(GroupChangeError::Refused(format!("voters: {voters:?} is empty or names a node twice")));
             }
             let mut members: Vec<wire::Member> = Vec::new();
             for voter in voters {
@@ -57,7 +57,7 @@ impl NodeInner {
     }
 
     /// Adds a node to the cluster, as a learner of partition 0.
-    pub(crate) fn add_node_as_learner(self: &Arc<Self>, member: Member) -> BoxFuture<'_, Result<(), ChangeError>> {
+    pub(crate) fn add_node_as_learner(self: &Arc<Self>, member: Member) -> BoxFuture<'_, Result<(), GroupChangeError>> {
         async move {
             let node = member.node;
             self.send_to_leader(0, Action::Join(member.into())).await?;
@@ -69,13 +69,13 @@ impl NodeInner {
     }
 
     /// Returns a member. Waits briefly, because this node may not have the entry that added it yet.
-    async fn await_member(&self, node: u64) -> Result<Member, ChangeError> {
+    async fn await_member(&self, node: u64) -> Result<Member, GroupChangeError> {
         let started_at = Instant::now();
         loop {
             match self.members().into_iter().find(|member| member.node == node) {
                 Some(member) => return Ok(member),
                 None if started_at.elapsed() >= self.config.timing.election_max => {
-                    return Err(ChangeError::UnknownNode(node));
+                    return Err(GroupChangeError::UnknownNode(node));
                 }
                 None => tokio::time::sleep(self.config.timing.heartbeat / 10).await,
             }
@@ -88,9 +88,9 @@ pub(crate) async fn join_as_learner(
     node: &Arc<NodeInner>,
     group: &GroupInner,
     member: Member,
-) -> Result<(), ChangeError> {
+) -> Result<(), GroupChangeError> {
     let _guard = begin_change(group).await?;
-    if membership::find_replica_id(&require_leading_replica(group)?.1, &member)?.is_none() {
+    if membership::find_replica_id(&require_leading_replica_and_metrics(group)?.1, &member)?.is_none() {
         // If the node was a member before, the address that it announced then must not be used any more.
         node.record_announced_address(member.clone());
     }
@@ -100,17 +100,17 @@ pub(crate) async fn join_as_learner(
 
 /// Makes exactly `wanted` the voters of the group, which this node must lead.
 ///
-/// If this node is not among them, the result is [`ChangeError::NotLeader`] with the leader that must continue.
+/// If this node is not among them, the result is [`GroupChangeError::NotLeader`] with the leader that must continue.
 pub(crate) async fn set_voters(
     node: &Arc<NodeInner>,
     group: &GroupInner,
     wanted: &[Member],
-) -> Result<(), ChangeError> {
+) -> Result<(), GroupChangeError> {
     let _guard = begin_change(group).await?;
     // Remove the learners that are not to become voters. Partition 0 keeps them, because every node has a replica of
     // it.
     if group.partition != 0 {
-        let (_, raft_metrics) = require_leading_replica(group)?;
+        let (_, raft_metrics) = require_leading_replica_and_metrics(group)?;
         let learners = raft_metrics.membership_config.membership().learner_ids();
         let unwanted: BTreeSet<u64> =
             learners.filter(|id| wanted.iter().all(|member| member.node != node_of_replica(*id))).collect();
@@ -123,7 +123,8 @@ pub(crate) async fn set_voters(
         replicas.push((member, ensure_replica(node, group, member, CLEAN_UP_TIMEOUT).await?));
     }
     let voters: BTreeSet<u64> = replicas.iter().map(|(_, id)| *id).collect();
-    let old_voters: BTreeSet<u64> = require_leading_replica(group)?.1.membership_config.voter_ids().collect();
+    let old_voters: BTreeSet<u64> =
+        require_leading_replica_and_metrics(group)?.1.membership_config.voter_ids().collect();
     if old_voters == voters {
         return Ok(());
     }
@@ -144,7 +145,7 @@ pub(crate) async fn set_voters(
         }
         let successor = transfer_to_new_voter(node, group, wanted).await?;
         crash::point_during_move("move-transferred").await;
-        return Err(ChangeError::NotLeader { leader: Some(Leader::from(successor)) });
+        return Err(GroupChangeError::NotLeader { leader: Some(Leader::from(successor)) });
     }
     change_members_and_delete_removed(node, group, ChangeMembers::ReplaceAllVoters(voters)).await?;
     let nodes: Vec<u64> = wanted.iter().map(|member| member.node).collect();
@@ -153,10 +154,10 @@ pub(crate) async fn set_voters(
 }
 
 /// Waits until no other change runs, confirms the leadership, and finishes a change that was left half done.
-async fn begin_change(group: &GroupInner) -> Result<MutexGuard<'_, ()>, ChangeError> {
-    require_leading_replica(group)?;
+async fn begin_change(group: &GroupInner) -> Result<MutexGuard<'_, ()>, GroupChangeError> {
+    require_leading_replica_and_metrics(group)?;
     let guard =
-        tokio::time::timeout(COMMIT_TIMEOUT, group.membership_lock.lock()).await.map_err(|_| ChangeError::Busy)?;
+        tokio::time::timeout(COMMIT_TIMEOUT, group.membership_lock.lock()).await.map_err(|_| GroupChangeError::Busy)?;
     // A deposed leader must not create replicas: they would replace those that its successor has added.
     membership::confirm_leadership(group).await?;
     membership::leave_joint_consensus(group).await?;
@@ -170,12 +171,12 @@ async fn ensure_replica(
     group: &GroupInner,
     member: &Member,
     retry_period: Duration,
-) -> Result<u64, ChangeError> {
-    let (_, raft_metrics) = require_leading_replica(group)?;
+) -> Result<u64, GroupChangeError> {
+    let (_, raft_metrics) = require_leading_replica_and_metrics(group)?;
     let membership = &raft_metrics.membership_config;
     let existing_id = membership.nodes().map(|(id, _)| *id).find(|id| node_of_replica(*id) == member.node);
     if let Some(id) = existing_id {
-        if is_voter(&raft_metrics, id) || has_replica(node, group, member, id).await? {
+        if is_voter(&raft_metrics, id) || ask_whether_replica_exists(node, group, member, id).await? {
             return Ok(id);
         }
         // The learner has halted or lost its data.
@@ -184,7 +185,7 @@ async fn ensure_replica(
     let started_at = Instant::now();
     loop {
         match membership::add_learner(node, group, member).await {
-            Err(ChangeError::Refused(_)) if started_at.elapsed() < retry_period => {}
+            Err(GroupChangeError::Refused(_)) if started_at.elapsed() < retry_period => {}
             outcome => return outcome,
         }
         tokio::time::sleep(group.timing.heartbeat * 2).await;
@@ -195,11 +196,16 @@ fn is_voter(raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
     raft_metrics.membership_config.voter_ids().any(|voter| voter == id)
 }
 
-async fn has_replica(node: &Arc<NodeInner>, group: &GroupInner, member: &Member, id: u64) -> Result<bool, ChangeError> {
-    match node.send_admin(member, group.partition, Action::HasReplica(id), REQUEST_TIMEOUT).await {
+async fn ask_whether_replica_exists(
+    node: &Arc<NodeInner>,
+    group: &GroupInner,
+    member: &Member,
+    id: u64,
+) -> Result<bool, GroupChangeError> {
+    match node.send_admin_request(member, group.partition, Action::HasReplica(id), REQUEST_TIMEOUT).await {
         Ok(reply) if reply.has_result(AdminResult::No) => Ok(false),
-        Ok(reply) => admin::into_result(Ok(reply)).map(|()| true),
-        Err(error) => Err(ChangeError::no_response(member.node, &error)),
+        Ok(reply) => admin::reply_to_result(Ok(reply)).map(|()| true),
+        Err(error) => Err(GroupChangeError::no_response(member.node, &error)),
     }
 }
 
@@ -212,40 +218,42 @@ pub(crate) async fn wait_for_catch_up(
     group: &GroupInner,
     member: &Member,
     id: u64,
-) -> Result<(), ChangeError> {
+) -> Result<(), GroupChangeError> {
     let started_at = Instant::now();
     let mut responded_at = Instant::now();
     // Forget earlier failures to send a snapshot to this learner.
-    require_leading_replica(group)?.0.replicas_being_filled.clear_failures(id);
+    require_leading_replica_and_metrics(group)?.0.replicas_filling_from_snapshot.clear_failures(id);
     let is_done = |latest: &RaftMetrics<TypeConfig>| {
         is_voter(latest, id) || (has_caught_up(latest, id) && has_replied_recently(group, latest, id))
     };
     loop {
-        let (replica, raft_metrics) = require_leading_replica(group)?;
+        let (replica, raft_metrics) = require_leading_replica_and_metrics(group)?;
         if is_done(&raft_metrics) {
             return Ok(());
         }
         let wait = replica.raft.wait(Some(REQUEST_TIMEOUT));
         if wait.metrics(|latest| !is_elected_leader(latest) || is_done(latest), "a learner catches up").await.is_ok() {
-            return require_leading_replica(group).map(drop);
+            return require_leading_replica_and_metrics(group).map(drop);
         }
         let replica_text = format!("the new replica of partition {} on node {}", group.partition, member.node);
-        if let Some(reason) = replica.replicas_being_filled.failure_reason(id) {
+        if let Some(reason) = replica.replicas_filling_from_snapshot.failure_reason(id) {
             if group.partition != 0 {
                 change_members_and_delete_removed(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
             }
-            return Err(ChangeError::Permanent(format!("{replica_text} cannot be filled: {reason}")));
+            return Err(GroupChangeError::Permanent(format!("{replica_text} cannot be filled: {reason}")));
         }
-        match has_replica(node, group, member, id).await {
+        match ask_whether_replica_exists(node, group, member, id).await {
             Ok(true) => responded_at = Instant::now(),
-            Ok(false) => return Err(ChangeError::Permanent(format!("{replica_text} has halted or is gone"))),
+            Ok(false) => return Err(GroupChangeError::Permanent(format!("{replica_text} has halted or is gone"))),
             Err(_) if responded_at.elapsed() < COMMIT_TIMEOUT => {}
             Err(_) => {
-                return Err(ChangeError::TimedOut(format!("{replica_text} has not responded for {COMMIT_TIMEOUT:?}")));
+                return Err(GroupChangeError::TimedOut(format!(
+                    "{replica_text} has not responded for {COMMIT_TIMEOUT:?}"
+                )));
             }
         }
         if started_at.elapsed() >= CATCH_UP_TIMEOUT {
-            return Err(ChangeError::TimedOut(format!(
+            return Err(GroupChangeError::TimedOut(format!(
                 "{replica_text} is still being copied after {CATCH_UP_TIMEOUT:?}"
             )));
         }
@@ -256,19 +264,21 @@ pub(crate) async fn wait_for_catch_up(
 async fn require_alive_majority(
     group: &GroupInner,
     voters: &BTreeSet<u64>,
-) -> Result<(u64, BTreeSet<u64>), ChangeError> {
+) -> Result<(u64, BTreeSet<u64>), GroupChangeError> {
     let alive = |latest: &RaftMetrics<TypeConfig>| -> BTreeSet<u64> {
         voters.iter().copied().filter(|id| has_replied_recently(group, latest, *id)).collect()
     };
     // A new leader has not had a reply from every follower yet.
-    let (replica, _) = require_leading_replica(group)?;
+    let (replica, _) = require_leading_replica_and_metrics(group)?;
     let wait = replica.raft.wait(Some(group.timing.election_max));
     let _ = wait.metrics(|latest| alive(latest).len() == voters.len(), "the voters respond").await;
-    let alive = alive(&require_leading_replica(group)?.1);
+    let alive = alive(&require_leading_replica_and_metrics(group)?.1);
     if alive.len() * 2 <= voters.len() {
         let alive = alive.len();
         let all = voters.len();
-        return Err(ChangeError::Refused(format!("only {alive} of the {all} voters respond, which is not a majority")));
+        return Err(GroupChangeError::Refused(format!(
+            "only {alive} of the {all} voters respond, which is not a majority"
+        )));
     }
     Ok((replica.id, alive))
 }
@@ -278,24 +288,24 @@ async fn transfer_to_new_voter(
     node: &Arc<NodeInner>,
     group: &GroupInner,
     wanted: &[Member],
-) -> Result<Member, ChangeError> {
+) -> Result<Member, GroupChangeError> {
     let started_at = Instant::now();
     while started_at.elapsed() < COMMIT_TIMEOUT {
-        let (_, raft_metrics) = require_leading_replica(group)?;
+        let (_, raft_metrics) = require_leading_replica_and_metrics(group)?;
         for (_, member) in transfer_candidates_by_lag(group, &raft_metrics) {
             let may_skip_consent = started_at.elapsed() >= group.timing.election_max * 2;
             let stays = wanted.iter().any(|wanted| wanted.node == member.node);
             if stays && (may_skip_consent || balance::agrees_to_lead(node, group, &member).await) {
                 match transfer_leadership(group, member.node).await {
                     // It has fallen behind again.
-                    Err(ChangeError::Refused(_)) => {}
+                    Err(GroupChangeError::Refused(_)) => {}
                     outcome => return outcome.map(|()| member),
                 }
             }
         }
         tokio::time::sleep(group.timing.heartbeat).await;
     }
-    Err(ChangeError::TimedOut(format!("none of the new voters was ready to lead within {COMMIT_TIMEOUT:?}")))
+    Err(GroupChangeError::TimedOut(format!("none of the new voters was ready to lead within {COMMIT_TIMEOUT:?}")))
 }
 
 /// Changes the membership, and deletes the replicas that it no longer has. In partition 0, a former voter stays as a
@@ -304,8 +314,8 @@ async fn change_members_and_delete_removed(
     node: &Arc<NodeInner>,
     group: &GroupInner,
     members: ChangeMembers<u64, Member>,
-) -> Result<(), ChangeError> {
-    let (replica, before) = require_leading_replica(group)?;
+) -> Result<(), GroupChangeError> {
+    let (replica, before) = require_leading_replica_and_metrics(group)?;
     // The last argument decides whether the former voters stay as learners.
     membership::change_with_optional_demotion(&replica, &before, members, group.partition == 0).await?;
     crash::point_during_move("move-changed").await;
@@ -322,7 +332,7 @@ async fn change_members_and_delete_removed(
 async fn delete_remote_replica(node: &Arc<NodeInner>, partition: u32, id: u64, member: Member) {
     metrics::reset_follower_lag(partition, member.node);
     if let Err(error) =
-        admin::into_result(node.send_admin(&member, partition, Action::Destroy(id), REQUEST_TIMEOUT).await)
+        admin::reply_to_result(node.send_admin_request(&member, partition, Action::Destroy(id), REQUEST_TIMEOUT).await)
     {
         tracing::info!(partition, node = member.node, %error, "a node will delete its removed replica later");
     }

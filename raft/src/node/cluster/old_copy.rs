@@ -40,7 +40,7 @@ impl OldCopyDetector {
 
     pub(crate) async fn run(mut self) {
         let node = self.node.clone();
-        while node.stop.run_until_cancelled(node.ticker.wait_for_tick(INTERVAL)).await.is_some() {
+        while node.shutdown_token.run_until_cancelled(node.ticker.wait_for_tick(INTERVAL)).await.is_some() {
             // The flag is read before the counters are stored, so the file has it when the node stops.
             let is_outdated = node.directory_counters.latest.lock().is_outdated;
             let storing = tokio::task::spawn_blocking(move || {
@@ -55,11 +55,14 @@ impl OldCopyDetector {
                 return node.report_fatal(counters::OUTDATED_COPY_ERROR.into());
             }
             for member in node.members().iter().filter(|member| member.node != node.id()) {
-                if let Ok(connection) =
-                    node.peer_links.get(member.node, &member.peer_endpoint, TrafficLane::Control).get_or_connect()
+                if let Ok(connection) = node
+                    .peer_connections
+                    .get_or_create(member.node, &member.peer_endpoint, TrafficLane::Control)
+                    .get_or_connect()
                 {
                     let request = Action::Counters(self.stored.clone()).into();
-                    connection.send(Frame { body: Some(Body::AdminRequest(request)), ..Frame::default() });
+                    connection
+                        .send_without_waiting(Frame { body: Some(Body::AdminRequest(request)), ..Frame::default() });
                 }
             }
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use crate::error::ChangeError;
+use crate::error::GroupChangeError;
 use crate::group::GroupInner;
 use crate::group::placement::{KnownLeaderAndMembers, Placement};
 use crate::node::cluster::membership;
@@ -24,7 +24,9 @@ impl NodeInner {
         let is_starting = cluster_membership.is_none() && partition_zero.health() == Health::Running;
         // Every node is a member of partition 0, unless its removal is unfinished. The membership of a replica that is
         // catching up, or that was removed, may list former members.
-        let others = self.groups[1..].iter().filter(|group| cluster_membership.is_none() || group.has_usable_replica());
+        let others = self.groups[1..]
+            .iter()
+            .filter(|group| cluster_membership.is_none() || group.has_member_replica_with_data());
         let others: Vec<_> = others.filter_map(|group| group.local_replica_membership()).collect();
         let mut listed = BTreeMap::new();
         for membership in cluster_membership.iter().chain(&others) {
@@ -54,22 +56,22 @@ impl NodeInner {
     }
 
     /// Asks the leader of each partition where its replicas are.
-    pub(crate) fn fetch_placements(self: &Arc<Self>) -> BoxFuture<'_, Vec<Result<Placement, ChangeError>>> {
+    pub(crate) fn fetch_placements(self: &Arc<Self>) -> BoxFuture<'_, Vec<Result<Placement, GroupChangeError>>> {
         futures::future::join_all(self.groups.iter().map(|group| self.fetch_placement(group))).boxed()
     }
 
-    async fn fetch_placement(self: &Arc<Self>, group: &GroupInner) -> Result<Placement, ChangeError> {
+    async fn fetch_placement(self: &Arc<Self>, group: &GroupInner) -> Result<Placement, GroupChangeError> {
         // The `true` has no meaning: a protobuf `oneof` needs a value.
         let reply = self.ask_leader(group.partition, Action::Describe(true)).await?;
         let view = reply.group.ok_or(MalformedField("order_reply.group")).and_then(KnownLeaderAndMembers::try_from);
-        let view = view.map_err(|error| ChangeError::Refused(error.to_string()))?;
+        let view = view.map_err(|error| GroupChangeError::Refused(error.to_string()))?;
         Ok(Placement::new(group.partition, Some(view.leader_node), &view.membership))
     }
 }
 
 /// Handles [`Action::Describe`]. Returns the group's leader and members as this node knows them, and `Ok` if a majority
 /// has confirmed this node as the leader.
-pub(crate) async fn describe(group: &GroupInner) -> (Option<KnownLeaderAndMembers>, Result<(), ChangeError>) {
+pub(crate) async fn describe(group: &GroupInner) -> (Option<KnownLeaderAndMembers>, Result<(), GroupChangeError>) {
     let confirmed = membership::confirm_leadership(group).await;
-    (group.best_known_view(), confirmed)
+    (group.best_known_leader_and_members(), confirmed)
 }

@@ -65,7 +65,7 @@ impl NodeInner {
 
     async fn fetch_partition_zero_view(self: &Arc<Self>, member: &Member) -> Option<KnownLeaderAndMembers> {
         // Asks for the member's view of partition 0. The `true` only fills the Protobuf field.
-        let reply = self.send_admin(member, 0, Action::Describe(true), REPLY_TIMEOUT).await.ok()?;
+        let reply = self.send_admin_request(member, 0, Action::Describe(true), REPLY_TIMEOUT).await.ok()?;
         KnownLeaderAndMembers::try_from(reply.group?).ok()
     }
 }
@@ -78,5 +78,5 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             node.refresh_is_removed().await;
         }
     };
-    node.stop.run_until_cancelled(checks).await;
+    node.shutdown_token.run_until_cancelled(checks).await;
 }

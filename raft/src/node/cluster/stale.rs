@@ -8,8 +8,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::error::ChangeError;
-use crate::group::{GroupInner, require_leading_replica};
+use crate::error::GroupChangeError;
+use crate::group::{GroupInner, require_leading_replica_and_metrics};
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::status::Health;
@@ -22,14 +22,15 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Deletes stale replicas until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
-    while node.stop.run_until_cancelled(node.ticker.wait_for_tick(CHECK_INTERVAL)).await.is_some() {
+    while node.shutdown_token.run_until_cancelled(node.ticker.wait_for_tick(CHECK_INTERVAL)).await.is_some() {
         for group in &node.groups {
             let Some((replica_id, leader)) = unlisted_replica(&node, group) else { continue };
             // A leader may create a replica with the same id right after its answer. The lock orders that after the
             // deletion.
             let guard = node.replica_open_close_lock.lock().await;
-            let request = node.send_admin(&leader, group.partition, Action::IsMember(replica_id), REPLY_TIMEOUT);
-            let Some(reply) = node.stop.run_until_cancelled(request).await else { return };
+            let request =
+                node.send_admin_request(&leader, group.partition, Action::IsMember(replica_id), REPLY_TIMEOUT);
+            let Some(reply) = node.shutdown_token.run_until_cancelled(request).await else { return };
             if reply.is_ok_and(|reply| reply.has_result(AdminResult::No))
                 && let Err(error) = node.delete_replica_locked(&guard, group, replica_id).await
             {
@@ -53,11 +54,11 @@ fn unlisted_replica(node: &NodeInner, group: &GroupInner) -> Option<(u64, Member
 }
 
 /// Handles [`Action::IsMember`]. The answer `false` is final: the replica has no part in the group.
-pub(crate) async fn is_member(group: &GroupInner, replica_id: u64) -> Result<bool, ChangeError> {
+pub(crate) async fn is_member(group: &GroupInner, replica_id: u64) -> Result<bool, GroupChangeError> {
     // While this lock is held, a new replica may exist that is about to become a member, so `false` would not be final.
-    let _guard = group.replica_joining_lock.try_lock().map_err(|_| ChangeError::Busy)?;
+    let _guard = group.replica_joining_lock.try_lock().map_err(|_| GroupChangeError::Busy)?;
     membership::confirm_leadership(group).await?;
-    let (_, raft_metrics) = require_leading_replica(group)?;
+    let (_, raft_metrics) = require_leading_replica_and_metrics(group)?;
     let memberships = [&raft_metrics.membership_config, &raft_metrics.committed_membership_config];
     Ok(memberships.iter().any(|membership| membership.get_node(&replica_id).is_some()))
 }

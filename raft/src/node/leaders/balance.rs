@@ -10,7 +10,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use openraft::RaftMetrics;
 
-use crate::error::ChangeError;
+use crate::error::GroupChangeError;
 use crate::group::GroupInner;
 use crate::group::transfer::{transfer_candidates_by_lag, transfer_leadership};
 use crate::metrics;
@@ -34,7 +34,7 @@ const TRANSFERS_MAX: usize = 16;
 /// Asks a member whether it agrees to lead the group.
 pub(crate) async fn agrees_to_lead(node: &Arc<NodeInner>, group: &GroupInner, member: &Member) -> bool {
     // The value in `MayLead` is ignored.
-    let reply = node.send_admin(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT).await;
+    let reply = node.send_admin_request(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT).await;
     reply.is_ok_and(|reply| reply.has_result(AdminResult::Ok))
 }
 
@@ -111,8 +111,9 @@ fn other_voters(node: &NodeInner, group: &GroupInner) -> Vec<Member> {
 /// Returns whether another voter agrees to lead, and enough voters respond to elect it. It may still have to catch up.
 async fn has_successor(node: &Arc<NodeInner>, group: &GroupInner) -> bool {
     let others = other_voters(node, group);
-    let requests =
-        others.iter().map(|member| node.send_admin(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT));
+    let requests = others
+        .iter()
+        .map(|member| node.send_admin_request(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT));
     let replies: Vec<_> = futures::future::join_all(requests).await.into_iter().flatten().collect();
     (replies.len() + 1) * 2 > others.len() + 1 && replies.iter().any(|reply| reply.has_result(AdminResult::Ok))
 }
@@ -126,12 +127,12 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut interval = tokio::time::interval(Duration::from_secs(1));
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     // Also wake up when this node becomes fit or unfit to lead.
-    let mut candidacy = node.willingness_to_lead.subscribe();
+    let mut willingness_to_lead = node.willingness_to_lead.subscribe();
     loop {
         tokio::select! {
-            () = node.stop.cancelled() => return,
+            () = node.shutdown_token.cancelled() => return,
             _ = interval.tick() => {}
-            _ = candidacy.changed() => {}
+            _ = willingness_to_lead.changed() => {}
         }
         let avoids_leadership = node.avoids_leadership();
         if avoids_leadership {
@@ -185,15 +186,15 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         }
         let member_addresses: Vec<String> = node.members().into_iter().map(|member| member.peer_endpoint).collect();
         if !member_addresses.is_empty() {
-            node.peer_links.retain_addresses(|address| member_addresses.iter().any(|known| known == address));
+            node.peer_connections.retain_addresses(|address| member_addresses.iter().any(|known| known == address));
         }
     }
 }
 
-fn log_failed_transfer(group: &GroupInner, outcome: Result<(), ChangeError>) {
+fn log_failed_transfer(group: &GroupInner, outcome: Result<(), GroupChangeError>) {
     match outcome {
         // Another transfer or an election was faster.
-        Ok(()) | Err(ChangeError::NotLeader { .. }) => {}
+        Ok(()) | Err(GroupChangeError::NotLeader { .. }) => {}
         Err(error) => tracing::warn!(partition = group.partition, %error, "cannot transfer leadership"),
     }
 }

@@ -19,7 +19,9 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     let timing = &node.config.timing;
     let mut unfit_since = None;
     let mut heartbeats = HeartbeatSchedule::default();
-    while let Some(tick_lateness) = node.stop.run_until_cancelled(node.ticker.wait_for_tick(timing.heartbeat)).await {
+    while let Some(tick_lateness) =
+        node.shutdown_token.run_until_cancelled(node.ticker.wait_for_tick(timing.heartbeat)).await
+    {
         heartbeats.record_tick(timing, tick_lateness);
         let avoids_leadership = node.avoids_leadership();
         let is_unfit = *node.willingness_to_lead.borrow() == WillingnessToLead::Unfit;
@@ -39,7 +41,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             replica.update_election_permission(avoids_leadership, we_lead);
             group.publish_leader_seen_in_messages(&replica);
             // `None` if this node does not lead the group.
-            let since_quorum = group.time_without_quorum();
+            let since_quorum = group.time_since_quorum_ack();
             // A leader that pauses its appends and heartbeats looks dead, so that its followers elect another one.
             let wants_pause = since_quorum
                 .is_some_and(|since_quorum| should_pause_appends(timing, since_quorum, unfit_for, write_latency));

@@ -35,9 +35,9 @@ pub(crate) fn preferred_leaders(voters: &[Vec<u64>], pins: &[u64]) -> Vec<u64> {
 /// Finds a chain of moves, each a partition and its new leader, that takes one partition from a node and gives one to a
 /// node that leads at least two fewer. The nodes in between lead as many as before. If there is no such chain, no
 /// assignment is more even.
-fn find_balancing_moves(choices: &[Vec<u64>], leaders: &[u64]) -> Option<Vec<(usize, u64)>> {
+fn find_balancing_moves(candidates_by_partition: &[Vec<u64>], leaders: &[u64]) -> Option<Vec<(usize, u64)>> {
     let mut partitions_by_leader: BTreeMap<u64, Vec<usize>> =
-        choices.iter().flatten().map(|node| (*node, Vec::new())).collect();
+        candidates_by_partition.iter().flatten().map(|node| (*node, Vec::new())).collect();
     for (partition, leader) in leaders.iter().enumerate() {
         partitions_by_leader.entry(*leader).or_default().push(partition);
     }
@@ -55,7 +55,7 @@ fn find_balancing_moves(choices: &[Vec<u64>], leaders: &[u64]) -> Option<Vec<(us
                 return Some(moves);
             }
             for partition in &partitions_by_leader[&node] {
-                for next in &choices[*partition] {
+                for next in &candidates_by_partition[*partition] {
                     if let Entry::Vacant(unreached) = received_partition.entry(*next) {
                         unreached.insert(Some(*partition));
                         queue.push_back(*next);

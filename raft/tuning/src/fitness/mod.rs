@@ -2,8 +2,9 @@
 //!
 //! Raft replaces a leader that is dead. It keeps one whose disk hangs, whose network links are slow, or to which other
 //! nodes cannot forward calls. So in a **round**, each node probes the peer port and the client port of each other
-//! node, times its own disk, and sends the results to all of them as a [`Report`]. Every node applies the same rule to
-//! these reports (`verdict`), and so knows whether it must give up its leaderships without asking a coordinator.
+//! node, times its own disk, and sends the results to all of them as a [`FitnessReport`]. Every node applies the same
+//! rule to these reports (`verdict`), and so knows whether it must give up its leaderships without asking a
+//! coordinator.
 //!
 //! The caller sends the probes, and calls [`FitnessMonitor::end_round`] every [`Timing::tolerable_round_trip_max`].
 //! Time is counted in rounds, so a node that was suspended does not blame the others for its absence.
@@ -21,7 +22,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::timing::Timing;
-pub use report::Report;
+pub use report::FitnessReport;
 use report::Suspicion;
 pub use verdict::UnfitCause;
 
@@ -75,26 +76,26 @@ pub struct FitnessMonitor {
     round_ms: u64,
     round: u64,
     skips_probes_this_round: bool,
-    own_report: Report,
+    own_report: FitnessReport,
     /// A score that rises in each round with slow writes, and falls in the others.
     disk_suspicion: Suspicion,
     peers: BTreeMap<u64, Peer>,
     findings: BTreeMap<u64, Finding>,
     /// The first round in which this node may lead again.
-    recovered_round: u64,
+    may_lead_from_round: u64,
 }
 
 #[derive(Debug)]
 struct Peer {
     /// For each port, the newest round whose probe was answered.
-    answered_rounds: [u64; 2],
+    last_answered_round_by_port: [u64; 2],
     /// The latest round trip to its peer port.
     round_trip_ms: u64,
     /// A score that rises in each round with a late probe, and falls in the others.
     link_suspicion: Suspicion,
-    report: Option<Report>,
+    report: Option<FitnessReport>,
     /// The round in which the peer's latest message arrived.
-    contact_round: u64,
+    last_contact_round: u64,
 }
 
 /// The reason why a node seems unfit, and the number of consecutive rounds in which it has seemed so.
@@ -112,27 +113,27 @@ impl FitnessMonitor {
             round_ms: millis(timing.tolerable_round_trip_max()).max(1),
             round: 0,
             skips_probes_this_round: false,
-            own_report: Report { process_instance_id: process_id, ..Report::default() },
+            own_report: FitnessReport { process_instance_id: process_id, ..FitnessReport::default() },
             disk_suspicion: Suspicion::default(),
             peers: BTreeMap::new(),
             findings: BTreeMap::new(),
-            recovered_round: 0,
+            may_lead_from_round: 0,
         }
     }
 
     /// Returns this node's report, which its probes of peer ports and its responses carry.
-    pub fn own_report(&self) -> &Report {
+    pub fn own_report(&self) -> &FitnessReport {
         &self.own_report
     }
 
     /// Records that a node has answered the probe that was sent in `round`.
     pub fn record_answer(&mut self, node: u64, port: Port, round: u64, round_trip: Duration) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
-        let newest = &mut peer.answered_rounds[port as usize];
+        let newest = &mut peer.last_answered_round_by_port[port as usize];
         *newest = round.max(*newest);
         if port == Port::Peer {
             peer.round_trip_ms = millis(round_trip);
-            peer.contact_round = self.round;
+            peer.last_contact_round = self.round;
         }
     }
 
@@ -142,7 +143,7 @@ impl FitnessMonitor {
         self.skips_probes_this_round
     }
 
-    pub fn record_report(&mut self, node: u64, report: Report) {
+    pub fn record_report(&mut self, node: u64, report: FitnessReport) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
         if peer.report.as_ref().is_none_or(|previous| previous.process_instance_id != report.process_instance_id) {
             // The node has just started. The probes that it missed while it was down say nothing about its links.
@@ -151,7 +152,7 @@ impl FitnessMonitor {
             self.own_report.link_suspicions.insert(node, 0);
         }
         peer.report = Some(report);
-        peer.contact_round = self.round;
+        peer.last_contact_round = self.round;
     }
 
     /// Judges the round that ends now, and returns the number of the next one.
@@ -167,7 +168,7 @@ impl FitnessMonitor {
         self.skips_probes_this_round = self.is_uneventful();
         self.round += 1;
         if self.willingness_to_lead() == WillingnessToLead::Unfit {
-            self.recovered_round = self.round + RECOVERY_ROUNDS;
+            self.may_lead_from_round = self.round + RECOVERY_ROUNDS;
         }
         self.round
     }
@@ -175,8 +176,9 @@ impl FitnessMonitor {
     /// Returns whether every port has answered a probe of this round, this node is not busy, and it suspects no disk or
     /// link.
     fn is_uneventful(&self) -> bool {
-        let is_prompt =
-            |peer: &Peer| peer.answered_rounds == [self.round; 2] && peer.link_suspicion == Suspicion::default();
+        let is_prompt = |peer: &Peer| {
+            peer.last_answered_round_by_port == [self.round; 2] && peer.link_suspicion == Suspicion::default()
+        };
         let is_busy = self.own_report.task_delay_ms.saturating_mul(TASK_SWITCHES_PER_PROBE) >= self.round_ms;
         self.round > 0 && !is_busy && self.disk_suspicion == Suspicion::default() && self.peers.values().all(is_prompt)
     }
@@ -196,7 +198,7 @@ impl FitnessMonitor {
             let excused_rounds =
                 (busy_ms.saturating_add(best_link_ms * 2) / self.round_ms).min(PROBE_TIMEOUT_ROUNDS_MAX.into());
             // The number of rounds since the newest probe that each port has answered.
-            let [peer_port, client_port] = peer.answered_rounds.map(|answered| self.round - answered);
+            let [peer_port, client_port] = peer.last_answered_round_by_port.map(|answered| self.round - answered);
             // A leader's lease does not depend on the client port, so that port may take twice as long.
             let is_late = peer_port > excused_rounds || client_port > excused_rounds + 1;
             peer.link_suspicion.record_round(is_late && !self.skips_probes_this_round);
@@ -232,7 +234,7 @@ impl FitnessMonitor {
         }
     }
 
-    fn peer_reports(&self) -> impl Iterator<Item = (u64, &Report)> {
+    fn peer_reports(&self) -> impl Iterator<Item = (u64, &FitnessReport)> {
         self.peers.iter().filter_map(|(node, peer)| Some((*node, peer.recent_report(self.round)?)))
     }
 
@@ -249,7 +251,7 @@ impl FitnessMonitor {
         match self.unfit_cause(self.own_id) {
             // If the other nodes are down, a node that seems cut off must be able to lead as soon as one returns.
             Some(cause) if cause != UnfitCause::CutOff => WillingnessToLead::Unfit,
-            _ if self.round < self.recovered_round || UnfitCause::self_reported(&self.own_report).is_some() => {
+            _ if self.round < self.may_lead_from_round || UnfitCause::self_reported(&self.own_report).is_some() => {
                 WillingnessToLead::Reluctant
             }
             _ => WillingnessToLead::Willing,
@@ -262,8 +264,8 @@ impl FitnessMonitor {
     }
 
     /// Returns whether a node's client port has stopped answering, although its peer port has not.
-    pub fn has_silent_client_port(&self, node: u64) -> bool {
-        let answered_rounds = self.peers.get(&node).map(|peer| peer.answered_rounds);
+    pub fn is_only_client_port_silent(&self, node: u64) -> bool {
+        let answered_rounds = self.peers.get(&node).map(|peer| peer.last_answered_round_by_port);
         answered_rounds.is_some_and(|[peer_port, client_port]| peer_port > client_port + REPORT_VALID_ROUNDS)
     }
 }
@@ -271,19 +273,19 @@ impl FitnessMonitor {
 impl Peer {
     fn new(round: u64) -> Peer {
         Peer {
-            answered_rounds: [round; 2],
+            last_answered_round_by_port: [round; 2],
             round_trip_ms: 0,
             link_suspicion: Suspicion::default(),
             report: None,
-            contact_round: round,
+            last_contact_round: round,
         }
     }
 
     fn has_contact(&self, round: u64) -> bool {
-        round - self.contact_round < REPORT_VALID_ROUNDS
+        round - self.last_contact_round < REPORT_VALID_ROUNDS
     }
 
-    fn recent_report(&self, round: u64) -> Option<&Report> {
+    fn recent_report(&self, round: u64) -> Option<&FitnessReport> {
         self.report.as_ref().filter(|_| self.has_contact(round))
     }
 }

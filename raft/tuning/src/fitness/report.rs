@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 /// One node's measurements. The field numbers are a protocol between nodes.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Report {
+pub struct FitnessReport {
     /// A number that changes when the node restarts.
     #[prost(fixed64, tag = "1")]
     pub(super) process_instance_id: u64,

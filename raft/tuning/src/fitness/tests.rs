@@ -23,8 +23,8 @@ struct Probe {
     to: u64,
     port: Port,
     round: u64,
-    request: Report,
-    response: Report,
+    request: FitnessReport,
+    response: FitnessReport,
 }
 
 impl Cluster {
@@ -213,7 +213,7 @@ fn the_survivors_of_a_placed_cluster_stay_fit() {
 /// Nodes of different builds exchange these bytes, so they must not change.
 #[test]
 fn the_encoding_is_stable() {
-    let report = Report {
+    let report = FitnessReport {
         process_instance_id: 1,
         link_suspicions: [(2, 9)].into(),
         task_delay_ms: 3,

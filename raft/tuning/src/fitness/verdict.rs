@@ -16,7 +16,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::report::{Report, Suspicion};
+use super::report::{FitnessReport, Suspicion};
 
 /// The reason why a node is unfit to serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl UnfitCause {
     }
 
     /// Returns the fault that a node has found in itself.
-    pub(super) fn self_reported(report: &Report) -> Option<UnfitCause> {
+    pub(super) fn self_reported(report: &FitnessReport) -> Option<UnfitCause> {
         report.has_slow_disk.then_some(UnfitCause::Disk).or(report.has_wrong_clock.then_some(UnfitCause::Clock))
     }
 }
@@ -61,7 +61,7 @@ impl fmt::Display for UnfitCause {
 }
 
 /// Returns the nodes that must stand aside, given the recent report of each node that has one.
-pub(super) fn unfit_nodes(members: &[u64], reports: &BTreeMap<u64, &Report>) -> BTreeMap<u64, UnfitCause> {
+pub(super) fn unfit_nodes(members: &[u64], reports: &BTreeMap<u64, &FitnessReport>) -> BTreeMap<u64, UnfitCause> {
     let own_fault = |node: u64| UnfitCause::self_reported(reports.get(&node)?);
     let mut serving = members.to_vec();
     let mut unfit = BTreeMap::new();
@@ -84,7 +84,7 @@ pub(super) fn unfit_nodes(members: &[u64], reports: &BTreeMap<u64, &Report>) -> 
 
 /// Returns the serving nodes whose link with `node` is not known to be good, each with the link's [`Suspicion`]: a
 /// score that bad probes raise and good ones lower. The worse direction of a link counts.
-fn doubtful_links(node: u64, serving: &[u64], reports: &BTreeMap<u64, &Report>) -> Vec<(u64, Suspicion)> {
+fn doubtful_links(node: u64, serving: &[u64], reports: &BTreeMap<u64, &FitnessReport>) -> Vec<(u64, Suspicion)> {
     let measured = |from: u64, to: u64| reports.get(&from)?.link_suspicions.get(&to).copied().map(Suspicion);
     let others = serving.iter().copied().filter(|other| *other != node);
     others

@@ -39,7 +39,7 @@ impl FollowerAcks {
 
     /// Returns the latest time at which a majority acknowledged this replica as the leader of its term. Returns `None`
     /// if it is not the leader or was never acknowledged.
-    pub(super) fn last_quorum_time(
+    pub(super) fn last_quorum_ack_time(
         &self,
         raft_metrics: &RaftMetrics<impl TypeConfigWithClock>,
         now: Duration,

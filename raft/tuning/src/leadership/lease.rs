@@ -14,7 +14,7 @@ use super::{FollowerAcks, TypeConfigWithClock};
 /// The lease of one replica, which is valid only while it leads.
 pub struct Lease<C: TypeConfigWithClock, M: RaftStateMachine<C>> {
     pub raft: Raft<C, M>,
-    pub acks: Arc<FollowerAcks>,
+    pub follower_acks: Arc<FollowerAcks>,
     /// The newest term in which the replica started a leadership transfer.
     pub last_transfer_term: Arc<AtomicU64>,
     /// How long an acknowledgement stays valid.
@@ -28,14 +28,14 @@ impl<C: TypeConfigWithClock, M: RaftStateMachine<C>> Lease<C, M> {
         let raft_metrics = metrics.borrow_watched();
         let has_no_transfer = is_not_transferring(&raft_metrics, self.last_transfer_term.load(Ordering::SeqCst));
         let now = C::uptime();
-        let quorum_time = self.acks.last_quorum_time(&raft_metrics, now);
+        let quorum_time = self.follower_acks.last_quorum_ack_time(&raft_metrics, now);
         has_no_transfer && quorum_time.is_some_and(|at| now.saturating_sub(at) < self.duration)
     }
 
     /// Returns the time since a majority last acknowledged this leader, measured from when the requests were sent.
     pub fn time_since_quorum_ack(&self) -> Option<Duration> {
         let now = C::uptime();
-        let at = self.acks.last_quorum_time(&self.raft.metrics().borrow_watched(), now)?;
+        let at = self.follower_acks.last_quorum_ack_time(&self.raft.metrics().borrow_watched(), now)?;
         Some(now.saturating_sub(at))
     }
 
@@ -59,7 +59,8 @@ impl<C: TypeConfigWithClock, M: RaftStateMachine<C>> Lease<C, M> {
         }
         loop {
             let read = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await?;
-            let quorum_time = self.acks.last_quorum_time(&self.raft.metrics().borrow_watched(), C::uptime());
+            let quorum_time =
+                self.follower_acks.last_quorum_ack_time(&self.raft.metrics().borrow_watched(), C::uptime());
             if quorum_time >= Some(began) && read.log_id().leader_id.term == term() {
                 return Ok(read.log_id().index);
             }

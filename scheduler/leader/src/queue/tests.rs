@@ -14,7 +14,8 @@ fn queue(entry_bytes_max: usize) -> Queue<usize> {
 
 /// Adds `count` commands, and returns the numbers (from 1) of those that woke the proposer.
 fn push(queue: &mut Queue<usize>, count: usize) -> Vec<usize> {
-    let cancel = || EncodedCommands::of(CommandKind::Cancel(Cancel { id: "abcdef".into(), ..Default::default() }));
+    let cancel =
+        || EncodedCommands::from_command(CommandKind::Cancel(Cancel { id: "abcdef".into(), ..Default::default() }));
     (1..=count).filter(|number| queue.push(cancel(), *number)).collect()
 }
 
@@ -61,7 +62,7 @@ fn entries_are_bounded_by_bytes_and_keep_the_order() {
 fn an_entry_has_room_for_the_triggers_of_its_commands() {
     let mut queue = queue(1 << 20);
     for number in 0..Generation::GENERATIONS_PER_ENTRY_MAX {
-        queue.push(EncodedCommands::of(CommandKind::Business(Business::default())), number);
+        queue.push(EncodedCommands::from_command(CommandKind::Business(Business::default())), number);
     }
     assert_eq!(next(&mut queue, 0), Some(Generation::GENERATIONS_PER_ENTRY_MAX / 8));
 }

@@ -56,7 +56,7 @@ const DEFERRAL_SUSPENSION: Delay = Delay::from_secs(1);
 /// `Duration` that stands for a point in time is a reading of the monotonic clock.
 #[derive(Debug)]
 pub struct Rounds<P> {
-    busy_round_calls: usize,
+    busy_round_calls_min: usize,
     /// The partitions that wait for the next round.
     joined_partitions: Vec<P>,
     /// When the latest round began.
@@ -75,10 +75,10 @@ pub struct Rounds<P> {
 
 impl<P> Rounds<P> {
     /// `busy_round_calls_min` is [`BUSY_ROUND_CALLS_MIN`], or fewer to test lingering under light load.
-    pub fn new(busy_round_calls: usize) -> Rounds<P> {
+    pub fn new(busy_round_calls_min: usize) -> Rounds<P> {
         let origin = Duration::ZERO;
         Rounds {
-            busy_round_calls,
+            busy_round_calls_min,
             joined_partitions: Vec::new(),
             round_began: origin,
             undecided_calls: 0,
@@ -113,7 +113,7 @@ impl<P> Rounds<P> {
     }
 
     /// Adds a partition to the next round, without making that round due.
-    pub fn defer(&mut self, now: Duration, partition: P) {
+    pub fn join_deferred(&mut self, now: Duration, partition: P) {
         if self.joined_partitions.is_empty() {
             self.deferred_until = Some(now + DEFERRAL_MAX);
         }
@@ -121,7 +121,7 @@ impl<P> Rounds<P> {
     }
 
     /// Ends the deferral, and returns its partitions. The caller must let them propose.
-    pub fn take_deferred(&mut self) -> Vec<P> {
+    pub fn take_deferred_partitions(&mut self) -> Vec<P> {
         if self.deferred_until.take().is_some() { std::mem::take(&mut self.joined_partitions) } else { Vec::new() }
     }
 
@@ -145,7 +145,7 @@ impl<P> Rounds<P> {
         }
         let calls = std::mem::take(&mut self.undecided_calls);
         self.next_round_at = now;
-        if calls >= self.busy_round_calls {
+        if calls >= self.busy_round_calls_min {
             self.next_round_at += (now.saturating_sub(self.round_began) / 2).min(WAIT_MAX);
             self.expected_calls = calls;
         }

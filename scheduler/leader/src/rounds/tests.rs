@@ -82,15 +82,15 @@ fn only_the_first_entry_of_the_latest_round_ends_it() {
 /// Returns rounds in which one partition was deferred at 100 ms, and another at 120 ms.
 fn with_two_deferred() -> Rounds<usize> {
     let mut rounds = Rounds::new(BUSY_ROUND_CALLS_MIN);
-    rounds.defer(ms(100), 1);
-    rounds.defer(ms(120), 2);
+    rounds.join_deferred(ms(100), 1);
+    rounds.join_deferred(ms(120), 2);
     rounds
 }
 
 #[test]
 fn a_deferral_ends_with_a_firing_or_at_its_deadline() {
     let mut rounds = with_two_deferred();
-    assert_eq!(rounds.take_deferred(), [1, 2]);
+    assert_eq!(rounds.take_deferred_partitions(), [1, 2]);
     assert_eq!(rounds.no_round_before(ms(130)), None);
 
     let mut rounds = with_two_deferred();
@@ -107,8 +107,8 @@ fn other_commands_never_wait_for_a_deferral() {
 
     let mut rounds = with_two_deferred();
     rounds.join(3);
-    rounds.defer(ms(121), 4);
-    assert!(rounds.take_deferred().is_empty());
+    rounds.join_deferred(ms(121), 4);
+    assert!(rounds.take_deferred_partitions().is_empty());
     assert_eq!(start(&mut rounds, 121), [1, 2, 3, 4]);
 }
 

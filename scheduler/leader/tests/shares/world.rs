@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use leader::driver::{Driver, Proposal};
+use leader::driver::{DispatcherProposal, Driver};
 use leader::due_times::AppliedEntry;
 use leader::rows::StoreAsRowSource;
 use prost::Message as _;
 use scheduler::command::{Command, CommandKind, Entry, Schedule, SetTopic, Share, TopicSettings, When};
 use scheduler::dispatcher::{
-    Action, Config, ExecutorLeaseRef, Hello, OutcomeSender, ProposalResult, ReportedOutcome, SessionId, TermStart,
+    Action, Config, ExecutorLeaseRef, Hello, OutcomeReporterId, ProposalResult, ReportedOutcome, SessionId, TermStart,
     WorkResult,
 };
 use scheduler::domain::NoDomain;
@@ -57,7 +57,7 @@ struct Partition {
     driver: Driver,
     term: u64,
     /// Proposals that are not committed, each with the time of its commit.
-    log: VecDeque<(u64, Proposal, CommandKind)>,
+    log: VecDeque<(u64, DispatcherProposal, CommandKind)>,
     stream: Option<SessionId>,
     /// When the executor with streams finds this leader.
     hello_at: u64,
@@ -384,7 +384,7 @@ impl World {
         for coordinator in &mut self.coordinators {
             assignments.extend(coordinator.plan(at(self.now).uptime));
             if self.now.is_multiple_of(200) {
-                assignments.extend(coordinator.unconfirmed());
+                assignments.extend(coordinator.unconfirmed_assignments());
             }
         }
         for assignment in assignments {
@@ -403,7 +403,7 @@ impl World {
                 Some(session) => driver.dispatcher.grant_credit(at(now), session, 1),
                 None => driver.adopt_reported_leases(at(now), &executor, &outcomes, &*store).unwrap(),
             }
-            driver.dispatcher.report_outcomes(at(now), OutcomeSender::Call(0), &executor, outcomes);
+            driver.dispatcher.report_outcomes(at(now), OutcomeReporterId::Call(0), &executor, outcomes);
             *is_touched = true;
         }
     }
@@ -498,7 +498,7 @@ impl World {
             match action {
                 Action::Propose { ticket, command } => {
                     let at = self.now + self.delay();
-                    self.partitions[number].log.push_back((at, Proposal::new(ticket, &command), command));
+                    self.partitions[number].log.push_back((at, DispatcherProposal::new(ticket, &command), command));
                 }
                 Action::Deliver { session, deliveries } => {
                     for delivery in deliveries {

@@ -50,7 +50,7 @@ impl NamespaceRoundRobin {
             topic.lanes[lane].has_backlog()
                 && !topic.info.settings.paused
                 && topic.free_concurrency_slots() != Some(0)
-                && topic.shards.members().iter().any(|member| sessions.free_credit(member.session) > 0)
+                && topic.shards.members().iter().any(|executor| sessions.free_credit(executor.session) > 0)
         })
     }
 }
@@ -104,8 +104,8 @@ impl Dispatcher {
             self.topics.values_mut().flat_map(|topic| &mut topic.lanes).for_each(|lane| lane.reread_deferred_rows());
         }
         // Stop while too many reported outcomes still wait for the log.
-        if self.proposals.undecided_outcomes() >= self.config.undecided_outcomes_max {
-            self.topics.set_all_wait_causes(WaitCause::Undecided);
+        if self.proposals.undecided_outcome_count() >= self.config.undecided_outcomes_max {
+            self.topics.set_all_wait_causes(WaitCause::TooManyUndecidedOutcomes);
             return Ok(false);
         }
         self.delivery.poll_number += 1;
@@ -139,7 +139,9 @@ impl Dispatcher {
         // one gives up may again go to retries.
         for (priority, lane) in HIGH_AND_NORMAL_RETRY_LANES.into_iter().enumerate().rev() {
             let namespace = &mut self.round_robin_by_namespace[namespace_index];
-            if namespace.retry_debts[priority].is_due() && namespace.can_deliver(lane, &self.topics, &self.sessions) {
+            if namespace.retry_debts[priority].owes_delivery()
+                && namespace.can_deliver(lane, &self.topics, &self.sessions)
+            {
                 let rows_owed = (max - yielded).min(namespace.retry_debts[priority].take_owed_deliveries() as usize);
                 yielded += self.deliver_priorities(now, namespace_index, priority + 1, rows_owed, source, actions)?;
             }

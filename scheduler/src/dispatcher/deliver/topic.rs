@@ -10,7 +10,7 @@ use std::collections::BinaryHeap;
 
 use super::{TopicVisit, earlier};
 use crate::command::{CommandKind, SkipLate};
-use crate::dispatcher::lanes::{DeliveryEffect, LaneState};
+use crate::dispatcher::lanes::{DeliverySideEffect, LaneState};
 use crate::dispatcher::leases::{Lease, LeasePhase, Leases, SuspectPlan};
 use crate::dispatcher::priority::retry_debt_of;
 use crate::dispatcher::types::{Action, Config, Delivery, FiredRow, SessionId, WaitCause};
@@ -29,7 +29,7 @@ struct VisitLimits {
     rate_tokens: usize,
     /// The rate at which the token bucket for deliveries fills, in thousandths per second, if `rate_tokens` comes from
     /// it.
-    rate: Option<u64>,
+    rate_milli: Option<u64>,
     /// The smallest of these numbers and the visit's own maximum.
     rows_max: usize,
 }
@@ -70,13 +70,13 @@ impl Dispatcher {
         let Some(progress) = progress else { return Ok(0) };
         for (generation, command) in progress.skip_commands {
             // `None`: no caller waits for the result.
-            self.proposals.propose_unmerged_outcome(CommandKind::SkipLate(command), self.leases.get(generation), None);
+            self.proposals.propose_single_command(CommandKind::SkipLate(command), self.leases.get(generation), None);
         }
         for generation in progress.suspects {
             self.snooze_suspect(visit.now, generation);
         }
         for session in progress.stalled_sessions {
-            self.mark_stalled(session);
+            self.mark_stalled_and_move_shards(session);
         }
         progress.read_error.map_or(Ok(progress.rows_taken), Err)
     }
@@ -95,7 +95,7 @@ impl Dispatcher {
         }
         if topic.info.settings.paused {
             for &lane_index in visit.lane_indexes {
-                topic.update_wait_cause(lane_index, WaitCause::Paused);
+                topic.set_or_clear_wait_cause(lane_index, WaitCause::Paused);
             }
             return None;
         }
@@ -107,8 +107,11 @@ impl Dispatcher {
         // Work from the previous term counts against a concurrency limit, and is known only after the grace period. So
         // a topic with such a limit waits with all its rows.
         let has_concurrency_limit = limits.concurrency != usize::MAX;
-        let hold_back_before =
-            (now < self.grace_end).then_some(if has_concurrency_limit { u64::MAX } else { self.term.first_index });
+        let defer_fired_before_index = (now < self.failover_grace_end).then_some(if has_concurrency_limit {
+            u64::MAX
+        } else {
+            self.term.first_index
+        });
         let mut heads = QueueHeads::new();
         while progress.rows_taken < limits.rows_max
             && progress.read_error.is_none()
@@ -120,17 +123,17 @@ impl Dispatcher {
             for (member, _) in progress.free_credits.iter().enumerate().filter(|&(_, &credit)| credit > 0) {
                 for &lane in visit.lane_indexes {
                     progress.waits_for_grace |=
-                        push_head(&mut heads, &topic.lanes[lane], lane, member, hold_back_before);
+                        push_head(&mut heads, &topic.lanes[lane], lane, member, defer_fired_before_index);
                 }
             }
             self.delivery.waits_for_grace |= progress.waits_for_grace;
             if heads.is_empty() && !has_read {
-                if now < self.grace_end
+                if now < self.failover_grace_end
                     || !topic.move_work_to_idle_members(
                         visit.lane_indexes,
                         &progress.free_credits,
                         now,
-                        self.config.stall_timeout,
+                        self.config.wait_before_moving_shards,
                     )
                 {
                     break;
@@ -147,7 +150,7 @@ impl Dispatcher {
                     .dispatch_first_ready_row(topic, (member, lane_index), visit.now, &mut progress, actions)
                     .is_some()
                 {
-                    push_head(&mut heads, &topic.lanes[lane_index], lane_index, member, hold_back_before);
+                    push_head(&mut heads, &topic.lanes[lane_index], lane_index, member, defer_fired_before_index);
                 }
             }
             heads.clear();
@@ -163,7 +166,8 @@ impl Dispatcher {
         for &lane_index in visit.lane_indexes {
             let lane = &mut topic.lanes[lane_index];
             // Rows with a concurrency key that fired before this term wait for a grace period of their own.
-            lane.defers_before_index = self.concurrency_key_grace_end.map_or(0, |_| self.term.first_index);
+            lane.defers_concurrency_keys_before_index =
+                self.concurrency_key_grace_end.map_or(0, |_| self.term.first_index);
             let shards = &topic.shards;
             let leases = &self.leases;
             let bytes_before = lane.ready_bytes;
@@ -189,7 +193,7 @@ impl Dispatcher {
                 ) {
                     Ok(true) => {}
                     // Nothing was read. If that was for lack of space, make room and try again.
-                    Ok(false) if lane.is_lookahead_full(&self.config) && lane.trim_hottest_shard(free_credits) => {}
+                    Ok(false) if lane.is_lookahead_full(&self.config) && lane.try_trim_hottest_shard(free_credits) => {}
                     Ok(false) => break,
                     // Rows that are already ready are still dispatched.
                     Err(error) => {
@@ -218,16 +222,17 @@ impl Dispatcher {
             return None;
         }
         let row = topic.lanes[lane_index].pop_ready_row(member)?;
-        self.total_ready_bytes -= row.value.len();
+        self.total_ready_bytes -= row.encoded_trigger.len();
         let session = topic.shards.members()[member].session;
-        if topic.plan_suspect(now, &row) == Some(SuspectPlan::Snooze)
+        if topic.plan_for_crash_suspect(now, &row) == Some(SuspectPlan::Snooze)
             && self.sessions.get(session).is_some_and(|state| state.accepts_offers)
         {
             let lane = &mut topic.lanes[lane_index];
-            let token = self.leases.next_token(&self.term);
+            let token = self.leases.next_fencing_token(&self.term);
             lane.mark_leased(row.position);
             // A lease with an empty executor name keeps the row from being dispatched until it is snoozed.
-            self.leases.insert(Lease { token, ..Lease::new(row.location(lane.id), row.id.clone(), "".into()) });
+            self.leases
+                .insert(Lease { token, ..Lease::without_session(row.location(lane.id), row.id.clone(), "".into()) });
             progress.suspects.push(row.position.generation);
             return Some(());
         }
@@ -236,30 +241,38 @@ impl Dispatcher {
         if let Some(debt) =
             retry_debt_of(&mut self.round_robin_by_namespace[topic.namespace_index].retry_debts, lane_index)
         {
-            debt.add(1);
+            debt.record_retries(1);
         }
         let lane = &topic.lanes[lane_index];
         let delivery_time = now.time.max(self.watermark);
-        let overdue = delivery_time.since(row.position.due);
+        let overdue = delivery_time.saturating_since(row.position.due);
         // A row that was snoozed, or taken back from its executor, keeps its attempt number.
         let is_first_attempt = row.attempt == 1 && !lane.id.class().is_retry();
         let is_late = is_first_attempt && self.lateness.is_late(overdue);
-        let was_already_late = |before: Timestamp| self.lateness.is_late(before.since(row.position.due));
+        let was_already_late = |before: Timestamp| self.lateness.is_late(before.saturating_since(row.position.due));
         let is_newly_late = is_late && !lane.previous_delivery_time(row.position).is_some_and(was_already_late);
         let late_cause = is_newly_late.then(|| {
-            let mostly_paused = topic.resumed_at.since(row.firing_entry.time) > delivery_time.since(topic.resumed_at);
+            let mostly_paused = topic.resumed_at.saturating_since(row.firing_entry.time)
+                > delivery_time.saturating_since(topic.resumed_at);
             let wait_cause = if mostly_paused { Some(WaitCause::Paused) } else { lane.delivery_wait_cause };
             self.lateness.record_late_delivery(&topic.info, &row, delivery_time, lane.firing_wait_cause, wait_cause)
         });
-        if is_first_attempt && row.exceeds_skip_when_later(overdue) {
+        if is_first_attempt && row.is_too_late_to_deliver(overdue) {
             progress
                 .skip_commands
-                .push((row.position.generation, topic.hold_late_row(&mut self.leases, lane_index, &row)));
+                .push((row.position.generation, topic.withhold_row_to_skip(&mut self.leases, lane_index, &row)));
             return Some(());
         }
         let delivery = self.lease_row(topic, lane_index, row, session, is_late, now)?;
         let delivery = Delivery { late_cause, ..delivery };
-        self.sessions.enqueue(session, delivery, &mut progress.free_credits[member], now.uptime, &self.config, actions)
+        self.sessions.charge_credit_and_enqueue(
+            session,
+            delivery,
+            &mut progress.free_credits[member],
+            now.uptime,
+            &self.config,
+            actions,
+        )
     }
 
     /// Leases a row to an executor, and returns its delivery. Returns `None` if the session is closed.
@@ -272,7 +285,7 @@ impl Dispatcher {
         is_late: bool,
         now: Now,
     ) -> Option<Delivery> {
-        let token = self.leases.next_token(&self.term);
+        let token = self.leases.next_fencing_token(&self.term);
         let lease_duration = topic.lease_duration();
         let wait_cause = topic.lanes[lane_index].delivery_wait_cause.or(topic.lanes[lane_index].firing_wait_cause);
         let deadline = now.uptime.after(lease_duration).after(self.config.lease_slack);
@@ -288,10 +301,10 @@ impl Dispatcher {
             started_at: now.uptime,
             deadline,
             phase: LeasePhase::Working,
-            is_late,
-            ..Lease::new(row.location(topic.lanes[lane_index].id), row.id.clone(), state.executor.clone())
+            was_counted_as_late: is_late,
+            ..Lease::without_session(row.location(topic.lanes[lane_index].id), row.id.clone(), state.executor.clone())
         };
-        let suspect_plan = topic.plan_suspect(now, &row).filter(|_| is_offer);
+        let suspect_plan = topic.plan_for_crash_suspect(now, &row).filter(|_| is_offer);
         if let Some(SuspectPlan::OfferUntil(claim_by)) = suspect_plan {
             new_lease.claim_deadline = claim_by;
         }
@@ -301,11 +314,13 @@ impl Dispatcher {
         let lane = &topic.lanes[lane_index];
         // An earlier leader may have dispatched a row that existed before this term. A retry keeps its old generation,
         // so only the fencing token in an executor's report can show that.
-        let is_inherited = !lane.id.class().is_retry() && row.position.generation.log_index() < self.term.first_index;
-        let is_certainly_first = lane.is_first_delivery(row.position) && !is_inherited;
+        let predates_this_term =
+            !lane.id.class().is_retry() && row.position.generation.log_index() < self.term.first_index;
+        let is_certainly_first = lane.is_first_attempt_never_taken_back(row.position) && !predates_this_term;
         // A delivery is *in doubt* if an earlier delivery of the row, in this lane, may have had an effect.
-        let in_doubt_from_this_term = lane.effect_of_taken_back(row.position) == Some(DeliveryEffect::PossibleEffect);
-        let in_doubt = is_inherited || in_doubt_from_this_term;
+        let in_doubt_from_this_term =
+            lane.effect_of_taken_back_delivery(row.position) == Some(DeliverySideEffect::PossibleEffect);
+        let in_doubt = predates_this_term || in_doubt_from_this_term;
         let delivered_before = lane.previous_delivery_time(row.position);
         Some(Delivery {
             topic: topic.info.clone(),
@@ -347,9 +362,9 @@ impl Dispatcher {
             topic.exhausted_in_poll[visit.priority] = self.delivery.poll_number;
         }
         if let Some(limit_share) = &mut topic.limit_share {
-            limit_share.has_delivered |= taken > 0;
+            limit_share.has_delivered_since_grant |= taken > 0;
         }
-        if let Some(rate) = limits.rate {
+        if let Some(rate) = limits.rate_milli {
             topic.delivery_bucket.take(taken as u64);
             if taken == limits.rate_tokens && has_backlog(topic, visit) {
                 self.delivery.wake_at = earlier(self.delivery.wake_at, Some(topic.delivery_bucket.next_token_at(rate)));
@@ -363,14 +378,14 @@ impl Dispatcher {
             () => WaitCause::NoCredit,
         };
         for &lane_index in visit.lane_indexes {
-            topic.update_wait_cause(lane_index, cause);
+            topic.set_or_clear_wait_cause(lane_index, cause);
         }
         if taken < limits.rows_max {
             let VisitProgress { free_credits, stalled_sessions: stalled, .. } = progress;
             // Wake up when the next executor has been without credit for so long that its work may move.
             self.delivery.wake_at = earlier(
                 self.delivery.wake_at,
-                topic.track_overloaded_members(free_credits, now, self.config.stall_timeout),
+                topic.track_overloaded_members(free_credits, now, self.config.wait_before_moving_shards),
             );
             for &lane_index in visit.lane_indexes {
                 let next =
@@ -384,8 +399,8 @@ impl Dispatcher {
 impl TopicState {
     /// Gives a row that is too late a lease without an executor, so that no further read queues it again. Returns the
     /// command that skips it.
-    fn hold_late_row(&mut self, leases: &mut Leases, lane_index: usize, row: &FiredRow) -> SkipLate {
-        let lease = Lease::new(row.location(self.lanes[lane_index].id), row.id.clone(), "".into());
+    fn withhold_row_to_skip(&mut self, leases: &mut Leases, lane_index: usize, row: &FiredRow) -> SkipLate {
+        let lease = Lease::without_session(row.location(self.lanes[lane_index].id), row.id.clone(), "".into());
         self.lanes[lane_index].mark_leased(row.position);
         leases.insert(lease);
         let namespace = self.info.namespace.to_string();
@@ -409,7 +424,12 @@ fn visit_limits(topic: &mut TopicState, visit: &TopicVisit<'_>, sessions: &Sessi
         None if is_share_unusable => 0,
         None => usize::MAX,
     };
-    VisitLimits { concurrency, rate_tokens, rate, rows_max: visit.rows_max.min(concurrency).min(rate_tokens) }
+    VisitLimits {
+        concurrency,
+        rate_tokens,
+        rate_milli: rate,
+        rows_max: visit.rows_max.min(concurrency).min(rate_tokens),
+    }
 }
 
 /// Returns whether an executor has credit but no ready rows, while the lane may have unread rows.
@@ -428,13 +448,13 @@ fn push_head(
     lane: &LaneState,
     lane_index: usize,
     member: usize,
-    hold_back_before: Option<u64>,
+    defer_fired_before_index: Option<u64>,
 ) -> bool {
     let Some(row) = lane.first_ready_row(member) else {
         return false;
     };
     // Later rows wait too, because they may belong to the same shard.
-    if hold_back_before.is_some_and(|first_index| row.firing_entry.index < first_index) {
+    if defer_fired_before_index.is_some_and(|first_index| row.firing_entry.index < first_index) {
         return true;
     }
     heads.push(Reverse((row.position, member, lane_index)));
@@ -466,7 +486,7 @@ fn find_stalled_sessions(
         let Some(state) = sessions.get(session) else {
             continue;
         };
-        let at = state.out_of_credit_since.after(config.stall_timeout);
+        let at = state.out_of_credit_since.after(config.wait_before_moving_shards);
         if at <= now {
             stalled.push(session);
         } else {

@@ -31,7 +31,7 @@ pub struct HotShard {
 impl LaneState {
     /// Frees look-ahead space by dropping rows of the largest shard that waits for an executor without credit. Returns
     /// false if no shard is hot.
-    pub fn trim_hottest_shard(&mut self, free_credit_by_member: &[u32]) -> bool {
+    pub fn try_trim_hottest_shard(&mut self, free_credit_by_member: &[u32]) -> bool {
         // For each shard: its number of ready rows, and the index of its executor (member).
         let mut counts = BTreeMap::<u16, (usize, usize)>::new();
         for member in (0..free_credit_by_member.len()).filter(|&member| free_credit_by_member[member] == 0) {
@@ -73,7 +73,7 @@ impl LaneState {
         let mut reads = 0;
         for shard in empty_shards {
             while let Some(hot) = self.hot_shards.get_mut(&shard).filter(|hot| hot.ready_count == 0) {
-                let to = self.read_cursor.previous();
+                let to = self.first_unread_position.previous_possible();
                 if hot.dropped_from > to {
                     // The normal read from the cursor covers the rest of the shard.
                     self.hot_shards.remove(&shard);
@@ -90,8 +90,10 @@ impl LaneState {
                 let bytes_max = (config.lookahead_bytes_max / HOT_FRACTION_DIVISOR).max(1);
                 let scanned =
                     source.read_unended_rows(self.id, hot.dropped_from, to, REFILL_ROWS_MAX, bytes_max, &mut rows)?;
-                hot.dropped_from =
-                    scanned.last_scanned_position.filter(|_| scanned.has_more).map_or(self.read_cursor, Position::next);
+                hot.dropped_from = scanned
+                    .last_scanned_position
+                    .filter(|_| scanned.has_more)
+                    .map_or(self.first_unread_position, Position::next_possible);
                 for row in rows.into_iter().filter(|row| row.shard == shard) {
                     self.enqueue(row, shards, leases);
                 }

@@ -38,7 +38,7 @@ pub(super) const REFILL_ROWS_MAX: usize = 256;
 /// Whether the earlier deliveries of a row that was taken back from its executor may have had a side effect. The safer
 /// case sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum DeliveryEffect {
+pub(super) enum DeliverySideEffect {
     /// Their executors have guaranteed that they had none.
     NoEffect,
     PossibleEffect,
@@ -49,14 +49,14 @@ pub(super) struct LaneState {
     pub id: LaneId,
     pub marks: Marks,
     /// The first position that has not been read.
-    pub read_cursor: Position,
+    pub first_unread_position: Position,
     /// Whether there may be fired rows at or after the cursor.
     pub may_have_unread_rows: bool,
     /// A row before this position may already be ready or held, because the cursor was set back or a lease was adopted.
     duplicate_check_until: Position,
     /// Rows that were dispatched, were taken back, and have not ended. They precede the other rows of their shards, so
     /// their number depends on the executors' credit, and not on the backlog. Each has the time of its last delivery.
-    taken_back: BTreeMap<Position, (DeliveryEffect, Timestamp)>,
+    taken_back: BTreeMap<Position, (DeliverySideEffect, Timestamp)>,
     /// The ready rows of each member of the topic, in order of position.
     queues: Vec<VecDeque<FiredRow>>,
     pub ready_count: usize,
@@ -66,7 +66,7 @@ pub(super) struct LaneState {
     pub hot_shards: BTreeMap<u16, HotShard>,
     /// Rows with a concurrency key are deferred if they fired before this log index, because an earlier leader may have
     /// delivered them. 0 after the grace period, in which executors report such deliveries.
-    pub defers_before_index: u64,
+    pub defers_concurrency_keys_before_index: u64,
     /// The first deferred row of each shard. It and the later rows of its shard were dropped, and will be read again.
     pub first_deferred_by_shard: BTreeMap<u16, Position>,
     /// Rows that were dispatched and have not ended.
@@ -81,13 +81,13 @@ pub(super) struct LaneState {
     /// Number of rows that have ended since the last check of the floor.
     pub ended_since_floor_check: u64,
     /// Ended rows between the floor and this position have been removed, where that was worthwhile.
-    pub cleared_to: Position,
+    pub ended_rows_cleared_to: Position,
     /// Whether a command that deletes ended rows, `RaiseFloor` or `ClearCompleted`, is in flight.
     pub is_row_removal_in_flight: bool,
     /// Whether a `Release` command, which advances the released mark, is in flight.
     pub is_release_in_flight: bool,
     /// Whether there may be due rows after the released mark.
-    pub may_have_unreleased: bool,
+    pub may_have_unreleased_due_rows: bool,
     /// A cached count of released but unread rows: (cursor, released mark, count).
     pub cached_released_unread_count: Option<(Position, Position, u64)>,
     /// A cached count of the due rows from a cursor on: (cursor, count). The partition reports it as demand for its
@@ -103,7 +103,7 @@ pub(super) struct LaneState {
 
 impl LaneState {
     pub fn new(id: LaneId) -> Self {
-        LaneState { id, may_have_unread_rows: true, may_have_unreleased: true, ..LaneState::default() }
+        LaneState { id, may_have_unread_rows: true, may_have_unreleased_due_rows: true, ..LaneState::default() }
     }
 
     /// Returns the last position that may have fired.
@@ -121,23 +121,23 @@ impl LaneState {
         self.marks = marks;
         self.cached_released_unread_count = None;
         self.cached_due_row_count = None;
-        self.read_cursor = self.read_cursor.max(marks.floor);
+        self.first_unread_position = self.first_unread_position.max(marks.floor);
         self.may_have_unread_rows = !(injected_bugs::is_enabled(Bug::ForgetsRetryLane) && self.id.class().is_retry());
-        self.may_have_unreleased = true;
+        self.may_have_unreleased_due_rows = true;
     }
 
     /// Moves the cursor back to `position`. Rows that are already ready or held will not be queued twice.
     pub fn move_cursor_back(&mut self, position: Position) {
-        if position < self.read_cursor {
-            self.duplicate_check_until = self.duplicate_check_until.max(self.read_cursor);
-            self.read_cursor = position;
+        if position < self.first_unread_position {
+            self.duplicate_check_until = self.duplicate_check_until.max(self.first_unread_position);
+            self.first_unread_position = position;
             self.may_have_unread_rows = true;
         }
     }
 
     /// Puts a dispatched row back. The rows that are ready are dropped and read again, so that it keeps its place.
-    pub fn put_back_row(&mut self, position: Position, effect: DeliveryEffect, delivered_at: Timestamp) {
-        let first = self.first_waiting().map_or(position, |first| first.min(position));
+    pub fn put_back_row(&mut self, position: Position, effect: DeliverySideEffect, delivered_at: Timestamp) {
+        let first = self.first_position_awaiting_dispatch().map_or(position, |first| first.min(position));
         self.queues.iter_mut().for_each(VecDeque::clear);
         self.hot_shards.clear();
         self.ready_count = 0;
@@ -145,17 +145,17 @@ impl LaneState {
         self.move_cursor_back(first);
         self.may_have_unread_rows = true;
         self.cached_due_row_count = None;
-        let worst = self.effect_of_taken_back(position).map_or(effect, |earlier| earlier.max(effect));
+        let worst = self.effect_of_taken_back_delivery(position).map_or(effect, |earlier| earlier.max(effect));
         self.taken_back.insert(position, (worst, delivered_at));
     }
 
     /// Returns true only if this term has never dispatched the row at this position, provided that it is not held.
-    pub fn is_first_delivery(&self, position: Position) -> bool {
-        !self.id.class().is_retry() && self.effect_of_taken_back(position).is_none()
+    pub fn is_first_attempt_never_taken_back(&self, position: Position) -> bool {
+        !self.id.class().is_retry() && self.effect_of_taken_back_delivery(position).is_none()
     }
 
     /// Returns `None` if this term has never taken back the row at this position.
-    pub fn effect_of_taken_back(&self, position: Position) -> Option<DeliveryEffect> {
+    pub fn effect_of_taken_back_delivery(&self, position: Position) -> Option<DeliverySideEffect> {
         self.taken_back
             .get(&position)
             .map(|(effect, _)| *effect)
@@ -168,7 +168,7 @@ impl LaneState {
     }
 
     /// Records that a row has ended or left the lane.
-    pub fn record_end(&mut self, position: Position) {
+    pub fn record_ended_row(&mut self, position: Position) {
         self.taken_back.remove(&position);
         self.ended_since_floor_check += 1;
     }
@@ -176,8 +176,8 @@ impl LaneState {
     /// Marks a row as dispatched. If an earlier leader dispatched it, it may lie ahead of the cursor.
     pub fn mark_leased(&mut self, position: Position) {
         self.leased_positions.insert(position);
-        if position >= self.read_cursor {
-            self.duplicate_check_until = self.duplicate_check_until.max(position.next());
+        if position >= self.first_unread_position {
+            self.duplicate_check_until = self.duplicate_check_until.max(position.next_possible());
         }
     }
 
@@ -193,7 +193,7 @@ impl LaneState {
 
     fn uncount_ready(&mut self, row: &FiredRow) {
         self.ready_count -= 1;
-        self.ready_bytes -= row.value.len();
+        self.ready_bytes -= row.encoded_trigger.len();
         if let Some(hot) = self.hot_shards.get_mut(&row.shard) {
             hot.ready_count -= 1;
         }
@@ -208,7 +208,7 @@ impl LaneState {
                 let stays = row.shard != shard || row.position < from;
                 kept_rows += usize::from(row.shard == shard && stays);
                 self.ready_count -= usize::from(!stays);
-                self.ready_bytes -= if stays { 0 } else { row.value.len() };
+                self.ready_bytes -= if stays { 0 } else { row.encoded_trigger.len() };
                 stays
             });
         }
@@ -217,7 +217,7 @@ impl LaneState {
 
     /// Enables the duplicate check for all rows before the cursor, so that they can be read again.
     pub fn enable_duplicate_check_for_reread(&mut self) {
-        self.duplicate_check_until = self.duplicate_check_until.max(self.read_cursor);
+        self.duplicate_check_until = self.duplicate_check_until.max(self.first_unread_position);
     }
 
     /// Makes the lane read its deferred rows again.
@@ -240,29 +240,30 @@ impl LaneState {
                 && let Some(row) = queue.remove(index)
             {
                 self.uncount_ready(&row);
-                return row.value.len();
+                return row.encoded_trigger.len();
             }
         }
         0
     }
 
-    pub fn first_ready(&self) -> Option<Position> {
+    pub fn first_ready_position(&self) -> Option<Position> {
         self.queues.iter().filter_map(|queue| queue.front()).map(|row| row.position).min()
     }
 
     /// Returns the first position before the cursor at which a row may wait for dispatch, whether it is ready,
     /// deferred, or dropped from a hot shard.
-    pub fn first_waiting(&self) -> Option<Position> {
+    pub fn first_position_awaiting_dispatch(&self) -> Option<Position> {
         let dropped =
             self.hot_shards.values().map(|hot| hot.dropped_from).chain(self.first_deferred_by_shard.values().copied());
-        dropped.chain(self.first_ready()).min()
+        dropped.chain(self.first_ready_position()).min()
     }
 
     /// Returns a position before which every row has ended.
     pub fn end_of_ended_prefix(&self, watermark: Timestamp) -> Position {
-        let waiting = self.leased_positions.first().copied().into_iter().chain(self.first_waiting()).min();
+        let waiting =
+            self.leased_positions.first().copied().into_iter().chain(self.first_position_awaiting_dispatch()).min();
         let waiting = waiting.filter(|_| !injected_bugs::is_enabled(Bug::RaisesFloorTooFar));
-        let position = waiting.map_or(self.read_cursor, |waiting| waiting.min(self.read_cursor));
+        let position = waiting.map_or(self.first_unread_position, |waiting| waiting.min(self.first_unread_position));
         match self.id.class() {
             // A retry keeps its old generation, so one inserted later in this millisecond may sort before rows that
             // were already read.
@@ -338,20 +339,21 @@ impl LaneState {
             bytes_max = bytes_max.max(1);
         }
         let to = self.last_fired_position(watermark);
-        if self.read_cursor > to {
+        if self.first_unread_position > to {
             self.may_have_unread_rows = false;
         }
         if !self.may_have_unread_rows || rows_max == 0 || bytes_max == 0 {
             return Ok(false);
         }
         let mut rows = Vec::with_capacity(rows_max);
-        let scanned = source.read_unended_rows(self.id, self.read_cursor, to, rows_max, bytes_max, &mut rows)?;
+        let scanned =
+            source.read_unended_rows(self.id, self.first_unread_position, to, rows_max, bytes_max, &mut rows)?;
         self.may_have_unread_rows = scanned.has_more && scanned.last_scanned_position.is_some();
         if let Some(last) = scanned.last_scanned_position {
-            self.read_cursor = self.read_cursor.max(last.next());
+            self.first_unread_position = self.first_unread_position.max(last.next_possible());
         }
         if !self.may_have_unread_rows {
-            self.cached_released_unread_count = Some((self.read_cursor, to, 0));
+            self.cached_released_unread_count = Some((self.first_unread_position, to, 0));
         }
         for row in rows {
             self.enqueue(row, shards, leases);
@@ -375,7 +377,7 @@ impl LaneState {
         if self.first_deferred_by_shard.get(&row.shard).is_some_and(|first| *first <= row.position) {
             return;
         }
-        if row.has_concurrency_key && row.firing_entry.index < self.defers_before_index {
+        if row.has_concurrency_key && row.firing_entry.index < self.defers_concurrency_keys_before_index {
             self.first_deferred_by_shard.insert(row.shard, row.position);
             return;
         }
@@ -383,7 +385,7 @@ impl LaneState {
             return;
         };
         let shard = row.shard;
-        let bytes = row.value.len();
+        let bytes = row.encoded_trigger.len();
         if queue.back().is_none_or(|last| last.position < row.position) {
             queue.push_back(row);
         } else {

@@ -15,7 +15,7 @@ pub(super) use suspects::SuspectPlan;
 pub(super) use table::{Lease, LeasePhase, Leases};
 
 use super::Dispatcher;
-use super::lanes::DeliveryEffect;
+use super::lanes::DeliverySideEffect;
 use super::types::{ExecutorLeaseRef, ExtendResult};
 use crate::command::{CommandKind, Retry};
 use crate::lane::{Generation, LaneId, Position};
@@ -84,11 +84,17 @@ impl Dispatcher {
     /// Returns when a lease that is granted now expires, for work that started at `started_at`. It lasts at least
     /// `duration_sent_to_executor`, because an executor does not learn that its topic's lease duration was lowered. A
     /// small margin is added, because the executor counts the lease from the time at which it receives it.
-    pub(super) fn lease_deadline(&self, now: Now, lane: LaneId, started: Uptime, stated_duration: Delay) -> Uptime {
+    pub(super) fn lease_deadline(
+        &self,
+        now: Now,
+        lane: LaneId,
+        started_at: Uptime,
+        duration_sent_to_executor: Delay,
+    ) -> Uptime {
         let lease = self.topics.get(&lane.topic()).map_or(Delay::ZERO, |topic| topic.lease_duration());
         now.uptime
-            .after(lease.max(stated_duration))
-            .min(self.topics.max_run_deadline(lane, started))
+            .after(lease.max(duration_sent_to_executor))
+            .min(self.topics.max_run_deadline(lane, started_at))
             .after(self.config.lease_slack)
     }
 
@@ -127,7 +133,7 @@ impl Dispatcher {
             // An executor that lets leases expire and has no credit is probably gone, so its shards move until it
             // responds again. One that still has credit keeps its shards, because it would get them back at once.
             if let Some(session) = session.filter(|&session| self.sessions.free_credit(session) == 0) {
-                self.mark_stalled(session);
+                self.mark_stalled_and_move_shards(session);
             }
         }
     }
@@ -135,7 +141,7 @@ impl Dispatcher {
     /// Proposes a failed attempt for work in flight whose outcome will never be reported. An offer is taken back.
     pub(super) fn fail_lost_attempt(&mut self, now: Now, generation: Generation, loss: LeaseLoss) {
         if self.leases.get(generation).is_some_and(|held| held.is_offer) {
-            return self.take_back_for_redelivery(now, generation, DeliveryEffect::PossibleEffect);
+            return self.take_back_for_redelivery(now, generation, DeliverySideEffect::PossibleEffect);
         }
         self.mark_outcome_known(now, generation);
         let Some(held) = self.leases.get(generation) else {
@@ -144,7 +150,7 @@ impl Dispatcher {
         let report = self.topics.delivery_ref_for(held);
         let session = held.session;
         self.record_attempt_run_time(now, held.lane, held.token, held.started_at);
-        self.leases.count_unreported_attempt();
+        self.leases.record_lost_lease();
         self.lateness.count_lost_lease(&report.namespace);
         if let Some(session) = self.sessions.get_mut(session) {
             session.lost_lease_count += 1;
@@ -159,7 +165,7 @@ impl Dispatcher {
         let lease_expired = loss != LeaseLoss::ExceededMaxRunTime;
         let retry = Retry { delivery: Some(report), error: error.to_owned(), lease_expired, ..Retry::default() };
         // `None`: no executor waits for the result of this command.
-        self.proposals.propose_unmerged_outcome(CommandKind::Retry(retry), self.leases.get(generation), None);
+        self.proposals.propose_single_command(CommandKind::Retry(retry), self.leases.get(generation), None);
     }
 
     /// Marks the outcome of a delivery as known. It no longer counts against the limits of its executor and topic.

@@ -35,7 +35,7 @@ pub enum SuspectPlan {
 impl TopicState {
     /// Decides what happens to a suspect. Returns `None` if the row is no suspect, or the topic has no concurrency
     /// limit.
-    pub(in crate::dispatcher) fn plan_suspect(&self, now: Now, row: &FiredRow) -> Option<SuspectPlan> {
+    pub(in crate::dispatcher) fn plan_for_crash_suspect(&self, now: Now, row: &FiredRow) -> Option<SuspectPlan> {
         if !row.runs_alone(&self.info) || self.free_concurrency_slots().is_none() {
             return None;
         }
@@ -45,7 +45,7 @@ impl TopicState {
         if now.time.max(row.position.due) < self.snoozes_suspects_until {
             return Some(SuspectPlan::Snooze);
         }
-        let overdue_ms = now.time.since(row.position.due).as_millis();
+        let overdue_ms = now.time.saturating_since(row.position.due).as_millis();
         let wait_ms = CLAIM_WAIT_MS.saturating_sub(overdue_ms).max(CLAIM_WAIT_MIN_MS);
         Some(SuspectPlan::OfferUntil(now.uptime.after(Delay::from_millis(wait_ms))))
     }
@@ -71,6 +71,6 @@ impl Dispatcher {
         // From here on, the delivery no longer counts against the limits of its executor and topic.
         self.mark_outcome_known(now, generation);
         // `None`: no caller waits for the result.
-        self.proposals.propose_unmerged_outcome(CommandKind::Retry(snooze), self.leases.get(generation), None);
+        self.proposals.propose_single_command(CommandKind::Retry(snooze), self.leases.get(generation), None);
     }
 }

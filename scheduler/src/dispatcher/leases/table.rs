@@ -50,14 +50,14 @@ pub struct Lease {
     pub deadline: Uptime,
     pub phase: LeasePhase,
     /// Whether this was a late first delivery, and has been counted as late.
-    pub is_late: bool,
+    pub was_counted_as_late: bool,
     /// The progress that the executor last reported.
     pub progress: Option<Arc<WorkProgress>>,
 }
 
 impl Lease {
     /// Returns a lease without a session or a deadline. It only keeps the row from being dispatched.
-    pub fn new(row: RowLocation, id: Arc<str>, executor: Arc<str>) -> Lease {
+    pub fn without_session(row: RowLocation, id: Arc<str>, executor: Arc<str>) -> Lease {
         let RowLocation { lane, position, shard, attempt, firing_entry: fired, .. } = row;
         Lease {
             lane,
@@ -78,7 +78,7 @@ impl Lease {
             started_at: Uptime::MAX,
             deadline: Uptime::MAX,
             phase: LeasePhase::AwaitingLogDecision,
-            is_late: false,
+            was_counted_as_late: false,
             progress: None,
         }
     }
@@ -106,11 +106,11 @@ pub struct Leases {
     deadlines: BinaryHeap<Reverse<(Uptime, Generation)>>,
     /// The counter of the latest fencing token.
     token_counter: u64,
-    unreported_attempt_count: u64,
+    lost_lease_count: u64,
 }
 
 impl Leases {
-    pub fn next_token(&mut self, term: &TermStart) -> FencingToken {
+    pub fn next_fencing_token(&mut self, term: &TermStart) -> FencingToken {
         self.token_counter += 1;
         FencingToken { epoch: term.epoch, term: term.term, counter: self.token_counter }
     }
@@ -122,12 +122,12 @@ impl Leases {
 
     /// Returns the number of attempts in this term that failed because their lease was lost before the executor
     /// reported an outcome.
-    pub fn unreported_attempt_count(&self) -> u64 {
-        self.unreported_attempt_count
+    pub fn lost_lease_count(&self) -> u64 {
+        self.lost_lease_count
     }
 
-    pub fn count_unreported_attempt(&mut self) {
-        self.unreported_attempt_count += 1;
+    pub fn record_lost_lease(&mut self) {
+        self.lost_lease_count += 1;
     }
 
     pub fn get(&self, generation: Generation) -> Option<&Lease> {
@@ -286,7 +286,7 @@ mod tests {
             started_at: Uptime::default(),
             deadline: Uptime::from_millis(deadline),
             phase: LeasePhase::Working,
-            is_late: false,
+            was_counted_as_late: false,
             progress: None,
         }
     }

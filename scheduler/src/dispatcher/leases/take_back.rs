@@ -3,7 +3,7 @@
 //! A connection that seems to have lost a delivery may still have carried it. So the next delivery states that an
 //! earlier one may have had an effect, unless the holder of the lease has guaranteed that it had none.
 
-use super::{DeliveryEffect, Dispatcher, Lease};
+use super::{DeliverySideEffect, Dispatcher, Lease};
 use crate::dispatcher::types::{SessionId, WaitCause};
 use crate::lane::Generation;
 use crate::time::{Now, Timestamp};
@@ -13,7 +13,7 @@ impl Dispatcher {
     pub fn abandon_poll(&mut self, now: Now, session: SessionId) {
         self.close_session(session);
         for generation in self.leases.generations_where(|held| held.is_awaiting_outcome() && held.session == session) {
-            self.take_back_for_redelivery(now, generation, DeliveryEffect::PossibleEffect);
+            self.take_back_for_redelivery(now, generation, DeliverySideEffect::PossibleEffect);
         }
     }
 
@@ -31,8 +31,8 @@ impl Dispatcher {
         }
         // The node that served such a poll may hang with its session open, which would get the work again.
         let lost_sessions = self.sessions.iter().filter(|(_, session)| {
-            let is_own = *session.executor == *executor && *session.namespace == *namespace;
-            is_own
+            let is_same_executor = *session.executor == *executor && *session.namespace == *namespace;
+            is_same_executor
                 && session.is_poll
                 && session.process_or_poll_id != 0
                 && poll_ids.contains(&session.process_or_poll_id)
@@ -46,10 +46,10 @@ impl Dispatcher {
                 && held.process_or_poll_id != 0
                 && poll_ids.contains(&held.process_or_poll_id)
                 && *held.executor == *executor
-                && self.topics.namespace_of(held.lane).is_some_and(|own| **own == *namespace)
+                && self.topics.namespace_of(held.lane).is_some_and(|lane_namespace| **lane_namespace == *namespace)
         });
         for generation in lost_leases {
-            self.take_back_for_redelivery(now, generation, DeliveryEffect::PossibleEffect);
+            self.take_back_for_redelivery(now, generation, DeliverySideEffect::PossibleEffect);
         }
     }
 
@@ -58,7 +58,7 @@ impl Dispatcher {
         &mut self,
         now: Now,
         generation: Generation,
-        effect: DeliveryEffect,
+        effect: DeliverySideEffect,
     ) {
         let Some(&Lease { lane: lane_id, position, started_at: started, .. }) = self.leases.get(generation) else {
             return;
@@ -68,7 +68,7 @@ impl Dispatcher {
             // `put_back_row` drops the lane's ready rows: those that are in memory and wait for an executor.
             self.total_ready_bytes -= lane.ready_bytes;
             // Converts the lease's start from the monotonic clock to a timestamp.
-            let delivered_ms = now.time.as_millis().saturating_sub(now.uptime.since(started).as_millis());
+            let delivered_ms = now.time.as_millis().saturating_sub(now.uptime.saturating_since(started).as_millis());
             lane.put_back_row(position, effect, Timestamp::from_millis(delivered_ms));
             // The delay of the next delivery is attributed to busy executors.
             lane.delivery_wait_cause = Some(WaitCause::NoCredit);

@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub(super) use table::{Session, Sessions};
 
 use super::Dispatcher;
-use super::lanes::DeliveryEffect;
+use super::lanes::DeliverySideEffect;
 use super::leases::{Lease, LeaseLoss, LeasePhase, Leases};
 use super::types::{ExecutorLeaseRef, Hello, RowLocation, RowSource, SessionId, TermStart, WaitCause, Welcome};
 use crate::lane::{Generation, TopicId};
@@ -51,7 +51,7 @@ impl Dispatcher {
         topic_names.dedup();
         let topic = |name: &Arc<str>| Some(self.topics.find_by_name(&hello.namespace, name)?.info.id);
         let session = Session {
-            topics: topic_names.iter().filter_map(topic).collect(),
+            existing_topic_ids: topic_names.iter().filter_map(topic).collect(),
             topic_names,
             executor: hello.executor,
             namespace: hello.namespace,
@@ -93,7 +93,7 @@ impl Dispatcher {
             }
         }
         // A lost poll is one whose response never reached the executor.
-        self.take_back_lost_polls(now, &namespace, &executor, &hello.lost_polls);
+        self.take_back_lost_polls(now, &namespace, &executor, &hello.lost_poll_ids);
         if !hello.is_poll {
             self.shares.record_all_leases_listed(&mut self.topics, &namespace, &executor);
             self.end_unadopted_leases(now, id, &namespace, &executor, hello.process_or_poll_id, &listed);
@@ -119,7 +119,7 @@ impl Dispatcher {
             let is_in_namespace = |held: &Lease| self.topics.namespace_of(held.lane) == Some(namespace);
             let Some(held) = self.leases.get(generation).filter(|held| is_in_namespace(held)) else { continue };
             if instance != 0 && held.process_or_poll_id == instance && !listed.contains(&generation) {
-                self.take_back_for_redelivery(now, generation, DeliveryEffect::PossibleEffect);
+                self.take_back_for_redelivery(now, generation, DeliverySideEffect::PossibleEffect);
             } else if !held.is_displaced {
                 self.fail_lost_attempt(now, generation, LeaseLoss::ExecutorRestarted);
             }
@@ -150,7 +150,7 @@ impl Dispatcher {
         executor: &Arc<str>,
         is_poll: bool,
         lease: &ExecutorLeaseRef,
-        located: Option<RowLocation>,
+        inherited_row: Option<RowLocation>,
     ) -> bool {
         let row = match self.leases.get(lease.generation) {
             // If two executors claim the same row, the latest token wins.
@@ -165,7 +165,7 @@ impl Dispatcher {
                 let Lease { lane, position, shard, attempt, firing_entry: fired, .. } = *held;
                 RowLocation { lane, position, shard, attempt, last_ended_lease_token: None, firing_entry: fired }
             }
-            None => match located {
+            None => match inherited_row {
                 Some(row)
                     if row.attempt == lease.attempt
                         && row.position.generation == lease.generation
@@ -187,15 +187,15 @@ impl Dispatcher {
         let longest = topic.map_or(Delay::ZERO, |topic| {
             topic.lease_duration().max(topic.lease_duration_history.longest_former_lease_for(position.due))
         });
-        let (started, length) =
+        let (started, lease_duration) =
             known_lease.map_or((now.uptime, longest), |held| (held.started_at, held.duration_sent_to_executor));
         let lists_offers = is_poll && self.sessions.get(session).is_some_and(|session| session.accepts_offers);
-        let working = self.leases.find_in_flight(lease, &self.topics);
-        let is_offer = working.map_or(lists_offers, |held| held.is_offer);
-        let claim_deadline = working.map_or(Uptime::MAX, |held| held.claim_deadline);
-        let progress = lease.progress.clone().or_else(|| working?.progress.clone());
+        let in_flight_lease = self.leases.find_in_flight(lease, &self.topics);
+        let is_offer = in_flight_lease.map_or(lists_offers, |held| held.is_offer);
+        let claim_deadline = in_flight_lease.map_or(Uptime::MAX, |held| held.claim_deadline);
+        let progress = lease.progress.clone().or_else(|| in_flight_lease?.progress.clone());
         self.remove_lease(now, lease.generation);
-        let deadline = self.lease_deadline(now, lane, started, length);
+        let deadline = self.lease_deadline(now, lane, started, lease_duration);
         if self.topics.lane(lane).is_none() {
             return false;
         }
@@ -216,12 +216,12 @@ impl Dispatcher {
             process_or_poll_id: instance,
             is_offer,
             claim_deadline,
-            duration_sent_to_executor: length,
+            duration_sent_to_executor: lease_duration,
             started_at: started,
             deadline,
             phase: LeasePhase::Working,
             progress,
-            ..Lease::new(row, lease.id.clone(), executor.clone())
+            ..Lease::without_session(row, lease.id.clone(), executor.clone())
         };
         topic.add_to_in_flight(&held);
         self.leases.insert(held);
@@ -240,10 +240,10 @@ impl Dispatcher {
     }
 
     /// Raises a session's limit of deliveries in flight to `in_flight_max`, and takes back unused credit.
-    pub fn resize_session(&mut self, session: SessionId, in_flight_max: u32, withdrawn: u32) {
+    pub fn resize_session(&mut self, session: SessionId, in_flight_max: u32, withdrawn_credit: u32) {
         if let Some(session) = self.sessions.get_mut(session) {
             session.in_flight_max = session.in_flight_max.max(in_flight_max);
-            session.credit = session.credit.saturating_sub(withdrawn);
+            session.credit = session.credit.saturating_sub(withdrawn_credit);
         }
     }
 
@@ -262,7 +262,7 @@ impl Dispatcher {
         let Some(closed) = self.sessions.remove(session) else {
             return;
         };
-        for topic in closed.topics {
+        for topic in closed.existing_topic_ids {
             self.reassign_shards(topic);
         }
     }
@@ -282,7 +282,7 @@ impl Dispatcher {
     }
 
     /// Moves the shards of a session that accepts no deliveries to the other sessions.
-    pub(super) fn mark_stalled(&mut self, session: SessionId) {
+    pub(super) fn mark_stalled_and_move_shards(&mut self, session: SessionId) {
         if let Some(state) = self.sessions.get_mut(session)
             && !std::mem::replace(&mut state.stalled, true)
         {
@@ -291,7 +291,7 @@ impl Dispatcher {
     }
 
     pub(super) fn reassign_session_topics(&mut self, session: SessionId) {
-        let topics = self.sessions.get(session).map(|session| session.topics.clone()).unwrap_or_default();
+        let topics = self.sessions.get(session).map(|session| session.existing_topic_ids.clone()).unwrap_or_default();
         for topic in topics {
             self.reassign_shards(topic);
         }
@@ -303,8 +303,10 @@ impl Dispatcher {
             return;
         };
         // The topic's *members* are the sessions that can own its shards.
-        let members =
-            self.sessions.iter().filter(|(_, session)| session.can_own_shards() && session.topics.contains(&id));
+        let members = self
+            .sessions
+            .iter()
+            .filter(|(_, session)| session.can_own_shards() && session.existing_topic_ids.contains(&id));
         topic.shards.redistribute(members.map(|(&session, state)| (session, &*state.executor)));
         for lane in &mut topic.lanes {
             let bytes = lane.ready_bytes;

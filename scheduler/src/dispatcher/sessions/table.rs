@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::dispatcher::types::{Action, Config, Delivery, OutcomeResult, OutcomeSender, OutcomeVerdict, SessionId};
+use crate::dispatcher::types::{Action, Config, Delivery, OutcomeReporterId, OutcomeResult, OutcomeVerdict, SessionId};
 use crate::lane::TopicId;
 use crate::reply::Receipt;
 use crate::time::Uptime;
@@ -19,7 +19,7 @@ pub struct Session {
     pub namespace: Arc<str>,
     pub topic_names: Vec<Arc<str>>,
     /// The subscribed topics that exist.
-    pub topics: Vec<TopicId>,
+    pub existing_topic_ids: Vec<TopicId>,
     pub is_poll: bool,
     pub accepts_offers: bool,
     /// The number of jobs that the executor can run at once, or 0 if that is unknown.
@@ -67,7 +67,7 @@ pub struct Sessions {
     /// Sessions with deliveries in their outbox.
     unflushed: BTreeSet<SessionId>,
     /// Verdicts that wait to be sent, including those for unary calls.
-    unsent_outcome_results: BTreeMap<OutcomeSender, Vec<OutcomeResult>>,
+    unsent_outcome_results: BTreeMap<OutcomeReporterId, Vec<OutcomeResult>>,
     poll_deliveries: u64,
 }
 
@@ -98,7 +98,7 @@ impl Sessions {
 
     /// Removes a session, and drops its unsent verdicts.
     pub fn remove(&mut self, id: SessionId) -> Option<Session> {
-        self.unsent_outcome_results.remove(&OutcomeSender::Session(id));
+        self.unsent_outcome_results.remove(&OutcomeReporterId::Session(id));
         self.by_id.remove(&id)
     }
 
@@ -114,7 +114,7 @@ impl Sessions {
 
     /// Charges a delivery to the session's credit and to `free_credit`, the caller's copy of [`Session::free_credit`].
     /// Then puts it into the outbox, which is sent when full. Returns `None` if the session is closed.
-    pub fn enqueue(
+    pub fn charge_credit_and_enqueue(
         &mut self,
         id: SessionId,
         delivery: Delivery,
@@ -124,7 +124,7 @@ impl Sessions {
         actions: &mut Vec<Action>,
     ) -> Option<()> {
         let session = self.by_id.get_mut(&id)?;
-        let bytes = delivery.row.value.len();
+        let bytes = delivery.row.encoded_trigger.len();
         session.credit -= 1;
         session.in_flight += 1;
         session.delivery_count += 1;
@@ -163,12 +163,12 @@ impl Sessions {
     /// Queues the verdict on the outcome with this sequence number, unless its session is closed.
     pub fn queue_verdict(
         &mut self,
-        to: OutcomeSender,
+        to: OutcomeReporterId,
         sequence: u64,
         verdict: OutcomeVerdict,
         receipt: Option<Receipt>,
     ) {
-        if let OutcomeSender::Session(session) = to
+        if let OutcomeReporterId::Session(session) = to
             && !self.by_id.contains_key(&session)
         {
             return;
@@ -178,7 +178,7 @@ impl Sessions {
 
     pub fn flush_outcome_results(&mut self, actions: &mut Vec<Action>) {
         for (to, results) in std::mem::take(&mut self.unsent_outcome_results) {
-            actions.push(Action::Results { to, results });
+            actions.push(Action::SendVerdicts { to, results });
         }
     }
 }

@@ -57,20 +57,21 @@ fn coarse_state(state: ShareState) -> ShareState {
             + u32::from(usage.wanted > usage.partition_share.granted);
         Usage { wanted, ..usage }
     };
-    ShareState { slots: reduce(state.slots), rate: reduce(state.rate), ..state }
+    ShareState { concurrency_slots: reduce(state.concurrency_slots), rate_units: reduce(state.rate_units), ..state }
 }
 
 impl LaneState {
     /// Returns the number of due rows that wait for delivery, or for the released mark to pass them. It may stop at
     /// `WAITING_MAX`.
-    fn count_waiting(&mut self, watermark: Timestamp, source: &dyn RowSource) -> Result<u32, StoreError> {
+    fn count_due_undelivered(&mut self, watermark: Timestamp, source: &dyn RowSource) -> Result<u32, StoreError> {
         // Ready rows are in memory already. A hot shard, one with very many waiting rows, has only its first rows
         // there, and counts as one more.
         let ready = (self.ready_count + self.hot_shards.len()).min(WAITING_MAX as usize) as u32;
         if ready == WAITING_MAX {
             return Ok(ready);
         }
-        if let Some((_, count)) = self.cached_due_row_count.filter(|(cursor, _)| *cursor == self.read_cursor) {
+        if let Some((_, count)) = self.cached_due_row_count.filter(|(cursor, _)| *cursor == self.first_unread_position)
+        {
             return Ok(ready + count);
         }
         let id = self.id;
@@ -81,17 +82,18 @@ impl LaneState {
         };
         let fired_to = self.last_fired_position(watermark);
         self.skip_ended(fired_to, source)?;
-        let mut unread_rows = if self.may_have_unread_rows { count(self.read_cursor, fired_to)? } else { 0 };
-        if let Some(released) = self.marks.released.filter(|_| self.may_have_unreleased) {
-            let unreleased = count(released.next().max(self.marks.floor), Position::last_possible_at(watermark))?;
-            self.may_have_unreleased = unreleased > 0;
+        let mut unread_rows = if self.may_have_unread_rows { count(self.first_unread_position, fired_to)? } else { 0 };
+        if let Some(released) = self.marks.released.filter(|_| self.may_have_unreleased_due_rows) {
+            let unreleased =
+                count(released.next_possible().max(self.marks.floor), Position::last_possible_at(watermark))?;
+            self.may_have_unreleased_due_rows = unreleased > 0;
             unread_rows += unreleased;
         }
         if ready + unread_rows == 0 {
             self.delivery_wait_cause = None;
             self.firing_wait_cause = None;
         }
-        self.cached_due_row_count = Some((self.read_cursor, unread_rows));
+        self.cached_due_row_count = Some((self.first_unread_position, unread_rows));
         Ok(ready + unread_rows)
     }
 
@@ -100,14 +102,16 @@ impl LaneState {
         // The first row has rarely ended, so it is read alone.
         let mut rows = Vec::new();
         let mut rows_max = 1;
-        while self.may_have_unread_rows && self.read_cursor <= to {
-            let scanned = source.read_unended_rows(self.id, self.read_cursor, to, rows_max, SCAN_BYTES, &mut rows)?;
+        while self.may_have_unread_rows && self.first_unread_position <= to {
+            let scanned =
+                source.read_unended_rows(self.id, self.first_unread_position, to, rows_max, SCAN_BYTES, &mut rows)?;
             if let Some(row) = rows.first() {
-                self.read_cursor = row.position;
+                self.first_unread_position = row.position;
                 return Ok(());
             }
             rows_max = SCAN_ROWS;
-            self.read_cursor = scanned.last_scanned_position.map_or(self.read_cursor, Position::next);
+            self.first_unread_position =
+                scanned.last_scanned_position.map_or(self.first_unread_position, Position::next_possible);
             self.may_have_unread_rows = scanned.has_more && scanned.last_scanned_position.is_some();
         }
         self.may_have_unread_rows = false;
@@ -117,14 +121,18 @@ impl LaneState {
 
 impl TopicState {
     /// Returns the number of rows that could be delivered if there were no limit, up to `WAITING_MAX`.
-    pub(super) fn count_waiting(&mut self, watermark: Timestamp, source: &dyn RowSource) -> Result<u32, StoreError> {
+    pub(super) fn count_due_undelivered(
+        &mut self,
+        watermark: Timestamp,
+        source: &dyn RowSource,
+    ) -> Result<u32, StoreError> {
         let settings = &self.info.settings;
         if settings.paused || (settings.concurrency_total == 0 && settings.rate_per_second_total == 0) {
             return Ok(0);
         }
         let mut waiting = 0;
         for lane in &mut self.lanes {
-            waiting += lane.count_waiting(watermark, source)?;
+            waiting += lane.count_due_undelivered(watermark, source)?;
         }
         Ok(waiting.min(WAITING_MAX))
     }
@@ -147,7 +155,7 @@ impl TopicState {
             }
         };
         let (assignment, mut slots, rate) = limit_share
-            .stored
+            .committed_share
             .as_ref()
             .map(|share| (share.assignment_id, share.concurrency, share.rate))
             .unwrap_or_default();
@@ -159,15 +167,15 @@ impl TopicState {
         let state = ShareState {
             settings_version: limit_share.settings_version,
             committed_assignment: assignment,
-            slots: usage(settings.concurrency_total, slots, used, waiting),
+            concurrency_slots: usage(settings.concurrency_total, slots, used, waiting),
             // Work without a slot cannot use the rate.
-            rate: usage(
+            rate_units: usage(
                 total_rate_units(settings.rate_per_second_total),
                 rate,
                 tokens_spent,
                 waiting.min(free.unwrap_or(waiting)),
             ),
-            has_delivered_since_grant: limit_share.has_delivered,
+            has_delivered_since_grant: limit_share.has_delivered_since_grant,
             has_executor: now < limit_share.has_executor_until,
         };
         let report_at = limit_share.reporter.update(now, state);

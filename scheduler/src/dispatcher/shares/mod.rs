@@ -34,7 +34,7 @@ use demand::DemandReporter;
 use unknown_leases::UnknownLeases;
 
 /// How long a topic counts as having an executor after its last session or waiting poll.
-pub(super) const EXECUTOR_PRESENT_FOR: Delay = Delay::from_secs(10);
+pub(super) const EXECUTOR_PRESENCE_TTL: Delay = Delay::from_secs(10);
 /// How long after a poll the share keeps `has_unlisted_executors` set. Polling workers are never listed by name.
 const EXPECT_POLLERS_FOR: Delay = Delay::from_secs(600);
 /// The most executors that a share lists.
@@ -46,7 +46,7 @@ pub(super) struct LimitShare {
     /// The version of the topic's settings.
     pub settings_version: u64,
     /// The committed share. Without one, the even share in the settings applies.
-    pub stored: Option<Share>,
+    pub committed_share: Option<Share>,
     /// The share that is being committed.
     proposed: Option<Share>,
     /// The latest assignment, until it is committed.
@@ -54,9 +54,9 @@ pub(super) struct LimitShare {
     pub unknown_leases: UnknownLeases,
     /// The units of rate that the topic's buckets stand for, and their rate in thousandths of a trigger per second.
     pub rate_units: u32,
-    pub rate_milli: u64,
+    pub rate_milli_per_second: u64,
     /// Whether this leader has delivered anything since a grant last rose from zero.
-    pub has_delivered: bool,
+    pub has_delivered_since_grant: bool,
     pub has_executor_until: Uptime,
     expects_pollers_until: Uptime,
     reporter: DemandReporter,
@@ -66,7 +66,7 @@ impl LimitShare {
     /// Returns the part of a limit that holds whether or not the proposal in flight is committed. Returns `None` while
     /// the even share applies.
     fn part_in_force(&self, part: fn(&Share) -> ShareOfLimit) -> Option<ShareOfLimit> {
-        let stored = self.stored.as_ref().map(part);
+        let stored = self.committed_share.as_ref().map(part);
         let Some(proposed) = self.proposed.as_ref().map(part) else { return stored };
         let stored = stored.unwrap_or_default();
         Some(ShareOfLimit {
@@ -80,7 +80,7 @@ impl LimitShare {
         let is_listed = |share: &Share| {
             share.has_unlisted_executors || (!is_poll && share.executors.iter().any(|listed| listed == executor))
         };
-        self.stored.iter().chain(&self.proposed).all(is_listed)
+        self.committed_share.iter().chain(&self.proposed).all(is_listed)
     }
 }
 
@@ -115,13 +115,13 @@ impl TopicState {
     }
 
     /// Returns this partition's part of the rate, or `None` while the even share applies.
-    pub(super) fn rate_share(&self) -> Option<ShareOfLimit> {
+    pub(super) fn assigned_rate_share(&self) -> Option<ShareOfLimit> {
         self.limit_share.as_ref()?.part_in_force(|share| share.rate)
     }
 
     /// Returns whether no tokens may be taken, because the partition has no rate or is about to give some away.
     pub(super) fn is_rate_share_unusable(&self) -> bool {
-        self.rate_share().is_some_and(|part| part.granted == 0 || part.reserved > part.granted)
+        self.assigned_rate_share().is_some_and(|part| part.granted == 0 || part.reserved > part.granted)
     }
 
     /// Returns the tokens in the emptier of the two buckets, or 0 if the partition has no units of rate.
@@ -131,14 +131,14 @@ impl TopicState {
         };
         let rate_tokens = self
             .firing_bucket
-            .refill_and_count_tokens(now, limit_share.rate_milli)
-            .min(self.delivery_bucket.refill_and_count_tokens(now, limit_share.rate_milli));
+            .refill_and_count_tokens(now, limit_share.rate_milli_per_second)
+            .min(self.delivery_bucket.refill_and_count_tokens(now, limit_share.rate_milli_per_second));
         u32::try_from(rate_tokens).unwrap_or(u32::MAX)
     }
 
     /// Returns when both buckets will hold this many tokens.
     pub(super) fn time_when_rate_tokens_reach(&self, rate_tokens: u32) -> Uptime {
-        let rate = self.limit_share.as_ref().map_or(0, |limit_share| limit_share.rate_milli);
+        let rate = self.limit_share.as_ref().map_or(0, |limit_share| limit_share.rate_milli_per_second);
         self.firing_bucket
             .time_when_tokens_available(rate_tokens.into(), rate)
             .max(self.delivery_bucket.time_when_tokens_available(rate_tokens.into(), rate))
@@ -147,20 +147,20 @@ impl TopicState {
     /// Adapts the buckets to the share. Partitions pass units of a topic's rate to each other. The giver removes one
     /// token for each unit and the receiver adds one, so the cluster's total stays the same.
     fn resize_buckets(&mut self, now: Uptime) {
-        let Some(ShareOfLimit { reserved: units, .. }) = self.rate_share() else { return };
+        let Some(ShareOfLimit { reserved: units, .. }) = self.assigned_rate_share() else { return };
         let Some(limit_share) = self.limit_share.as_deref_mut() else { return };
         for bucket in [&mut self.firing_bucket, &mut self.delivery_bucket] {
-            bucket.refill_and_count_tokens(now, limit_share.rate_milli);
+            bucket.refill_and_count_tokens(now, limit_share.rate_milli_per_second);
             if limit_share.rate_units == 0 {
                 bucket.discard_all_tokens();
             }
-            bucket.put_back(units.saturating_sub(limit_share.rate_units).into());
+            bucket.add_tokens(units.saturating_sub(limit_share.rate_units).into());
             bucket.take(limit_share.rate_units.saturating_sub(units).into());
         }
         let total = self.info.settings.rate_per_second_total;
         let milli = (u64::from(total) * 1_000).saturating_mul(units.into());
         limit_share.rate_units = units;
-        limit_share.rate_milli = milli.checked_div(total_rate_units(total).into()).unwrap_or(0);
+        limit_share.rate_milli_per_second = milli.checked_div(total_rate_units(total).into()).unwrap_or(0);
     }
 
     /// Proposes the share that is being committed. The command is idempotent.
@@ -186,7 +186,7 @@ impl TopicState {
         let Some(limit_share) = self.limit_share.as_deref_mut() else { return };
         let members = self.shards.members();
         if !members.is_empty() || self.in_flight > 0 {
-            limit_share.has_executor_until = now.after(EXECUTOR_PRESENT_FOR);
+            limit_share.has_executor_until = now.after(EXECUTOR_PRESENCE_TTL);
         }
         if members.iter().any(|member| sessions.get(member.session).is_some_and(|session| session.is_poll)) {
             limit_share.expects_pollers_until = now.after(EXPECT_POLLERS_FOR);
@@ -221,12 +221,18 @@ impl TopicState {
     }
 
     /// Returns the share to commit next, if it differs from the stored one.
-    fn next_share(&mut self, now: Uptime, has_waiting: bool, sessions: &Sessions, leases: &Leases) -> Option<Share> {
+    fn next_share(
+        &mut self,
+        now: Uptime,
+        has_waiting_triggers: bool,
+        sessions: &Sessions,
+        leases: &Leases,
+    ) -> Option<Share> {
         let rate_tokens = self.available_rate_tokens(now);
         let has_concurrency_limit = self.info.settings.concurrency_total > 0;
         let slots_used = if has_concurrency_limit { self.slots_used() } else { 0 };
         let limit_share = self.limit_share.as_deref_mut().filter(|limit_share| limit_share.proposed.is_none())?;
-        let stored = limit_share.stored.clone().unwrap_or_default();
+        let stored = limit_share.committed_share.clone().unwrap_or_default();
         limit_share.assignment.take_if(|assignment| {
             assignment.id <= stored.assignment_id || assignment.settings_version != limit_share.settings_version
         });
@@ -234,12 +240,12 @@ impl TopicState {
         if let Some(assignment) = &limit_share.assignment {
             share.assignment_id = assignment.id;
             if let Some(grants) = assignment.grants {
-                share.concurrency.granted = grants.slots;
-                share.rate.granted = grants.rate;
+                share.concurrency.granted = grants.concurrency_slots;
+                share.rate.granted = grants.rate_units;
             }
             share.concurrency.reserved = share.concurrency.granted.max(slots_used);
             share.rate.reserved = share.rate.reserved.max(share.rate.granted);
-        } else if limit_share.stored.is_none() {
+        } else if limit_share.committed_share.is_none() {
             return None;
         }
         share.concurrency.reserved = share.concurrency.reserved.min(share.concurrency.granted.max(slots_used));
@@ -247,7 +253,7 @@ impl TopicState {
             share.rate.reserved = share.rate.granted;
         }
         // Executors that come and go while there is no work cause no writes.
-        if share.concurrency.reserved > 0 && (share != stored || has_waiting || slots_used > 0) {
+        if share.concurrency.reserved > 0 && (share != stored || has_waiting_triggers || slots_used > 0) {
             self.list_executors(now, sessions, leases, &mut share);
         }
         (share != stored).then_some(share)
@@ -256,7 +262,7 @@ impl TopicState {
 
 impl Dispatcher {
     /// Sets the stored share of a topic, and the version of its settings. Call it after each [`Self::set_topic`].
-    pub fn set_share(&mut self, now: Now, id: TopicId, version: u64, share: Option<&Share>) {
+    pub fn set_share(&mut self, now: Now, id: TopicId, settings_version: u64, share: Option<&Share>) {
         let Some(topic) = self.topics.get_mut(&id) else { return };
         let settings = &topic.info.settings;
         let is_limited = settings.concurrency_total > 0 || settings.rate_per_second_total > 0;
@@ -268,17 +274,25 @@ impl Dispatcher {
         // A restore combines partitions from different moments, and may copy one share into two partitions. So the
         // grants of a share from another epoch are dropped.
         let share = share.cloned().map(|share| match share {
-            Share { revision, long_leases_until_ms, .. } if share.cluster_epoch != epoch => {
-                Share { cluster_epoch: epoch, revision, long_leases_until_ms, ..Share::default() }
+            Share { revision, old_longer_leases_until_ms: long_leases_until_ms, .. }
+                if share.cluster_epoch != epoch =>
+            {
+                Share {
+                    cluster_epoch: epoch,
+                    revision,
+                    old_longer_leases_until_ms: long_leases_until_ms,
+                    ..Share::default()
+                }
             }
             share => share,
         });
-        let is_first = topic.limit_share.is_none();
+        let is_newly_tracked = topic.limit_share.is_none();
         let lease = topic.lease_duration();
         let limit_share = topic.limit_share.get_or_insert_default();
-        if let Some(share) = share.as_ref().filter(|_| is_first) {
+        if let Some(share) = share.as_ref().filter(|_| is_newly_tracked) {
             // If the topic's lease duration was shortened, an older lease may outlast the current duration.
-            let longest = lease.max(Timestamp::from_millis(share.long_leases_until_ms).since(now.time));
+            let longest =
+                lease.max(Timestamp::from_millis(share.old_longer_leases_until_ms).saturating_since(now.time));
             limit_share.unknown_leases =
                 UnknownLeases::new(share, now.uptime.after(longest).after(self.config.lease_slack));
         }
@@ -288,14 +302,18 @@ impl Dispatcher {
         let granted = |share: &Option<Share>| {
             share.as_ref().map_or([false; 2], |share| [share.concurrency.granted > 0, share.rate.granted > 0])
         };
-        if granted(&limit_share.stored).into_iter().zip(granted(&share)).any(|(before, after)| after && !before) {
-            limit_share.has_delivered = false;
+        if granted(&limit_share.committed_share)
+            .into_iter()
+            .zip(granted(&share))
+            .any(|(before, after)| after && !before)
+        {
+            limit_share.has_delivered_since_grant = false;
         }
         let has_share = share.is_some();
-        limit_share.settings_version = version;
-        limit_share.stored = share;
+        limit_share.settings_version = settings_version;
+        limit_share.committed_share = share;
         topic.resize_buckets(now.uptime);
-        if is_first && has_share {
+        if is_newly_tracked && has_share {
             // The previous leader may have spent the tokens.
             topic.firing_bucket.discard_all_tokens();
             topic.delivery_bucket.discard_all_tokens();
@@ -307,7 +325,7 @@ impl Dispatcher {
         let topic =
             self.topics.find_by_name_mut(&assignment.namespace.as_str().into(), &assignment.topic.as_str().into());
         let Some(limit_share) = topic.and_then(|topic| topic.limit_share.as_deref_mut()) else { return };
-        let is_new = limit_share.stored.as_ref().is_none_or(|share| assignment.id > share.assignment_id)
+        let is_new = limit_share.committed_share.as_ref().is_none_or(|share| assignment.id > share.assignment_id)
             && limit_share.assignment.as_ref().is_none_or(|known| assignment.id > known.id);
         if is_new && assignment.settings_version == limit_share.settings_version {
             limit_share.assignment = Some(assignment);
@@ -317,7 +335,7 @@ impl Dispatcher {
     }
 
     /// Returns whether a concurrency limit counts leases of an earlier leader that no executor has presented.
-    pub fn counts_unreported_inherited_leases(&self) -> bool {
+    pub fn inherited_leases_occupy_concurrency(&self) -> bool {
         let mut shares = self.shares.topic_ids.iter().filter_map(|id| self.topics.get(id)?.limit_share.as_ref());
         shares.any(|limit_share| limit_share.unknown_leases.count() > 0)
     }
@@ -372,7 +390,14 @@ impl ShareTracker {
             }) = topics.get_mut(id)
             {
                 let slack = config.lease_slack;
-                limit_share.unknown_leases.update(now, lanes, lease_history, slack, term.watermark_at_start, source)?;
+                limit_share.unknown_leases.scan_once_and_expire(
+                    now,
+                    lanes,
+                    lease_history,
+                    slack,
+                    term.watermark_at_start,
+                    source,
+                )?;
             }
         }
         Ok(())
@@ -395,7 +420,7 @@ impl ShareTracker {
         for id in &self.topic_ids {
             let Some(topic) = topics.get_mut(id) else { continue };
             topic.record_executors(now, sessions);
-            let deliverable_backlog = topic.count_waiting(watermark, source)?;
+            let deliverable_backlog = topic.count_due_undelivered(watermark, source)?;
             let next_share = topic.next_share(now, deliverable_backlog > 0, sessions, leases);
             let Some(limit_share) = topic.limit_share.as_deref_mut() else { continue };
             let is_changed = next_share.is_some();
@@ -405,7 +430,8 @@ impl ShareTracker {
                 limit_share.proposed = Some(Share { cluster_epoch: epoch, revision, ..share });
                 topic.resize_buckets(now);
             }
-            let units_to_return = topic.rate_share().map_or(0, |part| part.reserved.saturating_sub(part.granted));
+            let units_to_return =
+                topic.assigned_rate_share().map_or(0, |part| part.reserved.saturating_sub(part.granted));
             let returnable_at = (units_to_return > 0)
                 .then(|| topic.time_when_rate_tokens_reach(units_to_return))
                 .filter(|at| *at > now);

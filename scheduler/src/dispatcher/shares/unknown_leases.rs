@@ -83,7 +83,7 @@ impl UnknownLeases {
     /// The first call also scans the lanes. Only rows that had fired at `watermark` and have not ended can have a
     /// lease, so their number limits the count. If one of them may have been delivered when the topic had a longer
     /// lease duration, the expiry is postponed.
-    pub fn update(
+    pub fn scan_once_and_expire(
         &mut self,
         now: Uptime,
         lanes: &[LaneState],
@@ -113,7 +113,7 @@ impl UnknownLeases {
                     else {
                         break;
                     };
-                    from = last.next();
+                    from = last.next_possible();
                 }
             }
             self.count = unended_rows.min(count_max) as u32;

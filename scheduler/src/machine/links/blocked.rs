@@ -63,7 +63,7 @@ pub(super) fn load_blocked(
     let hash = IdHash::of(namespace, id);
     let record = IdRecord::load(partition.buffered_store, hash)?;
     let Some(record) = record.filter(|record| record.stage == Stage::Blocked) else { return Ok(None) };
-    let (id, mut trigger) = partition.read_trigger(&record)?;
+    let (id, mut trigger) = partition.read_id_and_trigger(&record)?;
     let links = trigger.links.take().ok_or_else(|| corrupt_row_error("trigger"))?;
     Ok((links.first_generation == first_generation).then_some(BlockedTrigger { hash, id, record, trigger, links }))
 }
@@ -81,7 +81,7 @@ pub(super) fn unblock(
     let class = links.first_attempt_class()?;
     let original_due = record.position.due;
     let due = original_due.max(partition.now.next_millisecond());
-    let trigger = Trigger { links: Some(links), blocked_ms: due.since(original_due).as_millis(), ..trigger };
+    let trigger = Trigger { links: Some(links), blocked_ms: due.saturating_since(original_due).as_millis(), ..trigger };
     move_row(partition, hash, &id, record, &trigger, class, due);
     partition.notify_watchers(namespace, &id);
     Ok(())
@@ -93,12 +93,12 @@ pub(super) fn block(
     namespace: &str,
     lookup: IdRecordWithState,
 ) -> Result<(), StoreError> {
-    let (id, trigger) = partition.read_trigger(&lookup.record)?;
+    let (id, trigger) = partition.read_id_and_trigger(&lookup.record)?;
     let original_due =
         Timestamp::from_millis(lookup.record.position.due.as_millis().saturating_sub(trigger.blocked_ms));
     move_row(
         partition,
-        lookup.hash,
+        lookup.id_hash,
         &id,
         lookup.record,
         &Trigger { blocked_ms: 0, ..trigger },

@@ -50,7 +50,7 @@ impl ApplyContext<'_, '_> {
         if !is_duplicate {
             require_generation(&lookup.record, command.expected_generation)?;
         }
-        let mut parent = load_parent(self.partition, namespace, id)?;
+        let mut parent = load_parent_if_still_counting(self.partition, namespace, id)?;
         let counts = match &parent {
             Some(parent) => Some(parent.counts),
             None if lookup.state.has_ended() => None,
@@ -70,14 +70,15 @@ impl ApplyContext<'_, '_> {
         if !request_id.is_empty() {
             // The deduplication window of a request id that contains no time begins at the time in the stored receipt,
             // so that must be the current time.
-            let receipt = Receipt { decided_at: self.partition.now, ..self.partition.current_receipt(&lookup)? };
-            self.deduplication_window.remember(
+            let receipt =
+                Receipt { decided_at: self.partition.now, ..self.partition.receipt_of_current_state(&lookup)? };
+            self.deduplication_window.store_reply_for_retries(
                 &mut lookup.record.extras,
                 request_id,
                 RequestKind::CloseChildren,
                 &receipt,
             );
-            self.partition.put_id_record(lookup.hash, &lookup.record);
+            self.partition.put_id_record(lookup.id_hash, &lookup.record);
         }
         Ok(Reply::ChildrenClosed(counts.map(|counts| ChildCounts { closed: true, ..counts })))
     }
@@ -86,7 +87,7 @@ impl ApplyContext<'_, '_> {
 impl Linker<'_, '_, '_> {
     /// Begins to count the children of a new trigger, if it is a parent.
     pub(super) fn start_counting_children(&mut self, namespace: &str, id: &str, links: &TriggerLinks) {
-        if let Some(children) = links.parent_options {
+        if let Some(children) = links.options_as_parent {
             self.store_parent(&ParentRow {
                 namespace: namespace.to_owned(),
                 id: id.to_owned(),
@@ -98,16 +99,16 @@ impl Linker<'_, '_, '_> {
     }
 
     /// Counts a new trigger as pending if it has a parent, and returns that parent.
-    pub(super) fn count_in_parent_if_any(
+    pub(super) fn count_as_pending_child(
         &mut self,
         namespace: &str,
         child: &TriggerLinks,
     ) -> Result<Option<ParentRow>, CommandError> {
-        let id = &child.parent;
+        let id = &child.parent_id;
         if id.is_empty() {
             return Ok(None);
         }
-        let Some(mut parent) = load_parent(self.partition, namespace, id)? else {
+        let Some(mut parent) = load_parent_if_still_counting(self.partition, namespace, id)? else {
             return Err(link_refusal(id, parent_problem(self.partition, namespace, id)?));
         };
         if parent.counts.total() >= Links::CHILDREN_MAX {
@@ -119,17 +120,17 @@ impl Linker<'_, '_, '_> {
     }
 
     /// Records a change of a trigger's state in the counts of its parent, unless they are final.
-    pub(super) fn recount_child(
+    pub(super) fn move_child_in_parent_counts(
         &mut self,
         namespace: &str,
         child: &TriggerLinks,
         from: ChildState,
         to: ChildState,
     ) -> Result<(), StoreError> {
-        if child.parent.is_empty() {
+        if child.parent_id.is_empty() {
             return Ok(());
         }
-        let parent = load_parent(self.partition, namespace, &child.parent)?;
+        let parent = load_parent_if_still_counting(self.partition, namespace, &child.parent_id)?;
         let Some(mut parent) = parent.filter(|parent| parent.has_child(child)) else { return Ok(()) };
         let old_count = count_for(&mut parent, from);
         *old_count = old_count.checked_sub(1).ok_or_else(|| corrupt_row_error("children"))?;
@@ -145,7 +146,8 @@ impl Linker<'_, '_, '_> {
         id: &str,
         work_done: &mut FollowUpWorkDone,
     ) -> Result<(), StoreError> {
-        let Some(parent) = load_parent(self.partition, namespace, id)?.filter(are_children_finished) else {
+        let Some(parent) = load_parent_if_still_counting(self.partition, namespace, id)?.filter(are_children_finished)
+        else {
             return Ok(());
         };
         let mut blocked = load_blocked(self.partition, namespace, id, parent.first_generation)?
@@ -182,11 +184,11 @@ pub(super) fn stop_counting_children(
 fn parent_problem(partition: &PartitionWriter<'_, '_>, namespace: &str, id: &str) -> Result<LinkProblem, StoreError> {
     let Some(lookup) = partition.look_up_id(IdHash::of(namespace, id))? else { return Ok(LinkProblem::UnknownParent) };
     let is_finished = lookup.state.has_ended()
-        || links_of(partition, &lookup.record)?.is_some_and(|links| links.parent_options.is_some());
+        || links_of(partition, &lookup.record)?.is_some_and(|links| links.options_as_parent.is_some());
     Ok(if is_finished { LinkProblem::FinishedParent } else { LinkProblem::NotParent })
 }
 
-pub(super) fn load_parent(
+pub(super) fn load_parent_if_still_counting(
     partition: &PartitionWriter<'_, '_>,
     namespace: &str,
     id: &str,

@@ -24,7 +24,7 @@ use crate::keys::{self, IdHash};
 use crate::lane::Position;
 use crate::machine::PartitionWriter;
 use crate::machine::writer::IdRecordWithState;
-use crate::record::links::{self, ConcurrencyKey, ConcurrencyKeyMember, FollowUpMoves, QueuedTrigger, TriggerLinks};
+use crate::record::links::{self, ConcurrencyKeyMember, ConcurrencyKeyRow, FollowUpMoves, QueuedTrigger, TriggerLinks};
 use crate::record::{Stage, corrupt_row_error};
 use crate::state::trigger_state::TriggerState;
 use crate::store::{StoreError, first_row};
@@ -38,7 +38,7 @@ use super::{Linker, links_of};
 /// The row of a key, while a command changes it.
 struct LoadedConcurrencyKey {
     hash: IdHash,
-    row: ConcurrencyKey,
+    row: ConcurrencyKeyRow,
 }
 
 impl LoadedConcurrencyKey {
@@ -191,7 +191,7 @@ impl Linker<'_, '_, '_> {
 }
 
 /// Returns the links of a trigger if it is a dead letter with a strict key. A restart of its id inherits its slot.
-pub(in crate::machine) fn strict_dead_letter_links(
+pub(in crate::machine) fn links_if_strict_dead_letter(
     partition: &PartitionWriter<'_, '_>,
     lookup: &IdRecordWithState,
 ) -> Result<Option<Box<TriggerLinks>>, StoreError> {
@@ -232,11 +232,11 @@ fn revoke_slots(
 }
 
 fn enqueue(partition: &mut PartitionWriter<'_, '_>, key: &mut LoadedConcurrencyKey, member: ConcurrencyKeyMember) {
-    let row = QueuedTrigger { namespace: key.row.namespace.clone(), member };
-    partition.buffered_store.put(&keys::concurrency_queue(key.hash, row.member.queue_position()), links::encode(&row));
+    let row = QueuedTrigger { namespace: key.row.namespace.clone(), trigger: member };
+    partition.buffered_store.put(&keys::concurrency_queue(key.hash, row.trigger.queue_position()), links::encode(&row));
     key.row.queue_length += 1;
-    if key.row.queue_head.as_ref().is_none_or(|head| row.member.queue_position() < head.queue_position()) {
-        key.row.queue_head = Some(row.member);
+    if key.row.queue_head.as_ref().is_none_or(|head| row.trigger.queue_position() < head.queue_position()) {
+        key.row.queue_head = Some(row.trigger);
     }
 }
 
@@ -251,10 +251,10 @@ fn dequeue(
     {
         return Ok(());
     }
-    let from = keys::concurrency_queue(key.hash, queue_position.next());
+    let from = keys::concurrency_queue(key.hash, queue_position.next_possible());
     let end = keys::concurrency_queue(key.hash, Position::last_possible_at(Timestamp::MAX));
     let next = first_row(partition.buffered_store, &from, &end, |_, value| links::decode::<QueuedTrigger>(value))?;
-    key.row.queue_head = Some(next.ok_or_else(|| corrupt_row_error("key"))?.member);
+    key.row.queue_head = Some(next.ok_or_else(|| corrupt_row_error("key"))?.trigger);
     Ok(())
 }
 
@@ -265,7 +265,7 @@ fn load_key(
 ) -> Result<LoadedConcurrencyKey, StoreError> {
     let hash = IdHash::of(namespace, name);
     let unused =
-        || ConcurrencyKey { namespace: namespace.to_owned(), name: name.to_owned(), ..ConcurrencyKey::default() };
+        || ConcurrencyKeyRow { namespace: namespace.to_owned(), name: name.to_owned(), ..ConcurrencyKeyRow::default() };
     Ok(LoadedConcurrencyKey {
         hash,
         row: links::get(partition.buffered_store, &keys::concurrency_key(hash))?.unwrap_or_else(unused),

@@ -12,13 +12,13 @@ use crate::lane::LaneId;
 use crate::machine::triggers::cancel::cancellation_receipt;
 use crate::machine::writer::IdRecordWithState;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter, invalid};
-use crate::record::links::{Dependency, DependencyEnding, Dependent, ParentRow, TriggerLinks};
+use crate::record::links::{Dependency, Dependent, ParentRow, ResultForDependents, TriggerLinks};
 use crate::record::{EndedTriggerDetails, corrupt_row_error, encode_trigger};
 use crate::reply::{LinkProblem, TriggerStatus};
 use crate::state::trigger_state::{self, TriggerState};
 use crate::store::StoreError;
 
-use super::add_to_linked_count;
+use super::add_to_linked_trigger_count;
 use super::blocked::{BlockedTrigger, load_blocked};
 use super::children::link_refusal;
 use super::follow_up::FollowUpWorkDone;
@@ -32,20 +32,20 @@ impl ApplyContext<'_, '_> {
     pub(super) fn pass_result_to_dependents(
         &mut self,
         namespace: &str,
-        ending: &DependencyEnding,
+        follow_up: &ResultForDependents,
         work_done: &mut FollowUpWorkDone,
     ) -> Result<(), StoreError> {
-        let result = &ending.dependency;
+        let result = &follow_up.dependency;
         let outcome = result.outcome().ok_or_else(|| corrupt_row_error("follow-up"))?;
-        for dependent in &ending.dependents {
-            let waiting = waiting_dependent(self.partition, namespace, &result.id, dependent)?;
+        for dependent in &follow_up.dependents {
+            let waiting = load_dependent_if_waiting(self.partition, namespace, &result.id, dependent)?;
             // An entry may do only a limited amount of follow-up work.
             work_done.count_move(waiting.as_ref().map_or(0, |(blocked, _)| blocked.row_bytes() + result.output.len()));
             let Some((mut blocked, index)) = waiting else { continue };
             if outcome == TriggerStatus::Completed || blocked.links.ignore_failed_dependencies {
                 store_result(&mut blocked, index, result);
                 self.linker().store_and_unblock_if_ready(namespace, blocked)?;
-            } else if !ending.may_be_requeued {
+            } else if !follow_up.may_be_requeued {
                 self.cancel_dependent(namespace, blocked, &result.id, outcome)?;
             }
         }
@@ -65,13 +65,13 @@ impl ApplyContext<'_, '_> {
             TriggerStatus::DeadLettered => "dropped",
             _ => "cancelled",
         };
-        let history = EndedTriggerDetails {
+        let details = EndedTriggerDetails {
             error: format!("the dependency {dependency_id} was {cause}"),
             ..EndedTriggerDetails::default()
         };
         let lane = LaneId::new(record.lane.topic(), links.first_attempt_class()?);
         let receipt = cancellation_receipt(self.partition, &record);
-        self.end_individually(hash, &id, record, lane, &receipt, history)?;
+        self.end_individually(hash, &id, record, lane, &receipt, details)?;
         self.partition.notify_watchers(namespace, &id);
         Ok(())
     }
@@ -93,12 +93,12 @@ pub(super) fn add_dependency(
         // A run stores no output. Other ended triggers have a row with their details, including the output.
         TriggerState::CompletedInRun(_) => (TriggerStatus::Completed, Bytes::new()),
         TriggerState::EndedIndividually => (
-            partition.current_receipt(&lookup)?.outcome,
-            trigger_state::read_history(partition.buffered_store, &lookup.record)?.output,
+            partition.receipt_of_current_state(&lookup)?.outcome,
+            trigger_state::read_ended_details(partition.buffered_store, &lookup.record)?.output,
         ),
         TriggerState::Dead if links.ignore_failed_dependencies => (TriggerStatus::DeadLettered, Bytes::new()),
         _ => {
-            add_dependent(partition, namespace, &lookup, links.as_dependent(id), parent)?;
+            add_dependent(partition, namespace, &lookup, links.to_dependent_entry(id), parent)?;
             return Ok(Dependency::awaited(dependency_id));
         }
     };
@@ -115,9 +115,9 @@ fn add_dependent(
     dependent: Dependent,
     parent: Option<&ParentRow>,
 ) -> Result<(), CommandError> {
-    let (id, mut trigger) = partition.read_trigger(&lookup.record)?;
+    let (id, mut trigger) = partition.read_id_and_trigger(&lookup.record)?;
     if trigger.links.is_none() {
-        add_to_linked_count(partition, lookup.record.lane.topic(), 1);
+        add_to_linked_trigger_count(partition, lookup.record.lane.topic(), 1);
     }
     let links = trigger.links.get_or_insert_default();
     // A child may wait only for its siblings. Any other trigger might wait for the parent, which would be a cycle.
@@ -133,7 +133,7 @@ fn add_dependent(
     // The list may name triggers that no longer wait. They are removed only when it is full.
     if links.dependents.len() >= Links::DEPENDENTS_MAX {
         for earlier in std::mem::take(&mut links.dependents) {
-            if waiting_dependent(partition, namespace, &id, &earlier)?.is_some() {
+            if load_dependent_if_waiting(partition, namespace, &id, &earlier)?.is_some() {
                 links.dependents.push(earlier);
             }
         }
@@ -150,7 +150,7 @@ fn add_dependent(
 
 /// Returns a dependent that still waits for the trigger `dependency_id`, with the index of that dependency. Its
 /// `first_generation` never changes, and tells it from a later trigger with the same id.
-pub(super) fn waiting_dependent(
+pub(super) fn load_dependent_if_waiting(
     partition: &PartitionWriter<'_, '_>,
     namespace: &str,
     dependency_id: &str,

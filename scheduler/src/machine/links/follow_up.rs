@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use crate::keys;
 use crate::machine::ApplyContext;
 use crate::overlay::Overlay;
-use crate::record::links::{self, DependencyEnding, FollowUp, FollowUpMoves};
+use crate::record::links::{self, FollowUp, FollowUpMoves, ResultForDependents};
 use crate::record::{Meta, corrupt_row_error};
 use crate::store::StoreError;
 
@@ -45,24 +45,24 @@ impl FollowUpWorkDone {
 pub(in crate::machine) struct FollowUpQueue {
     pending: VecDeque<FollowUp>,
     /// The number of follow-ups at the front whose results were already passed to dependents, between the commands.
-    early_count: usize,
+    examined_early_count: usize,
     /// The work of passing them.
     early_work: FollowUpWorkDone,
 }
 
 pub(in crate::machine) struct QueueSavepoint {
     length: usize,
-    early_count: usize,
+    examined_early_count: usize,
 }
 
 impl FollowUpQueue {
     pub fn savepoint(&self) -> QueueSavepoint {
-        QueueSavepoint { length: self.pending.len(), early_count: self.early_count }
+        QueueSavepoint { length: self.pending.len(), examined_early_count: self.examined_early_count }
     }
 
     pub fn rollback(&mut self, savepoint: QueueSavepoint) {
         self.pending.truncate(savepoint.length);
-        self.early_count = savepoint.early_count;
+        self.examined_early_count = savepoint.examined_early_count;
     }
 
     /// Queues moves, which run after the entry's commands.
@@ -76,7 +76,7 @@ impl FollowUpQueue {
     }
 
     /// Queues the passing of a result to its dependents, if there are any.
-    pub(super) fn push_dependency_ending(&mut self, namespace: &str, ending: DependencyEnding) {
+    pub(super) fn push_dependency_ending(&mut self, namespace: &str, ending: ResultForDependents) {
         if !ending.dependents.is_empty() {
             self.push(namespace, FollowUpMoves::PassResultToDependents(Box::new(ending)));
         }
@@ -84,7 +84,7 @@ impl FollowUpQueue {
 
     /// Removes the follow-ups that have already run between the commands.
     fn drop_early_results(&mut self) {
-        let mut rest = self.pending.split_off(self.early_count);
+        let mut rest = self.pending.split_off(self.examined_early_count);
         self.pending.retain(|early| !matches!(early.moves, Some(FollowUpMoves::PassResultToDependents(_))));
         self.pending.append(&mut rest);
     }
@@ -114,10 +114,14 @@ impl ApplyContext<'_, '_> {
     /// rejection of that command undoes the moves.
     pub(in crate::machine) fn update_dependents_early(&mut self) -> Result<(), StoreError> {
         let mut work = self.follow_ups.early_work;
-        while let Some(next) =
-            self.follow_ups.pending.get(self.follow_ups.early_count).filter(|_| work.is_within_budget()).cloned()
+        while let Some(next) = self
+            .follow_ups
+            .pending
+            .get(self.follow_ups.examined_early_count)
+            .filter(|_| work.is_within_budget())
+            .cloned()
         {
-            self.follow_ups.early_count += 1;
+            self.follow_ups.examined_early_count += 1;
             match next.moves {
                 Some(FollowUpMoves::PassResultToDependents(ending)) => {
                     self.pass_result_to_dependents(&next.namespace, &ending, &mut work)?

@@ -36,7 +36,7 @@ use crate::injected_bugs::{self, Bug};
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::read::sparse;
-use crate::record::links::{Dependency, DependencyEnding, TriggerLinks};
+use crate::record::links::{Dependency, ResultForDependents, TriggerLinks};
 use crate::record::{EndedTriggerDetails, IdRecord, Stage, Trigger, corrupt_row_error, decode_links};
 use crate::reply::TriggerStatus;
 use crate::state::trigger_state;
@@ -48,7 +48,7 @@ use super::{CommandError, PartitionWriter, invalid};
 use children::{ChildState, stop_counting_children};
 use dependencies::add_dependency;
 
-pub(super) use concurrency::strict_dead_letter_links;
+pub(super) use concurrency::links_if_strict_dead_letter;
 pub(super) use follow_up::FollowUpQueue;
 
 /// The `queue_due_ms` of a trigger that has no queue position yet. It becomes the due time when the row is inserted.
@@ -85,8 +85,8 @@ impl Linker<'_, '_, '_> {
         let mut links = Box::new(TriggerLinks {
             first_generation: self.partition.command_generation().number(),
             ignore_failed_dependencies: requested_links.ignore_failed_dependencies,
-            parent: requested_links.parent,
-            parent_options: requested_links.children,
+            parent_id: requested_links.parent,
+            options_as_parent: requested_links.options_as_parent,
             ..TriggerLinks::default()
         });
         if requested_links.concurrency.is_some() {
@@ -94,7 +94,7 @@ impl Linker<'_, '_, '_> {
             links.queue_due_ms = QUEUE_DUE_UNSET;
             links.limit_set_by_generation = links.first_generation;
         }
-        let parent = self.count_in_parent_if_any(namespace, &links)?;
+        let parent = self.count_as_pending_child(namespace, &links)?;
         for dependency in requested_links.depends_on {
             let dependency = add_dependency(self.partition, namespace, id, &links, parent.as_ref(), dependency)?;
             links.dependencies.push(dependency);
@@ -124,10 +124,10 @@ impl Linker<'_, '_, '_> {
             return Err(invalid(field, expected));
         }
         let Some(mut links) = stored_links else { return Ok(None) };
-        self.unregister_old_generation(record, &links)?;
-        update_queue_due(self.partition.now, &mut links, due);
+        self.leave_concurrency_key_and_count(record, &links)?;
+        set_queue_due_if_future(self.partition.now, &mut links, due);
         if self.partition.feature_level >= LEVEL_0_5 {
-            self.rebind_parent_and_dependencies(&command.namespace, &command.id, &mut links)?;
+            self.relink_parent_and_dependencies(&command.namespace, &command.id, &mut links)?;
         }
         if requested_links.concurrency.is_some() {
             links.concurrency = requested_links.concurrency;
@@ -154,7 +154,7 @@ impl Linker<'_, '_, '_> {
     }
 
     fn block_if_needed(&mut self, id: &str, record: &mut IdRecord, links: &mut TriggerLinks) -> Result<(), StoreError> {
-        add_to_linked_count(self.partition, record.lane.topic(), 1);
+        add_to_linked_trigger_count(self.partition, record.lane.topic(), 1);
         links.first_attempt_class_number = record.lane.class() as u32;
         if links.concurrency.is_some() {
             // A trigger that was already due keeps its queue position if it is made due now.
@@ -170,12 +170,12 @@ impl Linker<'_, '_, '_> {
 
     /// Takes a trigger out of its concurrency key and out of its topic's count of linked triggers. Call it before
     /// removing the row.
-    pub(super) fn unregister_old_generation(
+    pub(super) fn leave_concurrency_key_and_count(
         &mut self,
         record: &IdRecord,
         links: &TriggerLinks,
     ) -> Result<(), StoreError> {
-        add_to_linked_count(self.partition, record.lane.topic(), -1);
+        add_to_linked_trigger_count(self.partition, record.lane.topic(), -1);
         self.leave_concurrency_key(&namespace_of(self.partition, record.lane)?, links, record.stage)
     }
 
@@ -197,12 +197,12 @@ impl Linker<'_, '_, '_> {
         if !has_strict_concurrency_key(links) {
             self.leave_concurrency_key(namespace, links, new_stage)?;
         }
-        self.recount_child(namespace, links, ChildState::Pending, ChildState::DeadLetter)?;
+        self.move_child_in_parent_counts(namespace, links, ChildState::Pending, ChildState::DeadLetter)?;
         // A dead letter has no output.
         let result = Dependency::ended(id.to_owned(), TriggerStatus::DeadLettered, Bytes::new());
         self.follow_ups.push_dependency_ending(
             namespace,
-            DependencyEnding { dependency: result, may_be_requeued: true, dependents: links.dependents.clone() },
+            ResultForDependents { dependency: result, may_be_requeued: true, dependents: links.dependents.clone() },
         );
         Ok(())
     }
@@ -214,18 +214,23 @@ impl Linker<'_, '_, '_> {
         links: &mut TriggerLinks,
     ) -> Result<(), StoreError> {
         // Inserting the next generation counts the trigger again.
-        add_to_linked_count(self.partition, lane.topic(), -1);
+        add_to_linked_trigger_count(self.partition, lane.topic(), -1);
         // From feature level 5 on, every requeued trigger keeps its queue position.
         if links.concurrency.is_some() && !has_strict_concurrency_key(links) && self.partition.feature_level < LEVEL_0_5
         {
             links.queue_due_ms = QUEUE_DUE_UNSET;
         }
-        self.recount_child(&namespace_of(self.partition, lane)?, links, ChildState::DeadLetter, ChildState::Pending)
+        self.move_child_in_parent_counts(
+            &namespace_of(self.partition, lane)?,
+            links,
+            ChildState::DeadLetter,
+            ChildState::Pending,
+        )
     }
 
     /// Updates the links of a trigger that ends, before its row is removed. A dead letter ends when it is dropped.
     #[inline]
-    pub(super) fn record_end(
+    pub(super) fn update_links_on_end(
         &mut self,
         id: &str,
         record: &IdRecord,
@@ -233,20 +238,20 @@ impl Linker<'_, '_, '_> {
         history: &mut EndedTriggerDetails,
     ) -> Result<(), StoreError> {
         let Some(links) = links_of(self.partition, record)? else { return Ok(()) };
-        add_to_linked_count(self.partition, record.lane.topic(), -1);
+        add_to_linked_trigger_count(self.partition, record.lane.topic(), -1);
         if self.partition.feature_level >= LEVEL_0_5 {
-            history.parent.clone_from(&links.parent);
+            history.parent.clone_from(&links.parent_id);
             // Only a parent needs this, to tell its children from those of an earlier parent with the same id.
-            history.first_generation = links.parent_options.as_ref().map_or(0, |_| links.first_generation);
+            history.first_generation = links.options_as_parent.as_ref().map_or(0, |_| links.first_generation);
         }
         let result = Dependency::ended(id.to_owned(), outcome, history.output.clone());
         self.detach(&namespace_of(self.partition, record.lane)?, *links, record.stage, result)
     }
 
-    /// Like [`record_end`](Self::record_end), for a success in a run. Such a trigger is in a first-attempt lane, and
-    /// has no output.
+    /// Like [`update_links_on_end`](Self::update_links_on_end), for a success in a run. Such a trigger is in a
+    /// first-attempt lane, and has no output.
     pub(super) fn record_end_in_run(&mut self, lane: LaneId, id: &str, links: TriggerLinks) -> Result<(), StoreError> {
-        add_to_linked_count(self.partition, lane.topic(), -1);
+        add_to_linked_trigger_count(self.partition, lane.topic(), -1);
         let result = Dependency::ended(id.to_owned(), TriggerStatus::Completed, Bytes::new());
         self.detach(&namespace_of(self.partition, lane)?, links, Stage::Live, result)
     }
@@ -270,10 +275,10 @@ impl Linker<'_, '_, '_> {
             Some(TriggerStatus::DeadLettered) => (ChildState::DeadLetter, ChildState::DroppedDeadLetter),
             _ => (ChildState::Pending, ChildState::Cancelled),
         };
-        self.recount_child(namespace, &links, from, to)?;
+        self.move_child_in_parent_counts(namespace, &links, from, to)?;
         self.follow_ups.push_dependency_ending(
             namespace,
-            DependencyEnding { dependency: result, may_be_requeued: false, dependents: links.dependents },
+            ResultForDependents { dependency: result, may_be_requeued: false, dependents: links.dependents },
         );
         Ok(())
     }
@@ -281,7 +286,7 @@ impl Linker<'_, '_, '_> {
 
 /// Orders a trigger in its concurrency key by a new due time, if that is in the future. Call it after the trigger left
 /// the key.
-pub(super) fn update_queue_due(now: Timestamp, links: &mut TriggerLinks, due: Timestamp) {
+pub(super) fn set_queue_due_if_future(now: Timestamp, links: &mut TriggerLinks, due: Timestamp) {
     if links.concurrency.is_some() && due > now {
         links.queue_due_ms = due.as_millis();
     }
@@ -303,7 +308,7 @@ pub(super) fn shift_queue_due(
         links.queue_due_ms = links.queue_due_ms.saturating_add(new_due_ms).saturating_sub(old_due_ms);
     } else {
         links.queue_due_ms = links.queue_due_ms.saturating_sub(old_due_ms.saturating_sub(new_due_ms));
-        update_queue_due(partition.now, links, Timestamp::from_millis(new_due_ms));
+        set_queue_due_if_future(partition.now, links, Timestamp::from_millis(new_due_ms));
     }
 }
 
@@ -325,7 +330,7 @@ pub(super) fn links_at(
 }
 
 /// Returns the lane in which an unfired trigger will have its first attempt.
-pub(super) fn lane_when_unblocked(
+pub(super) fn first_attempt_lane_of(
     partition: &PartitionWriter<'_, '_>,
     record: &IdRecord,
 ) -> Result<LaneId, StoreError> {
@@ -345,7 +350,7 @@ fn links_of(partition: &PartitionWriter<'_, '_>, record: &IdRecord) -> Result<Op
     decode_links(&trigger_state::read_encoded_row(partition.buffered_store, record.lane, record.position)?)
 }
 
-fn add_to_linked_count(partition: &mut PartitionWriter<'_, '_>, topic: TopicId, delta: i64) {
+fn add_to_linked_trigger_count(partition: &mut PartitionWriter<'_, '_>, topic: TopicId, delta: i64) {
     partition.buffered_store.add_to_counter(&keys::linked_counter(topic), delta);
     partition.cache.mark_may_have_links(topic);
 }
@@ -365,8 +370,8 @@ fn first_differing_field(stored: &TriggerLinks, request: &Links) -> Option<&'sta
     let fields = [
         ("depends_on", stored.dependencies.iter().map(|dependency| &dependency.id).eq(&request.depends_on)),
         ("ignore_failed_dependencies", stored.ignore_failed_dependencies == request.ignore_failed_dependencies),
-        ("parent", stored.parent == request.parent),
-        ("children", stored.parent_options == request.children),
+        ("parent", stored.parent_id == request.parent),
+        ("children", stored.options_as_parent == request.options_as_parent),
         ("concurrency.key", old_key.map(|old_key| &old_key.key) == new_key.map(|new_key| &new_key.key)),
         ("concurrency.strict", old_key.map(|old_key| old_key.strict) == new_key.map(|new_key| new_key.strict)),
     ];

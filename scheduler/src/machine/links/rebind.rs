@@ -11,8 +11,8 @@ use crate::machine::{CommandError, PartitionWriter, invalid};
 use crate::record::links::TriggerLinks;
 use crate::store::StoreError;
 
-use super::children::load_parent;
-use super::dependencies::{add_dependency, waiting_dependent};
+use super::children::load_parent_if_still_counting;
+use super::dependencies::{add_dependency, load_dependent_if_waiting};
 use super::{Linker, links_of};
 
 /// The most links that the search for a cycle follows.
@@ -21,28 +21,31 @@ const SEARCH_LINKS_MAX: usize = 1_000;
 impl Linker<'_, '_, '_> {
     /// Looks up the parent and the dependencies again. The old link stays if the parent accepts no children, or if a
     /// dependency has delivered its result and no longer exists.
-    pub(super) fn rebind_parent_and_dependencies(
+    pub(super) fn relink_parent_and_dependencies(
         &mut self,
         namespace: &str,
         id: &str,
         links: &mut TriggerLinks,
     ) -> Result<(), CommandError> {
-        let parent = load_parent(self.partition, namespace, &links.parent)?;
+        let parent = load_parent_if_still_counting(self.partition, namespace, &links.parent_id)?;
         // A parent that does not count this trigger is a new one with the old parent's id.
         if parent.as_ref().is_some_and(|parent| !parent.has_child(links)) {
-            reject_cycle(self.partition, namespace, "parent", &links.parent, id)?;
-            self.count_in_parent_if_any(namespace, links)?;
+            reject_cycle(self.partition, namespace, "parent", &links.parent_id, id)?;
+            self.count_as_pending_child(namespace, links)?;
         }
-        let old_registration = links.as_dependent(id);
+        let old_registration = links.to_dependent_entry(id);
         // A pending follow-up does not pass its result to a trigger that was relinked since, which this number shows.
         links.relinked_generation = self.partition.command_generation().number();
         for mut dependency in std::mem::take(&mut links.dependencies) {
             let dependency_links = links_if_unfinished(self.partition, namespace, &dependency.id)?;
-            let is_unchanged = dependency.is_awaited() && dependency_links.dependents.contains(&old_registration);
+            let is_unchanged =
+                dependency.is_result_pending() && dependency_links.dependents.contains(&old_registration);
             if !is_unchanged && dependency_links.waits_for_dependencies_or_children() {
                 reject_cycle(self.partition, namespace, "depends_on", id, &dependency.id)?;
             }
-            if dependency.is_awaited() || self.partition.look_up_id(IdHash::of(namespace, &dependency.id))?.is_some() {
+            if dependency.is_result_pending()
+                || self.partition.look_up_id(IdHash::of(namespace, &dependency.id))?.is_some()
+            {
                 dependency = add_dependency(self.partition, namespace, id, links, parent.as_ref(), dependency.id)?;
             }
             links.dependencies.push(dependency);
@@ -72,11 +75,14 @@ fn reject_cycle(
             continue;
         }
         let links = links_if_unfinished(partition, namespace, &id)?;
-        let parent = load_parent(partition, namespace, &links.parent)?.filter(|parent| parent.has_child(&links));
+        let parent = load_parent_if_still_counting(partition, namespace, &links.parent_id)?
+            .filter(|parent| parent.has_child(&links));
         links_followed += links.dependents.len() + usize::from(parent.is_some());
         unvisited.extend(parent.map(|parent| parent.id));
         for dependent in &links.dependents {
-            unvisited.extend(waiting_dependent(partition, namespace, &id, dependent)?.map(|(blocked, _)| blocked.id));
+            unvisited.extend(
+                load_dependent_if_waiting(partition, namespace, &id, dependent)?.map(|(blocked, _)| blocked.id),
+            );
         }
     }
     Ok(())

@@ -32,9 +32,9 @@ pub(crate) fn delete_topic(
     }
     let mut settings = TopicSettings { pause_stamp, ..default_topic_settings() };
     // A stored pause that is newer than the deletion stays in force.
-    SetPause::of_topic(namespace, name, &topic.settings).apply_if_newer(&mut settings);
+    SetPause::from_topic_settings(namespace, name, &topic.settings).apply_if_newer(&mut settings);
     share::adapt_to_settings(&mut topic, &settings, partition.now);
-    topic.former_lease_durations.record_change(topic.settings.lease_ms, settings.lease_ms, partition.now);
+    topic.former_lease_durations.record_if_shortened(topic.settings.lease_ms, settings.lease_ms, partition.now);
     let id = topic.id;
     // A topic that is paused or has unfinished triggers only has its settings reset.
     let deleted = !settings.paused && read::unfinished_count(partition.buffered_store, id)? == 0;
@@ -46,6 +46,6 @@ pub(crate) fn delete_topic(
         empty_at_last_sweep: false,
         ..topic
     });
-    store_topic_and_update_marks(partition, id, partition.current_position());
+    store_topic_and_update_marks(partition, id, partition.position_if_due_now());
     Ok(Reply::Done)
 }

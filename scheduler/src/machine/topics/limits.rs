@@ -13,7 +13,7 @@ use crate::upgrade::LEVEL_0_4;
 pub const TOPICS_PER_NAMESPACE_MAX: u32 = 1_024;
 
 /// The number of topics at which only the reserves of namespaces are left. Since feature level 4.
-pub const TOPICS_SHARED_MAX: u32 = 16_384;
+pub const TOPICS_PER_PARTITION_SOFT_MAX: u32 = 16_384;
 
 /// The number of topics that a namespace can have however many the others have. Since feature level 4.
 pub const TOPICS_RESERVED_PER_NAMESPACE: u32 = 32;
@@ -42,17 +42,22 @@ pub(crate) enum TopicCreationLimits {
 
 /// Rejects a new topic that a caller's trigger could not create at feature level 4.
 pub fn check_limits_for_new_topic(topics: &Topics, namespace: &str, name: &str) -> Result<(), Refusal> {
-    check(topics, namespace, name, TopicCreationLimits::Normal)
+    check_room_for_new_topic(topics, namespace, name, TopicCreationLimits::Normal)
 }
 
 /// Rejects a new topic that would exceed a limit of feature level 4.
-pub(crate) fn check(topics: &Topics, namespace: &str, name: &str, limits: TopicCreationLimits) -> Result<(), Refusal> {
+pub(crate) fn check_room_for_new_topic(
+    topics: &Topics,
+    namespace: &str,
+    name: &str,
+    limits: TopicCreationLimits,
+) -> Result<(), Refusal> {
     let is_relaxed = limits == TopicCreationLimits::Relaxed;
     // Built-in topics are those that the server needs itself.
-    let namespace_topics = topics.live_count_in_namespace(namespace) as u32;
+    let namespace_topics = topics.non_deleted_count_in_namespace(namespace) as u32;
     let is_built_in = is_built_in_topic(name);
     let namespaces_max = if is_relaxed || is_built_in { 2 * NAMESPACES_MAX } else { NAMESPACES_MAX };
-    if namespace_topics == 0 && topics.live_namespace_count() as u32 >= namespaces_max {
+    if namespace_topics == 0 && topics.count_namespaces_with_topics() as u32 >= namespaces_max {
         return Err(Refusal::TooManyNamespaces { max: namespaces_max });
     }
     let namespace_topics_max = if is_relaxed { LEGACY_OR_RELAXED_TOPICS_MAX } else { TOPICS_PER_NAMESPACE_MAX };
@@ -62,9 +67,9 @@ pub(crate) fn check(topics: &Topics, namespace: &str, name: &str, limits: TopicC
     if !is_built_in
         && !is_relaxed
         && namespace_topics >= TOPICS_RESERVED_PER_NAMESPACE
-        && topics.non_deleted_count() as u32 >= TOPICS_SHARED_MAX
+        && topics.non_deleted_count() as u32 >= TOPICS_PER_PARTITION_SOFT_MAX
     {
-        return Err(Refusal::TooManyTopics { max: TOPICS_SHARED_MAX });
+        return Err(Refusal::TooManyTopics { max: TOPICS_PER_PARTITION_SOFT_MAX });
     }
     Ok(())
 }

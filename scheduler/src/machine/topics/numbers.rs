@@ -33,7 +33,7 @@ pub(crate) fn find_or_create_topic(
         return Ok(topic.id);
     }
     let id = if partition.feature_level >= LEVEL_0_4 {
-        topic_limits::check(partition.topics, namespace, name, limits)?;
+        topic_limits::check_room_for_new_topic(partition.topics, namespace, name, limits)?;
         if let Some(deleted) = stored_topic {
             let topic = Topic { deleted: false, empty_at_last_sweep: false, ..deleted.clone() };
             return Ok(rewrite_topic(partition, topic));
@@ -42,13 +42,13 @@ pub(crate) fn find_or_create_topic(
     } else {
         find_legacy_number(partition, namespace, limits)?
     };
-    let next_unused = partition.topics.len() as u32;
+    let next_unused = partition.topics.len_including_deleted() as u32;
     let has_level_2_rules = partition.feature_level >= LEVEL_0_2;
     // The pause may be that of the topic's own namespace, or that of all namespaces.
     let namespace_paused =
         has_level_2_rules && read::namespace_whose_pause_applies(partition.buffered_store, namespace, name)?.is_some();
     let mut settings = crate::record::default_topic_settings();
-    if has_level_2_rules && name == crate::record::SERIES_TOPIC {
+    if has_level_2_rules && name == crate::record::SERIES_TIMER_TOPIC {
         // Every occurrence of a series has a timer, and ended timers are never read.
         settings.retention_ms = 1_000;
     }
@@ -82,9 +82,9 @@ pub(crate) fn find_or_create_topic(
 
 /// Returns the number of a topic that is deleted and empty, or else an unused one.
 fn find_free_number(partition: &PartitionWriter<'_, '_>) -> Result<TopicId, Refusal> {
-    let next_unused = partition.topics.len() as u32;
+    let next_unused = partition.topics.len_including_deleted() as u32;
     let max = topic_numbers_max(partition.feature_level);
-    let has_deleted = partition.topics.len() > partition.topics.non_deleted_count();
+    let has_deleted = partition.topics.len_including_deleted() > partition.topics.non_deleted_count();
     let find =
         || partition.topics.iter().find(|topic| topic.deleted && topic.empty_at_last_sweep).map(|topic| topic.id);
     let reusable = has_deleted.then(find).flatten();
@@ -98,7 +98,7 @@ fn find_legacy_number(
     namespace: &str,
     limits: TopicCreationLimits,
 ) -> Result<TopicId, CommandError> {
-    let next_unused = partition.topics.len() as u32;
+    let next_unused = partition.topics.len_including_deleted() as u32;
     let has_level_2_rules = partition.feature_level >= LEVEL_0_2;
     let is_namespace_full =
         partition.topics.namespace_len_including_deleted(namespace) >= TOPICS_PER_NAMESPACE_MAX as usize;
@@ -118,7 +118,7 @@ fn rewrite_topic(partition: &mut PartitionWriter<'_, '_>, topic: Topic) -> Topic
     let id = topic.id;
     partition.buffered_store.put(&keys::topic(id), topic.encode());
     partition.topics.replace(topic);
-    partition.push_effect(Effect::LaneChanged { lane: LaneId::new(id, Class::Normal) });
+    partition.push_effect(Effect::LaneOrTopicChanged { lane: LaneId::new(id, Class::Normal) });
     id
 }
 
@@ -130,7 +130,7 @@ pub(crate) fn update_idle_and_deleted_flags(
 ) -> Result<usize, StoreError> {
     let Some(topic) = partition.topics.topic(id) else { return Ok(0) };
     let half = |max: u32| max as usize / 2;
-    let are_numbers_scarce = partition.topics.len() >= half(LEGACY_OR_RELAXED_TOPICS_MAX)
+    let are_numbers_scarce = partition.topics.len_including_deleted() >= half(LEGACY_OR_RELAXED_TOPICS_MAX)
         || partition.topics.namespace_len_including_deleted(&topic.namespace) >= half(TOPICS_PER_NAMESPACE_MAX);
     // A topic with explicit settings is kept even if it is empty.
     if partition.feature_level < LEVEL_0_2 || !are_numbers_scarce || topic.has_explicit_settings() {
@@ -177,7 +177,7 @@ fn reuse_number(partition: &mut PartitionWriter<'_, '_>, mut topic: Topic) {
     partition.buffered_store.put(&keys::topic(id), topic.encode());
     partition.buffered_store.put(&keys::topic_number_by_name(&topic.namespace, &topic.name), encode_topic_id(id));
     partition.topics.replace(topic);
-    let start = partition.current_position();
+    let start = partition.position_if_due_now();
     for class in Class::ALL {
         let lane = LaneId::new(id, class);
         partition.buffered_store.delete(&keys::unfinished_counter(lane));

@@ -6,7 +6,7 @@
 use crate::command::{SetNamespace, SetPause, SetTopic};
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
-use crate::machine::lanes::record_release;
+use crate::machine::lanes::record_firing_of_held_back;
 use crate::machine::{CommandError, PartitionWriter, check, invalid};
 use crate::read;
 use crate::record::{EVERY_NAMESPACE, LaneMarks, Namespace};
@@ -57,14 +57,14 @@ pub(crate) fn set_topic(partition: &mut PartitionWriter<'_, '_>, command: SetTop
             share::adapt_to_settings(topic, &settings, partition.now);
         }
         if partition.feature_level >= LEVEL_0_4 {
-            topic.former_lease_durations.record_change(topic.settings.lease_ms, settings.lease_ms, partition.now);
+            topic.former_lease_durations.record_if_shortened(topic.settings.lease_ms, settings.lease_ms, partition.now);
         }
         // A stored pause or resume that is newer than the one in the new settings stays in force.
-        SetPause::of_topic(&topic.namespace, &topic.name, &topic.settings).apply_if_newer(&mut settings);
+        SetPause::from_topic_settings(&topic.namespace, &topic.name, &topic.settings).apply_if_newer(&mut settings);
         topic.settings = settings;
         topic.settings_version = command.version;
     });
-    store_topic_and_update_marks(partition, id, partition.current_position());
+    store_topic_and_update_marks(partition, id, partition.position_if_due_now());
     Ok(Reply::Done)
 }
 
@@ -98,7 +98,7 @@ pub(crate) fn set_pause(partition: &mut PartitionWriter<'_, '_>, command: &SetPa
         partition.topics.change(id, |topic| {
             command.apply_if_newer(&mut topic.settings);
         });
-        store_topic_and_update_marks(partition, id, partition.current_position());
+        store_topic_and_update_marks(partition, id, partition.position_if_due_now());
     }
     Ok(Reply::Done)
 }
@@ -126,7 +126,7 @@ fn load_namespace(partition: &PartitionWriter<'_, '_>, name: &str) -> Result<Nam
 
 /// Writes a changed namespace, and pauses or resumes its topics.
 fn store_namespace(partition: &mut PartitionWriter<'_, '_>, row: Namespace) -> Result<Reply, CommandError> {
-    partition.buffered_store.put(&keys::namespace(&row.namespace), row.to_value());
+    partition.buffered_store.put(&keys::namespace_settings(&row.namespace), row.to_value());
     partition.push_effect(Effect::NamespaceChanged(Box::new(row)));
     let mut changed_topics = Vec::new();
     for topic in partition.topics.iter() {
@@ -138,14 +138,14 @@ fn store_namespace(partition: &mut PartitionWriter<'_, '_>, row: Namespace) -> R
     }
     for (id, paused) in changed_topics {
         partition.topics.change(id, |topic| topic.namespace_paused = paused);
-        store_topic_and_update_marks(partition, id, partition.current_position());
+        store_topic_and_update_marks(partition, id, partition.position_if_due_now());
     }
     Ok(Reply::Done)
 }
 
 /// Holds back a lane that did not exist when its topic was paused or rate-limited, because its class was added with
 /// feature level 4. Call it before inserting a row.
-pub(crate) fn hold_back_lane_if_needed(
+pub(crate) fn init_released_mark_if_needed(
     partition: &mut PartitionWriter<'_, '_>,
     lane: LaneId,
 ) -> Result<(), CommandError> {
@@ -154,13 +154,13 @@ pub(crate) fn hold_back_lane_if_needed(
         && marks.released.is_none()
         && partition.topic_of(lane)?.is_paused_or_rate_limited()
     {
-        partition.set_lane_marks(lane, LaneMarks { released: Some(partition.current_position()), ..marks });
+        partition.set_lane_marks(lane, LaneMarks { released: Some(partition.position_if_due_now()), ..marks });
     }
     Ok(())
 }
 
 /// Writes a changed topic, and starts or stops holding back its lanes at `position`. With the writer's
-/// `current_position`, that is just after every trigger that has been due so far.
+/// `position_if_due_now`, that is just after every trigger that has been due so far.
 pub(crate) fn store_topic_and_update_marks(partition: &mut PartitionWriter<'_, '_>, id: TopicId, position: Position) {
     let Some(topic) = partition.topics.topic(id) else { return };
     let is_held_back = topic.is_paused_or_rate_limited();
@@ -172,7 +172,7 @@ pub(crate) fn store_topic_and_update_marks(partition: &mut PartitionWriter<'_, '
         let released = match marks.released {
             None if is_held_back => Some(position),
             Some(released) if !is_held_back => {
-                record_release(partition, lane, released, position);
+                record_firing_of_held_back(partition, lane, released, position);
                 None
             }
             unchanged => unchanged,

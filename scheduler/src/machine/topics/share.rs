@@ -27,7 +27,7 @@ pub(crate) fn set_share(
         partition.buffered_store.put(&keys::topic(id), topic.encode());
     }
     // This effect also reports a change of the lane's topic, so the dispatcher gets the new share.
-    partition.push_effect(Effect::LaneChanged { lane: LaneId::new(id, Class::Normal) });
+    partition.push_effect(Effect::LaneOrTopicChanged { lane: LaneId::new(id, Class::Normal) });
     Ok(Reply::Done)
 }
 
@@ -53,6 +53,7 @@ pub(crate) fn adapt_to_settings(topic: &mut Topic, new: &TopicSettings, now: Tim
     // The new settings may shorten leases, also through the maximum run time. Record until when a lease that was
     // granted under the old settings may last.
     if new.lease_ms < old.lease_ms || new.max_run_ms != old.max_run_ms {
-        share.long_leases_until_ms = share.long_leases_until_ms.max(now.as_millis().saturating_add(old.lease_ms));
+        share.old_longer_leases_until_ms =
+            share.old_longer_leases_until_ms.max(now.as_millis().saturating_add(old.lease_ms));
     }
 }

@@ -3,7 +3,7 @@
 use crate::command::Abort;
 use crate::injected_bugs::{self, Bug};
 use crate::machine::idempotency::RequestKind;
-use crate::machine::links::lane_when_unblocked;
+use crate::machine::links::first_attempt_lane_of;
 use crate::machine::{ApplyContext, CommandError};
 use crate::record::EndedTriggerDetails;
 use crate::reply::{Effect, Receipt, Refusal, Reply, TriggerStatus};
@@ -22,13 +22,13 @@ impl ApplyContext<'_, '_> {
                 Precheck::Proceed(lookup) => lookup,
                 Precheck::ReplyEarly(original_receipt) => return Ok(Reply::AlreadyDecided(original_receipt)),
             };
-        let old_receipt = self.partition.current_receipt(&lookup)?;
+        let old_receipt = self.partition.receipt_of_current_state(&lookup)?;
         let lane = lookup.record.lane;
         let position = lookup.record.position;
         // In the receipt, attempt 0 promises that no executor has received the work.
         let (outcome, attempt, first_lane) = match lookup.state {
             TriggerState::Scheduled => {
-                (TriggerStatus::Cancelled, 0, lane_when_unblocked(self.partition, &lookup.record)?)
+                (TriggerStatus::Cancelled, 0, first_attempt_lane_of(self.partition, &lookup.record)?)
             }
             TriggerState::Fired(_) => {
                 // The leader names the generation that was never delivered, if any, and keeps it from delivery.
@@ -37,7 +37,7 @@ impl ApplyContext<'_, '_> {
                 // A requeue gives the same work a new generation, and an earlier one may have been delivered.
                 // `idempotency_generation` is 0 if the trigger was never requeued.
                 let is_undelivered =
-                    is_withheld && self.partition.read_trigger(&lookup.record)?.1.idempotency_generation == 0;
+                    is_withheld && self.partition.read_id_and_trigger(&lookup.record)?.1.idempotency_generation == 0;
                 (TriggerStatus::Aborted, u32::from(!is_undelivered), lane)
             }
             // An executor may have snoozed (postponed) the trigger. It has then been delivered, although no attempt has
@@ -60,17 +60,22 @@ impl ApplyContext<'_, '_> {
             decided_at: self.partition.now,
             executor: String::new(),
             attempt,
-            token: None,
+            fencing_token: None,
             ..old_receipt
         };
         let mut record = lookup.record;
-        self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::Abort, &receipt);
+        self.deduplication_window.store_reply_for_retries(
+            &mut record.extras,
+            &request_id,
+            RequestKind::Abort,
+            &receipt,
+        );
         if outcome == TriggerStatus::Aborted {
             self.partition.push_effect(Effect::Aborted { lane, position });
         }
         // The trigger ends outside a run, so a row with its details replaces its row. An abort has no error or output
         // to store there.
-        self.end_individually(lookup.hash, &id, record, first_lane, &receipt, EndedTriggerDetails::default())?;
+        self.end_individually(lookup.id_hash, &id, record, first_lane, &receipt, EndedTriggerDetails::default())?;
         self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::OutcomeDecided(receipt))
     }

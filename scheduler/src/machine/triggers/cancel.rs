@@ -2,7 +2,7 @@
 
 use crate::command::Cancel;
 use crate::machine::idempotency::RequestKind;
-use crate::machine::links::lane_when_unblocked;
+use crate::machine::links::first_attempt_lane_of;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter};
 use crate::record::{EndedTriggerDetails, IdRecord};
 use crate::reply::{Receipt, Reply, TriggerStatus};
@@ -27,10 +27,22 @@ impl ApplyContext<'_, '_> {
         let mut record = lookup.record;
         let receipt = cancellation_receipt(self.partition, &record);
         // Store the request id, so that a duplicate request gets the same receipt.
-        self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::Cancel, &receipt);
-        let first_attempt_lane = lane_when_unblocked(self.partition, &record)?;
+        self.deduplication_window.store_reply_for_retries(
+            &mut record.extras,
+            &request_id,
+            RequestKind::Cancel,
+            &receipt,
+        );
+        let first_attempt_lane = first_attempt_lane_of(self.partition, &record)?;
         // The trigger ends by itself, not as part of a run. It leaves a history row, by which lists still find it.
-        self.end_individually(lookup.hash, &id, record, first_attempt_lane, &receipt, EndedTriggerDetails::default())?;
+        self.end_individually(
+            lookup.id_hash,
+            &id,
+            record,
+            first_attempt_lane,
+            &receipt,
+            EndedTriggerDetails::default(),
+        )?;
         self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::Ended(receipt))
     }
@@ -47,6 +59,6 @@ pub(crate) fn cancellation_receipt(partition: &PartitionWriter<'_, '_>, record: 
         decided_at: partition.now,
         executor: String::new(),
         attempt: 0,
-        token: None,
+        fencing_token: None,
     }
 }

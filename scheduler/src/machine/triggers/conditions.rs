@@ -10,14 +10,14 @@ use bytes::Bytes;
 use crate::command::{IfExists, Schedule};
 use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
-use crate::machine::campaigns::CampaignCount;
+use crate::machine::campaigns::CampaignCounterKind;
 use crate::machine::idempotency::RequestKind;
-use crate::machine::links::strict_dead_letter_links;
+use crate::machine::links::links_if_strict_dead_letter;
 use crate::machine::topics::limits::TopicCreationLimits;
 use crate::machine::topics::numbers::find_or_create_topic;
 use crate::machine::writer::{IdRecordWithState, remember_first_generation_and_due};
 use crate::machine::{ApplyContext, CommandError, PartitionWriter, check, invalid};
-use crate::record::{PastRequest, StoredReceipt};
+use crate::record::{PastRequestAndReply, StoredReceipt};
 use crate::reply::Reply;
 use crate::state::trigger_state::{TriggerState, scheduled_receipt};
 use crate::upgrade::LEVEL_0_3;
@@ -87,9 +87,9 @@ impl ApplyContext<'_, '_> {
         let has_ended = lookup.state.has_ended_or_is_dead();
         let is_restart =
             has_ended && command.if_exists() == IfExists::Restart && self.partition.feature_level >= LEVEL_0_3;
-        let hash = lookup.hash;
+        let hash = lookup.id_hash;
         // With a strict concurrency key, a dead letter keeps its slot. The restarted trigger inherits it below.
-        let dead_letter_links = strict_dead_letter_links(self.partition, &lookup)?;
+        let dead_letter_links = links_if_strict_dead_letter(self.partition, &lookup)?;
         let mut record = if is_restart {
             self.free_id_for_restart(&command.id, lookup)?
         } else {
@@ -99,7 +99,7 @@ impl ApplyContext<'_, '_> {
         let topic =
             find_or_create_topic(self.partition, &command.namespace, &command.topic, TopicCreationLimits::Normal)?;
         let lane = LaneId::new(topic, class);
-        let mut trigger = build_trigger(self.partition, &mut command, &due, record.created);
+        let mut trigger = build_trigger(self.partition, &mut command, &due, record.first_scheduled_at);
         trigger.links = if is_restart {
             self.linker().link_new_trigger(&mut command, &trigger.payload)?
         } else {
@@ -116,18 +116,24 @@ impl ApplyContext<'_, '_> {
         let old_position = record.position;
         remember_first_generation_and_due(&mut record, old_position.due);
         record.extras.latest_replacement = (command.fingerprint != record.fingerprint).then(|| {
-            Box::new(PastRequest {
+            Box::new(PastRequestAndReply {
                 fingerprint: command.fingerprint,
                 receipt: Some(StoredReceipt::from(&receipt)),
-                ..PastRequest::default()
+                ..PastRequestAndReply::default()
             })
         });
         // In the counts of campaigns, `None` means "not counted": the old trigger leaves them, and the new one enters.
         if !is_restart {
-            self.campaign_changes.recount_stored_trigger(self.partition, &record, None)?;
+            self.campaign_changes.move_stored_between_counts(self.partition, &record, None)?;
             self.partition.remove_trigger_row(record.lane, old_position);
         }
-        self.campaign_changes.recount_trigger(self.partition.cache, lane, &trigger, None, CampaignCount::Unfinished);
+        self.campaign_changes.move_between_counts(
+            self.partition.cache,
+            lane,
+            &trigger,
+            None,
+            CampaignCounterKind::Waiting,
+        );
         // The request id is empty here, because `create_or_replace` stores it together with the fingerprint.
         self.write_new_generation(hash, &command.id, record, trigger, lane, due, &Bytes::new(), RequestKind::Replace)?;
         self.partition.notify_watchers(&command.namespace, &command.id);
@@ -143,8 +149,8 @@ fn keep_existing(
     check::schedule(command, partition.feature_level)?;
     let local_time = match lookup.state {
         TriggerState::CompletedInRun(_) | TriggerState::EndedIndividually => None,
-        _ => partition.read_trigger(&lookup.record)?.1.local_time,
+        _ => partition.read_id_and_trigger(&lookup.record)?.1.local_time,
     };
     let replayed = lookup.record.fingerprint == command.fingerprint;
-    Ok(Reply::KeptOrReplaced { receipt: partition.current_receipt(lookup)?, replayed, local_time })
+    Ok(Reply::KeptOrReplaced { receipt: partition.receipt_of_current_state(lookup)?, replayed, local_time })
 }

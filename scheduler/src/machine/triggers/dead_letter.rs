@@ -2,7 +2,7 @@
 
 use crate::command::{Drop, Requeue};
 use crate::lane::{Class, LaneId};
-use crate::machine::campaigns::CampaignCount;
+use crate::machine::campaigns::CampaignCounterKind;
 use crate::machine::idempotency::RequestKind;
 use crate::machine::writer::IdRecordWithState;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter};
@@ -19,7 +19,7 @@ struct DeadLetter {
     lookup: IdRecordWithState,
     id: String,
     trigger: Trigger,
-    progress: AttemptHistory,
+    attempt_history: AttemptHistory,
     /// The lane of its first attempt.
     first_attempt_lane: LaneId,
 }
@@ -50,18 +50,18 @@ impl ApplyContext<'_, '_> {
         if let Some(links) = &mut trigger.links {
             self.linker().update_links_for_requeue(lane, links)?;
         }
-        self.campaign_changes.recount_trigger(
+        self.campaign_changes.move_between_counts(
             self.partition.cache,
             lane,
             &trigger,
-            Some(CampaignCount::Dead),
-            CampaignCount::Unfinished,
+            Some(CampaignCounterKind::Dead),
+            CampaignCounterKind::Waiting,
         );
         self.partition.remove_trigger_row(lookup.record.lane, lookup.record.position);
         // `requested_due_plus_one` records a requested due time that was in the past. 0 means that there is none.
         let due = ResolvedDue { time: self.partition.now, requested_due_plus_one: 0 };
         let receipt = self.write_new_generation(
-            lookup.hash,
+            lookup.id_hash,
             &id,
             lookup.record,
             trigger,
@@ -83,17 +83,17 @@ impl ApplyContext<'_, '_> {
                 Precheck::Proceed(lookup) => load_dead_letter(self.partition, lookup)?,
                 Precheck::ReplyEarly(original_receipt) => return Ok(Reply::Ended(original_receipt)),
             };
-        let DeadLetter { lookup, id, progress, first_attempt_lane: lane, .. } = letter;
+        let DeadLetter { lookup, id, attempt_history: progress, first_attempt_lane: lane, .. } = letter;
         let mut record = lookup.record;
         let failure_receipt =
             trigger_state::failed_attempt_receipt(record.position, &progress, TriggerStatus::DeadLettered);
         let receipt =
             Receipt { log_index: self.partition.log_index, decided_at: self.partition.now, ..failure_receipt };
         // Stores the request id in the id row, so that a duplicate request gets the same receipt.
-        self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::Drop, &receipt);
+        self.deduplication_window.store_reply_for_retries(&mut record.extras, &request_id, RequestKind::Drop, &receipt);
         // "Individually" means outside a run. The trigger's row is removed, and its receipt is kept without further
         // details.
-        self.end_individually(lookup.hash, &id, record, lane, &receipt, EndedTriggerDetails::default())?;
+        self.end_individually(lookup.id_hash, &id, record, lane, &receipt, EndedTriggerDetails::default())?;
         self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::Ended(receipt))
     }
@@ -105,12 +105,12 @@ fn load_dead_letter(
     lookup: IdRecordWithState,
 ) -> Result<DeadLetter, CommandError> {
     if !matches!(lookup.state, TriggerState::Dead) {
-        return Err(Refusal::NotDeadLettered(partition.current_receipt(&lookup)?).into());
+        return Err(Refusal::NotDeadLettered(partition.receipt_of_current_state(&lookup)?).into());
     }
-    let (id, trigger) = partition.read_trigger(&lookup.record)?;
-    let progress = trigger_state::attempt_progress(&trigger)?.clone();
+    let (id, trigger) = partition.read_id_and_trigger(&lookup.record)?;
+    let attempt_history = trigger_state::require_attempt_history(&trigger)?.clone();
     let class =
-        Class::from_priority(progress.first_attempt_class_number).ok_or_else(|| corrupt_row_error("trigger"))?;
+        Class::from_priority(attempt_history.first_attempt_class_number).ok_or_else(|| corrupt_row_error("trigger"))?;
     let lane = LaneId::new(lookup.record.lane.topic(), class);
-    Ok(DeadLetter { lookup, id, trigger, progress, first_attempt_lane: lane })
+    Ok(DeadLetter { lookup, id, trigger, attempt_history, first_attempt_lane: lane })
 }

@@ -3,7 +3,7 @@
 use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
 use crate::machine::ApplyContext;
-use crate::machine::campaigns::CampaignCount;
+use crate::machine::campaigns::CampaignCounterKind;
 use crate::record::{EndedTriggerDetails, IdRecord, Stage, StoredReceipt, encode_ended_details};
 use crate::reply::Receipt;
 use crate::state::trigger_state;
@@ -20,12 +20,12 @@ impl ApplyContext<'_, '_> {
         receipt: &Receipt,
         mut history: EndedTriggerDetails,
     ) -> Result<(), StoreError> {
-        self.linker().record_end(id, &record, receipt.outcome, &mut history)?;
+        self.linker().update_links_on_end(id, &record, receipt.outcome, &mut history)?;
         // Moves the trigger from its campaign's current counter to the counter of its outcome.
-        self.campaign_changes.recount_stored_trigger(
+        self.campaign_changes.move_stored_between_counts(
             self.partition,
             &record,
-            Some(CampaignCount::after_outcome(receipt.outcome)),
+            Some(CampaignCounterKind::after_outcome(receipt.outcome)),
         )?;
         self.partition.remove_trigger_row(record.lane, record.position);
         let position = Position { due: receipt.due, generation: receipt.generation };
@@ -44,7 +44,7 @@ impl ApplyContext<'_, '_> {
         record.visible_until = visible_until;
         record.extras.final_receipt = Some(StoredReceipt::from(receipt));
         self.partition.put_id_record(hash, &record);
-        self.partition.put_history(
+        self.partition.put_history_and_expiry(
             hash,
             encode_ended_details(id, &history),
             first_attempt_lane,

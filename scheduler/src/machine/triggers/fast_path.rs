@@ -11,7 +11,7 @@ use crate::command::{RetryPolicy, When};
 use crate::injected_bugs::{self, Bug};
 use crate::keys::IdHash;
 use crate::lane::{Class, LaneId, Position};
-use crate::machine::campaigns::CampaignCount;
+use crate::machine::campaigns::CampaignCounterKind;
 use crate::machine::{ApplyContext, check};
 use crate::record::{Trigger, campaign, encode_format_and_id};
 use crate::reply::Reply;
@@ -27,7 +27,7 @@ const FIELD_KEY_SHIFT: u8 = 3 << 3;
 /// A valid Schedule, encoded exactly as prost encodes it. It has no local time, no lateness limit, no links, and no
 /// condition on an existing trigger with its id.
 pub(crate) struct SimpleSchedule<'a> {
-    pub hash: IdHash,
+    pub id_hash: IdHash,
     namespace: &'a str,
     id: &'a str,
     topic: &'a str,
@@ -84,7 +84,7 @@ impl<'a> SimpleSchedule<'a> {
         (is_simple && is_valid).then(|| {
             let hash = IdHash::of(namespace, id);
             SimpleSchedule {
-                hash,
+                id_hash: hash,
                 namespace,
                 id,
                 topic,
@@ -119,7 +119,7 @@ impl ApplyContext<'_, '_> {
     /// Creates the trigger. Returns `None` and writes nothing if the id may be taken, the topic is new, or the due time
     /// is too far in the future.
     pub(crate) fn try_schedule_fast(&mut self, schedule: &SimpleSchedule<'_>) -> Option<Reply> {
-        if !self.partition.cache.id_filter.is_certainly_unused(schedule.hash) {
+        if !self.partition.cache.used_id_filter.is_certainly_unused(schedule.id_hash) {
             return None;
         }
         let topic = self.partition.topics.find(schedule.namespace, schedule.topic).filter(|topic| !topic.deleted)?;
@@ -136,23 +136,23 @@ impl ApplyContext<'_, '_> {
             } else {
                 String::new()
             },
-            in_campaign: self.partition.feature_level >= LEVEL_0_4 && !schedule.campaign.is_empty(),
+            is_counted_in_campaign: self.partition.feature_level >= LEVEL_0_4 && !schedule.campaign.is_empty(),
             ..Trigger::default()
         };
-        if other_fields.in_campaign {
+        if other_fields.is_counted_in_campaign {
             // The trigger is new, so there is no previous count to decrease (`None`).
-            self.campaign_changes.recount_in_campaign(
+            self.campaign_changes.move_between_counts_by_name(
                 self.partition.cache,
                 lane.topic(),
                 schedule.campaign,
                 None,
-                Some(CampaignCount::Unfinished),
+                Some(CampaignCounterKind::Waiting),
             );
         }
         self.partition.insert_encoded_trigger_row(lane, position, schedule.encode_row(&other_fields));
         // The record maps the id to the trigger's row. `None`: the trigger has no local time.
         let record = new_id_record(self.partition.now, lane, position, schedule.fingerprint, None);
-        self.partition.put_id_record(schedule.hash, &record);
+        self.partition.put_id_record(schedule.id_hash, &record);
         self.partition.notify_watchers(schedule.namespace, schedule.id);
         Some(Reply::Scheduled {
             receipt: scheduled_receipt(position, &other_fields),
@@ -281,7 +281,7 @@ mod tests {
                     12 => command.priority = u32::from(random % 5),
                     13 => command.retry = [None, Some(RetryPolicy::default())][over],
                     14 => command.retry = Some(RetryPolicy { max_attempts: random.into(), ..RetryPolicy::default() }),
-                    15 => command.skip_when_later_ms = 1_000,
+                    15 => command.dead_letter_lateness_ms = 1_000,
                     16 => command.fingerprint = random.into(),
                     17 => command.if_exists = (random % 3).into(),
                     18 => command.traceparent = "t".repeat(55 + over),

@@ -7,12 +7,12 @@
 
 use bytes::Bytes;
 
-use crate::command::{Complete, DeliveryRef, Fail, FencingToken, Retry, Skip, SkipLate};
+use crate::command::{Complete, DeliveryRef, Fail, FencingToken, Retry, SkipLate, SkipToDeadLetters};
 use crate::injected_bugs::{self, Bug};
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
-use crate::machine::campaigns::CampaignCount;
-use crate::machine::topics::settings::hold_back_lane_if_needed;
+use crate::machine::campaigns::CampaignCounterKind;
+use crate::machine::topics::settings::init_released_mark_if_needed;
 use crate::machine::writer::{IdRecordWithState, remember_first_generation_and_due};
 use crate::machine::{ApplyContext, CommandError, PartitionWriter, SNOOZES_MAX, check, invalid, retry};
 use crate::record::{AttemptHistory, EndedTriggerDetails, IdRecord, Stage, Trigger, corrupt_row_error};
@@ -86,9 +86,9 @@ impl ApplyContext<'_, '_> {
             return Ok(Reply::Superseded);
         }
         match lookup.state {
-            TriggerState::Scheduled => return Err(not_fired()),
+            TriggerState::Scheduled => return Err(not_fired_error()),
             TriggerState::CompletedInRun(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
-                return Ok(Reply::AlreadyDecided(self.partition.current_receipt(&lookup)?));
+                return Ok(Reply::AlreadyDecided(self.partition.receipt_of_current_state(&lookup)?));
             }
             TriggerState::Fired(_) | TriggerState::Retrying => {}
         }
@@ -107,11 +107,11 @@ impl ApplyContext<'_, '_> {
             decided_at: self.partition.now,
             executor: delivery.executor,
             attempt: delivery.attempt,
-            token: delivery.token,
+            fencing_token: delivery.fencing_token,
         };
         self.partition.buffered_store.add_to_counter(&keys::completions_counter(first_attempt.lane), 1);
         self.end_individually(
-            lookup.hash,
+            lookup.id_hash,
             &delivery.id,
             lookup.record,
             first_attempt.lane,
@@ -150,8 +150,13 @@ impl ApplyContext<'_, '_> {
         } else {
             delivery.attempt
         };
-        let failure =
-            AttemptFailure { error, executor: delivery.executor, token: delivery.token, failed_attempts, no_effect };
+        let failure = AttemptFailure {
+            error,
+            executor: delivery.executor,
+            token: delivery.fencing_token,
+            failed_attempts,
+            no_effect,
+        };
         if !is_snooze && delivery.attempt >= policy.max_attempts {
             return self
                 .move_to_dead_lane(&delivery.namespace, lookup, fired_trigger, failure)
@@ -195,32 +200,32 @@ impl ApplyContext<'_, '_> {
         let failure = AttemptFailure {
             error,
             executor: delivery.executor,
-            token: delivery.token,
+            token: delivery.fencing_token,
             failed_attempts: delivery.attempt,
             no_effect: false,
         };
         self.move_to_dead_lane(&delivery.namespace, lookup, fired_trigger, failure).map(Reply::OutcomeDecided)
     }
 
-    /// Dead-letters a fired trigger that is later than its `skip_when_later_ms` allows. The time for which its links
-    /// blocked it counts as lateness.
+    /// Dead-letters a fired trigger that is later than its `dead_letter_lateness_ms` allows. The time for which its
+    /// links blocked it counts as lateness.
     pub(crate) fn skip_late(&mut self, command: SkipLate) -> Result<Reply, CommandError> {
         let lookup = self.partition.require_trigger(&command.namespace, &command.id)?;
         require_generation(&lookup.record, command.generation)?;
         match lookup.state {
             TriggerState::Fired(_) => {}
-            TriggerState::Scheduled => return Err(not_fired()),
+            TriggerState::Scheduled => return Err(not_fired_error()),
             TriggerState::Retrying => {
-                return Err(Refusal::AlreadyFired(self.partition.current_receipt(&lookup)?).into());
+                return Err(Refusal::AlreadyFired(self.partition.receipt_of_current_state(&lookup)?).into());
             }
-            _ => return Err(Refusal::AlreadyEnded(self.partition.current_receipt(&lookup)?).into()),
+            _ => return Err(Refusal::AlreadyEnded(self.partition.receipt_of_current_state(&lookup)?).into()),
         }
         let fired_trigger = load_fired(self.partition, &lookup)?;
-        let lateness_max_ms = fired_trigger.trigger.skip_when_later_ms;
+        let lateness_max_ms = fired_trigger.trigger.dead_letter_lateness_ms;
         let late_ms = self
             .partition
             .now
-            .since(fired_trigger.first_attempt.due)
+            .saturating_since(fired_trigger.first_attempt.due)
             .as_millis()
             .saturating_add(fired_trigger.trigger.blocked_ms);
         if lateness_max_ms == 0 || late_ms <= lateness_max_ms {
@@ -233,7 +238,7 @@ impl ApplyContext<'_, '_> {
 
     /// Dead-letters a trigger that is due in a paused topic. If the pause held it back, it counts as fired by this
     /// entry.
-    pub(crate) fn skip(&mut self, command: Skip) -> Result<Reply, CommandError> {
+    pub(crate) fn skip_to_dead_letters(&mut self, command: SkipToDeadLetters) -> Result<Reply, CommandError> {
         let mut lookup = self.partition.require_trigger(&command.namespace, &command.id)?;
         require_generation(&lookup.record, command.generation)?;
         match lookup.state {
@@ -241,13 +246,13 @@ impl ApplyContext<'_, '_> {
             TriggerState::Scheduled
                 if lookup.record.position.due > self.partition.now || lookup.record.stage == Stage::Blocked =>
             {
-                return Err(not_fired());
+                return Err(not_fired_error());
             }
             TriggerState::Scheduled => {
                 lookup.state =
                     TriggerState::Fired(FiringEntry { time: self.partition.now, index: self.partition.log_index })
             }
-            _ => return Err(Refusal::AlreadyEnded(self.partition.current_receipt(&lookup)?).into()),
+            _ => return Err(Refusal::AlreadyEnded(self.partition.receipt_of_current_state(&lookup)?).into()),
         }
         if !self.partition.topic_of(lookup.record.lane)?.is_paused() {
             // The second argument is what was expected.
@@ -286,16 +291,16 @@ impl ApplyContext<'_, '_> {
             self.linker().record_failure(namespace, &id, links, stage)?;
         }
         if stage == Stage::Dead {
-            self.campaign_changes.recount_trigger(
+            self.campaign_changes.move_between_counts(
                 self.partition.cache,
                 lane,
                 &trigger,
-                Some(CampaignCount::Unfinished),
-                CampaignCount::Dead,
+                Some(CampaignCounterKind::Waiting),
+                CampaignCounterKind::Dead,
             );
         }
         self.partition.remove_trigger_row(record.lane, record.position);
-        let progress = AttemptHistory {
+        let history = AttemptHistory {
             first_attempt_class_number: lane.class() as u32,
             first_due_ms: first_due.as_millis(),
             fired_time: fired.time.as_millis(),
@@ -303,9 +308,9 @@ impl ApplyContext<'_, '_> {
             failed_attempts: failure.failed_attempts.max(failed_attempts),
             error: failure.error,
             executor: failure.executor,
-            token: failure.token,
-            decided_ms: self.partition.now.as_millis(),
-            log_index: self.partition.log_index,
+            fencing_token: failure.token,
+            failure_recorded_ms: self.partition.now.as_millis(),
+            failure_log_index: self.partition.log_index,
             snoozes,
             expired_leases,
             no_effect: failure.no_effect,
@@ -318,13 +323,13 @@ impl ApplyContext<'_, '_> {
         record.stage = stage;
         record.lane = LaneId::new(lane.topic(), class);
         record.position = Position { due, generation: record.position.generation };
-        let receipt = trigger_state::failed_attempt_receipt(record.position, &progress, outcome);
-        trigger.attempt_history = Some(progress);
+        let receipt = trigger_state::failed_attempt_receipt(record.position, &history, outcome);
+        trigger.attempt_history = Some(history);
         // A retry lane that feature level 4 added has no released mark yet if its topic was paused or rate-limited
         // earlier.
-        hold_back_lane_if_needed(self.partition, record.lane)?;
+        init_released_mark_if_needed(self.partition, record.lane)?;
         self.partition.insert_trigger_row(record.lane, record.position, &id, &trigger);
-        self.partition.put_id_record(lookup.hash, &record);
+        self.partition.put_id_record(lookup.id_hash, &record);
         self.partition.notify_watchers(namespace, &id);
         Ok(receipt)
     }
@@ -342,27 +347,29 @@ fn find_current_attempt(
         return Ok(Precheck::ReplyEarly(Reply::Superseded));
     }
     let failed_attempts = match &lookup.state {
-        TriggerState::Scheduled => return Err(not_fired()),
+        TriggerState::Scheduled => return Err(not_fired_error()),
         TriggerState::CompletedInRun(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
-            return Ok(Precheck::ReplyEarly(Reply::AlreadyDecided(partition.current_receipt(&lookup)?)));
+            return Ok(Precheck::ReplyEarly(Reply::AlreadyDecided(partition.receipt_of_current_state(&lookup)?)));
         }
         TriggerState::Fired(_) => 0,
         TriggerState::Retrying => {
-            let (_, trigger) = partition.read_trigger(&lookup.record)?;
-            let progress = trigger_state::attempt_progress(&trigger)?;
+            let (_, trigger) = partition.read_id_and_trigger(&lookup.record)?;
+            let history = trigger_state::require_attempt_history(&trigger)?;
             // After a snooze, several deliveries have the same attempt number, and only the token distinguishes
             // them.
-            let is_snoozed = progress.snoozes > 0;
-            if (is_snoozed || progress.failed_attempts == delivery.attempt) && progress.token == delivery.token {
-                return Ok(Precheck::ReplyEarly(Reply::AlreadyDecided(partition.current_receipt(&lookup)?)));
+            let is_snoozed = history.snoozes > 0;
+            if (is_snoozed || history.failed_attempts == delivery.attempt)
+                && history.fencing_token == delivery.fencing_token
+            {
+                return Ok(Precheck::ReplyEarly(Reply::AlreadyDecided(partition.receipt_of_current_state(&lookup)?)));
             }
-            if is_snoozed && delivery.token < progress.token {
+            if is_snoozed && delivery.fencing_token < history.fencing_token {
                 return Ok(Precheck::ReplyEarly(Reply::Superseded));
             }
             if !partition.topics.lane_marks(lookup.record.lane).has_fired(position, partition.now) {
                 return Ok(Precheck::ReplyEarly(Reply::Superseded));
             }
-            progress.failed_attempts
+            history.failed_attempts
         }
     };
     let is_current =
@@ -380,7 +387,7 @@ pub(crate) fn first_attempt_lane(
 
 fn load_fired(partition: &PartitionWriter<'_, '_>, lookup: &IdRecordWithState) -> Result<FiredTrigger, CommandError> {
     let record = &lookup.record;
-    let (id, trigger) = partition.read_trigger(record)?;
+    let (id, trigger) = partition.read_id_and_trigger(record)?;
     if let TriggerState::Fired(fired) = lookup.state {
         return Ok(FiredTrigger {
             id,
@@ -391,18 +398,17 @@ fn load_fired(partition: &PartitionWriter<'_, '_>, lookup: &IdRecordWithState) -
             expired_leases: 0,
         });
     }
-    let progress = trigger_state::attempt_progress(&trigger)?;
-    let class =
-        Class::from_priority(progress.first_attempt_class_number).ok_or_else(|| corrupt_row_error("trigger"))?;
+    let history = trigger_state::require_attempt_history(&trigger)?;
+    let class = Class::from_priority(history.first_attempt_class_number).ok_or_else(|| corrupt_row_error("trigger"))?;
     let first_attempt = FirstAttempt {
         lane: LaneId::new(record.lane.topic(), class),
-        due: Timestamp::from_millis(progress.first_due_ms),
-        fired: first_firing_entry(progress),
+        due: Timestamp::from_millis(history.first_due_ms),
+        fired: first_firing_entry(history),
     };
-    let AttemptHistory { failed_attempts, snoozes, expired_leases, .. } = *progress;
+    let AttemptHistory { failed_attempts, snoozes, expired_leases, .. } = *history;
     Ok(FiredTrigger { id, trigger, first_attempt, failed_attempts, snoozes, expired_leases })
 }
 
-fn not_fired() -> CommandError {
+fn not_fired_error() -> CommandError {
     invalid("generation", "of a trigger that has fired")
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::keys::{self, IdHash};
 use crate::machine::PartitionWriter;
-use crate::record::{Trigger, decode_trigger, encode_trigger};
+use crate::record::{Trigger, decode_id_and_trigger, encode_trigger};
 use crate::store::{Read, StoreError};
 
 /// Returns the payload of a trigger that still has a row. A trigger that was completed in a run (one row for many
@@ -27,8 +27,8 @@ pub(crate) fn redact(
 ) -> Result<bool, StoreError> {
     let Some((key, old_trigger)) = stored_row(partition, namespace, id)? else { return Ok(false) };
     let mut trigger = Trigger { payload, ..old_trigger.clone() };
-    if let Some(progress) = &mut trigger.attempt_history {
-        progress.error.clear();
+    if let Some(history) = &mut trigger.attempt_history {
+        history.error.clear();
     }
     if trigger == old_trigger {
         return Ok(false);
@@ -46,5 +46,5 @@ fn stored_row(
     let Some(lookup) = partition.look_up_id(IdHash::of(namespace, id))? else { return Ok(None) };
     let key = keys::trigger(lookup.record.lane, lookup.record.position).to_vec();
     let Some(value) = partition.buffered_store.get(&key)? else { return Ok(None) };
-    Ok(Some((key, decode_trigger(&value)?.1)))
+    Ok(Some((key, decode_id_and_trigger(&value)?.1)))
 }

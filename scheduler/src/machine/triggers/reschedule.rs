@@ -6,7 +6,7 @@ use crate::command::{Reschedule, RunNow, When};
 use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
 use crate::machine::idempotency::RequestKind;
-use crate::machine::links::{lane_when_unblocked, shift_queue_due, update_queue_due};
+use crate::machine::links::{first_attempt_lane_of, set_queue_due_if_future, shift_queue_due};
 use crate::machine::writer::remember_first_generation_and_due;
 use crate::machine::{ApplyContext, CommandError, check};
 use crate::record::{IdRecord, Stage, Trigger};
@@ -21,17 +21,22 @@ impl ApplyContext<'_, '_> {
     pub(crate) fn reschedule(&mut self, command: Reschedule) -> Result<Reply, CommandError> {
         let when = check::when(command.when)?;
         check::local_time(command.local_time.as_ref())?;
-        self.move_unfired(command, when, RequestKind::Reschedule)
+        self.reschedule_unfired(command, when, RequestKind::Reschedule)
     }
 
     /// Makes an unfired trigger due now. It fires with this entry, unless its lane is paused or rate-limited.
     pub(crate) fn run_now(&mut self, command: RunNow) -> Result<Reply, CommandError> {
         let RunNow { namespace, id, expected_generation, request_id } = command;
         let command = Reschedule { namespace, id, expected_generation, request_id, ..Reschedule::default() };
-        self.move_unfired(command, When::After(0), RequestKind::RunNow)
+        self.reschedule_unfired(command, When::After(0), RequestKind::RunNow)
     }
 
-    fn move_unfired(&mut self, command: Reschedule, when: When, kind: RequestKind) -> Result<Reply, CommandError> {
+    fn reschedule_unfired(
+        &mut self,
+        command: Reschedule,
+        when: When,
+        kind: RequestKind,
+    ) -> Result<Reply, CommandError> {
         let Reschedule {
             ref namespace, ref id, expected_generation, ref request_id, local_time, is_bulk_shift, ..
         } = command;
@@ -41,13 +46,13 @@ impl ApplyContext<'_, '_> {
         };
         let due = resolve_due(self.partition.now, when)?;
         let mut record = lookup.record;
-        let (id, mut trigger) = self.partition.read_trigger(&record)?;
-        let lane = lane_when_unblocked(self.partition, &record)?;
+        let (id, mut trigger) = self.partition.read_id_and_trigger(&record)?;
+        let lane = first_attempt_lane_of(self.partition, &record)?;
         let position = record.position;
         remember_first_generation_and_due(&mut record, position.due);
         trigger.local_time = local_time;
         if let Some(links) = &mut trigger.links {
-            self.linker().unregister_old_generation(&record, links)?;
+            self.linker().leave_concurrency_key_and_count(&record, links)?;
             // The triggers of a concurrency key queue by their *queue due* time. A bulk shift moves that time even into
             // the past, whereas any other change moves it only to a time in the future.
             if is_bulk_shift && let When::At(new_due_ms) = when {
@@ -55,11 +60,11 @@ impl ApplyContext<'_, '_> {
                 let old_due_ms = position.due.as_millis().saturating_sub(trigger.blocked_ms);
                 shift_queue_due(self.partition, links, old_due_ms, new_due_ms);
             } else {
-                update_queue_due(self.partition.now, links, due.time);
+                set_queue_due_if_future(self.partition.now, links, due.time);
             }
         }
         self.partition.remove_trigger_row(record.lane, position);
-        let receipt = self.write_new_generation(lookup.hash, &id, record, trigger, lane, due, request_id, kind)?;
+        let receipt = self.write_new_generation(lookup.id_hash, &id, record, trigger, lane, due, request_id, kind)?;
         self.partition.notify_watchers(namespace, &id);
         Ok(Reply::Moved(receipt))
     }
@@ -68,7 +73,7 @@ impl ApplyContext<'_, '_> {
     #[expect(clippy::too_many_arguments, reason = "everything a version consists of")]
     pub(crate) fn write_new_generation(
         &mut self,
-        hash: IdHash,
+        id_hash: IdHash,
         id: &str,
         mut record: IdRecord,
         mut trigger: Trigger,
@@ -85,13 +90,13 @@ impl ApplyContext<'_, '_> {
         trigger.attempt_history = None;
         trigger.blocked_ms = 0;
         let receipt = scheduled_receipt(position, &trigger);
-        self.deduplication_window.remember(&mut record.extras, request_id, kind, &receipt);
+        self.deduplication_window.store_reply_for_retries(&mut record.extras, request_id, kind, &receipt);
         // `Live` is the stage of a trigger in a first-attempt lane.
         record.stage = Stage::Live;
         record.lane = lane;
         record.position = position;
         self.linker().insert_or_block(id, &mut record, &mut trigger)?;
-        self.partition.put_id_record(hash, &record);
+        self.partition.put_id_record(id_hash, &record);
         Ok(receipt)
     }
 }

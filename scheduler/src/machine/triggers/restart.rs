@@ -1,7 +1,7 @@
 //! Restart: frees an id whose trigger has ended, so that a new trigger can take it before the retention is over.
 
 use crate::keys;
-use crate::machine::campaigns::CampaignCount;
+use crate::machine::campaigns::CampaignCounterKind;
 use crate::machine::writer::IdRecordWithState;
 use crate::machine::{ApplyContext, CommandError};
 use crate::record::{EndedTriggerDetails, IdRecord, corrupt_row_error, encode_ended_details};
@@ -16,26 +16,30 @@ impl ApplyContext<'_, '_> {
         id: &str,
         lookup: IdRecordWithState,
     ) -> Result<IdRecord, CommandError> {
-        let IdRecordWithState { hash, mut record, state } = lookup;
+        let IdRecordWithState { id_hash: hash, mut record, state } = lookup;
         let lane = record.lane;
         let position = record.position;
         match state {
             TriggerState::Dead => {
                 // The dead letter can no longer be requeued, so its links and its campaign's counts are updated.
-                self.linker().record_end(
+                self.linker().update_links_on_end(
                     id,
                     &record,
                     TriggerStatus::DeadLettered,
                     &mut EndedTriggerDetails::default(),
                 )?;
-                self.campaign_changes.recount_stored_trigger(self.partition, &record, Some(CampaignCount::Dropped))?;
+                self.campaign_changes.move_stored_between_counts(
+                    self.partition,
+                    &record,
+                    Some(CampaignCounterKind::Dropped),
+                )?;
                 self.partition.remove_trigger_row(lane, position);
             }
             // A trigger that ended outside a run has a history row in `individually_ended_index`, by which lists find
             // it. An expiry row schedules the deletion of that row.
             TriggerState::EndedIndividually => {
                 self.partition.buffered_store.delete(&keys::individually_ended_index(lane, position));
-                self.partition.buffered_store.delete(&keys::expiry(record.visible_until, hash));
+                self.partition.buffered_store.delete(&keys::ended_trigger_expiry(record.visible_until, hash));
             }
             // The success is stored in a run, a row that it shares with other triggers and that stays as it is. A
             // history row at the same position hides this success for as long as the run is visible.
@@ -44,7 +48,7 @@ impl ApplyContext<'_, '_> {
                     .ok_or_else(|| corrupt_row_error("run"))?;
                 // Expiry rows are keyed by time and id, so each restart of an id needs a time of its own.
                 let until = self.partition.unused_expiry_time(run.visible_until, hash)?;
-                self.partition.put_history(
+                self.partition.put_history_and_expiry(
                     hash,
                     encode_ended_details(id, &EndedTriggerDetails::default()),
                     lane,

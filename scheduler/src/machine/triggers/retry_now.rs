@@ -27,7 +27,7 @@ impl ApplyContext<'_, '_> {
             Precheck::Proceed(lookup) => lookup,
             Precheck::ReplyEarly(original_receipt) => return Ok(Reply::Moved(original_receipt)),
         };
-        let receipt = self.partition.current_receipt(&lookup)?;
+        let receipt = self.partition.receipt_of_current_state(&lookup)?;
         match lookup.state {
             TriggerState::Retrying => {}
             TriggerState::Scheduled | TriggerState::Fired(_) => return Err(Refusal::NotRetrying(receipt).into()),
@@ -38,15 +38,20 @@ impl ApplyContext<'_, '_> {
         let mut record = lookup.record;
         let due = earliest_retry_time(self.partition, record.lane, record.position.generation);
         if record.position.due > due {
-            let (id, trigger) = self.partition.read_trigger(&record)?;
+            let (id, trigger) = self.partition.read_id_and_trigger(&record)?;
             self.partition.remove_trigger_row(record.lane, record.position);
             record.position.due = due;
             self.partition.insert_trigger_row(record.lane, record.position, &id, &trigger);
             self.partition.notify_watchers(&namespace, &id);
         }
         // Store the reply in the id's row, to answer a duplicate of this request.
-        self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::RetryNow, &receipt);
-        self.partition.put_id_record(lookup.hash, &record);
+        self.deduplication_window.store_reply_for_retries(
+            &mut record.extras,
+            &request_id,
+            RequestKind::RetryNow,
+            &receipt,
+        );
+        self.partition.put_id_record(lookup.id_hash, &record);
         Ok(Reply::Moved(receipt))
     }
 }

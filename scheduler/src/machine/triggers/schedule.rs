@@ -9,7 +9,7 @@ use crate::command::{IfExists, LocalTime, Schedule, When};
 use crate::injected_bugs;
 use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
-use crate::machine::campaigns::CampaignCount;
+use crate::machine::campaigns::CampaignCounterKind;
 use crate::machine::idempotency::OriginalReply;
 use crate::machine::topics::limits::TopicCreationLimits;
 use crate::machine::topics::numbers::find_or_create_topic;
@@ -72,7 +72,7 @@ impl ApplyContext<'_, '_> {
                     Some(replacement) if replacement.fingerprint == command.fingerprint => {
                         Ok(OriginalReply::from_past_request(replacement)?.into_schedule_reply(command.local_time))
                     }
-                    _ => Err(Refusal::AlreadyExists(self.partition.current_receipt(&lookup)?).into()),
+                    _ => Err(Refusal::AlreadyExists(self.partition.receipt_of_current_state(&lookup)?).into()),
                 };
             }
             let receipt = creation_receipt(&lookup.record);
@@ -87,7 +87,13 @@ impl ApplyContext<'_, '_> {
         let mut record = new_id_record(self.partition.now, lane, position, command.fingerprint, command.local_time);
         self.linker().insert_or_block(&command.id, &mut record, &mut trigger)?;
         // `None`: the trigger was in none of its campaign's counts before.
-        self.campaign_changes.recount_trigger(self.partition.cache, lane, &trigger, None, CampaignCount::Unfinished);
+        self.campaign_changes.move_between_counts(
+            self.partition.cache,
+            lane,
+            &trigger,
+            None,
+            CampaignCounterKind::Waiting,
+        );
         self.partition.put_id_record(hash, &record);
         self.partition.notify_watchers(&command.namespace, &command.id);
         let receipt = scheduled_receipt(position, &trigger);
@@ -105,7 +111,15 @@ pub(crate) fn new_id_record(
 ) -> IdRecord {
     let extras = IdExtras { first_local_time: local_time, ..IdExtras::default() };
     // `visible_until` is set only when the trigger ends.
-    IdRecord { stage: Stage::Live, lane, position, fingerprint, created: now, visible_until: Timestamp::MIN, extras }
+    IdRecord {
+        stage: Stage::Live,
+        lane,
+        position,
+        fingerprint,
+        first_scheduled_at: now,
+        visible_until: Timestamp::MIN,
+        extras,
+    }
 }
 
 /// Builds a trigger's row, moving the content out of the command.
@@ -116,12 +130,13 @@ pub(crate) fn build_trigger(
     created: Timestamp,
 ) -> Trigger {
     let mut trigger = Trigger {
-        in_campaign: partition.feature_level >= LEVEL_0_4 && campaign::name_from_labels(&command.labels).is_some(),
+        is_counted_in_campaign: partition.feature_level >= LEVEL_0_4
+            && campaign::name_from_labels(&command.labels).is_some(),
         shard_key: take(&mut command.shard_key),
         payload: take(&mut command.payload),
         labels: take(&mut command.labels),
         retry: command.retry,
-        skip_when_later_ms: command.skip_when_later_ms,
+        dead_letter_lateness_ms: command.dead_letter_lateness_ms,
         local_time: command.local_time.clone(),
         requested_due_plus_one: due.requested_due_plus_one,
         created_ms: created.as_millis(),

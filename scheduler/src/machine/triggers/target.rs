@@ -48,10 +48,10 @@ pub(crate) fn require_unfired(
         TriggerState::Scheduled => Ok(lookup),
         TriggerState::Fired(_) if injected_bugs::is_enabled(Bug::CancelsFired) => Ok(lookup),
         TriggerState::Fired(_) | TriggerState::Retrying => {
-            Err(Refusal::AlreadyFired(partition.current_receipt(&lookup)?).into())
+            Err(Refusal::AlreadyFired(partition.receipt_of_current_state(&lookup)?).into())
         }
         TriggerState::CompletedInRun(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
-            Err(Refusal::AlreadyEnded(partition.current_receipt(&lookup)?).into())
+            Err(Refusal::AlreadyEnded(partition.receipt_of_current_state(&lookup)?).into())
         }
     }
 }

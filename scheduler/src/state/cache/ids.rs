@@ -23,7 +23,7 @@ const CAPACITY_MIN: usize = 1 << 16;
 const CAPACITY_MAX: usize = 1 << 25;
 /// With these parameters, a full filter has one false positive in eighty.
 const BITS_PER_ID: usize = 10;
-const HASHES: u32 = 4;
+const HASH_FUNCTION_COUNT: u32 = 4;
 /// Number of rows read at once to build a filter. This delays an entry by at most a millisecond.
 const ROWS_AT_ONCE: usize = 2_048;
 /// Number of rows read for a new filter per applied command.
@@ -103,7 +103,7 @@ impl IdFilter {
         let Some(next) = &mut self.next else { return Ok(()) };
         next.row_budget = 0;
         let mut rows = 0;
-        try_scan(store, &keys::id(next.complete_below), &[keys::ID + 1], |key, _| {
+        try_scan(store, &keys::id_record(next.complete_below), &[keys::ID + 1], |key, _| {
             let hash = keys::hash_in_id_key(key).ok_or_else(|| corrupt_row_error("key of an id"))?;
             next.filter.insert(hash);
             next.complete_below = hash;
@@ -142,7 +142,7 @@ impl FilterBuilder {
 
 impl SizedFilter {
     fn new(capacity: usize) -> Self {
-        let bits = BloomFilter::with_num_bits(capacity * BITS_PER_ID).hashes(HASHES);
+        let bits = BloomFilter::with_num_bits(capacity * BITS_PER_ID).hashes(HASH_FUNCTION_COUNT);
         SizedFilter { bits, capacity, count: 0, rebuild_at_count: capacity }
     }
 
@@ -182,7 +182,7 @@ mod tests {
     }
 
     fn write(store: &mut MemoryStore, ids: &mut IdFilter, number: usize) {
-        store.write(vec![Write::Put { key: keys::id(id(number)).to_vec(), value: Vec::new() }]);
+        store.write(vec![Write::Put { key: keys::id_record(id(number)).to_vec(), value: Vec::new() }]);
         ids.insert(id(number));
     }
 
@@ -256,7 +256,7 @@ mod tests {
     fn after_a_start_the_first_rows_determine_the_capacity() {
         let mut store = MemoryStore::default();
         let used = 3 * CAPACITY_MIN;
-        let put = |number| Write::Put { key: keys::id(id(number)).to_vec(), value: Vec::new() };
+        let put = |number| Write::Put { key: keys::id_record(id(number)).to_vec(), value: Vec::new() };
         store.write((0..used).map(put).collect());
         let capacity = IdFilter::load(&store).unwrap().next.unwrap().filter.capacity;
         assert!((used * 3 / 2..used * 5 / 2).contains(&capacity), "{capacity}");

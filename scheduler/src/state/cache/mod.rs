@@ -31,7 +31,7 @@ pub(crate) struct ApplyCache {
     /// Lanes that may have runs. Other lanes have none.
     lanes_with_runs: BTreeSet<LaneId>,
     /// Lanes that may have releases. Other lanes have none.
-    lanes_with_releases: BTreeSet<LaneId>,
+    lanes_with_released_ranges: BTreeSet<LaneId>,
     /// Topics that may have triggers with links. Other topics have none.
     topics_with_links: BTreeSet<TopicId>,
     /// Topics that may have unfinished triggers in campaigns. Other topics have none.
@@ -40,24 +40,24 @@ pub(crate) struct ApplyCache {
     fire_records: VecDeque<FiringEntry>,
     /// For each lane, the first position from which no due row has been removed since the cache was loaded. Raising the
     /// floor does not count.
-    no_removals_from: BTreeMap<LaneId, Position>,
+    fired_rows_intact_from: BTreeMap<LaneId, Position>,
     /// Rows before this position were due when the cache was loaded, so any of them may have been removed.
     removals_tracked_from: Position,
     /// Shows, without a read, that an id is unused.
-    pub id_filter: IdFilter,
+    pub used_id_filter: IdFilter,
 }
 
 impl ApplyCache {
     pub fn load(store: &dyn Read, watermark: Timestamp) -> Result<Self, StoreError> {
         Ok(ApplyCache {
             lanes_with_runs: lanes_with_rows(store, keys::RUN)?,
-            lanes_with_releases: lanes_with_rows(store, keys::RELEASED_RANGE)?,
-            topics_with_links: topics_with_count(store, keys::LINKED_COUNT)?,
-            topics_with_campaigns: topics_with_count(store, keys::IN_CAMPAIGNS_COUNT)?,
+            lanes_with_released_ranges: lanes_with_rows(store, keys::RELEASED_RANGE)?,
+            topics_with_links: topics_with_nonzero_counter(store, keys::LINKED_COUNT)?,
+            topics_with_campaigns: topics_with_nonzero_counter(store, keys::UNFINISHED_CAMPAIGN_TRIGGERS_COUNT)?,
             fire_records: VecDeque::new(),
-            no_removals_from: BTreeMap::new(),
-            removals_tracked_from: Position::last_possible_at(watermark).next(),
-            id_filter: IdFilter::load(store)?,
+            fired_rows_intact_from: BTreeMap::new(),
+            removals_tracked_from: Position::last_possible_at(watermark).next_possible(),
+            used_id_filter: IdFilter::load(store)?,
         })
     }
 
@@ -65,8 +65,8 @@ impl ApplyCache {
         self.lanes_with_runs.insert(lane);
     }
 
-    pub fn mark_may_have_releases(&mut self, lane: LaneId) {
-        self.lanes_with_releases.insert(lane);
+    pub fn mark_may_have_released_ranges(&mut self, lane: LaneId) {
+        self.lanes_with_released_ranges.insert(lane);
     }
 
     pub fn mark_may_have_links(&mut self, topic: TopicId) {
@@ -82,10 +82,10 @@ impl ApplyCache {
     pub fn prune_link_and_campaign_topics(&mut self, store: &dyn Read) -> Result<(), StoreError> {
         for (topics, tag) in [
             (&mut self.topics_with_links, keys::LINKED_COUNT),
-            (&mut self.topics_with_campaigns, keys::IN_CAMPAIGNS_COUNT),
+            (&mut self.topics_with_campaigns, keys::UNFINISHED_CAMPAIGN_TRIGGERS_COUNT),
         ] {
             if !topics.is_empty() {
-                *topics = topics_with_count(store, tag)?;
+                *topics = topics_with_nonzero_counter(store, tag)?;
             }
         }
         Ok(())
@@ -103,13 +103,13 @@ impl ApplyCache {
 
     /// Records that due rows before this position were removed from the lane.
     pub fn record_removal_before(&mut self, lane: LaneId, before: Position) {
-        let from = self.no_removals_from.entry(lane).or_default();
+        let from = self.fired_rows_intact_from.entry(lane).or_default();
         *from = before.max(*from);
     }
 
     /// Returns the position from which every row that has fired in the lane still exists, unless it is below the floor.
-    pub fn no_removals_from(&self, lane: LaneId) -> Position {
-        self.no_removals_from
+    pub fn fired_rows_intact_from(&self, lane: LaneId) -> Position {
+        self.fired_rows_intact_from
             .get(&lane)
             .map_or(self.removals_tracked_from, |from| self.removals_tracked_from.max(*from))
     }
@@ -128,8 +128,8 @@ impl ApplyCache {
     }
 
     /// Returns false if the lane certainly has no releases.
-    pub fn may_have_releases(&self, lane: LaneId) -> bool {
-        self.lanes_with_releases.contains(&lane)
+    pub fn may_have_released_ranges(&self, lane: LaneId) -> bool {
+        self.lanes_with_released_ranges.contains(&lane)
     }
 
     /// Returns the first entry that advanced the watermark to `due` or beyond, if it is cached.
@@ -141,7 +141,7 @@ impl ApplyCache {
 }
 
 /// Returns the topics whose counter in this table is not zero.
-fn topics_with_count(store: &dyn Read, table_tag: u8) -> Result<BTreeSet<TopicId>, StoreError> {
+fn topics_with_nonzero_counter(store: &dyn Read, table_tag: u8) -> Result<BTreeSet<TopicId>, StoreError> {
     let mut topics = Vec::new();
     store.scan(&[table_tag], &[table_tag + 1], &mut |key, value| {
         if decode_counter(value) != 0 {
@@ -209,6 +209,6 @@ mod tests {
         store.write(vec![put(keys::released_range(second, Position::MIN).to_vec())]);
         let cache = ApplyCache::load(&store, Timestamp::MIN).expect("readable");
         assert_eq!([first, second, third].map(|lane| cache.may_have_runs(lane)), [true, false, true]);
-        assert_eq!([first, second, third].map(|lane| cache.may_have_releases(lane)), [false, true, false]);
+        assert_eq!([first, second, third].map(|lane| cache.may_have_released_ranges(lane)), [false, true, false]);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::record::campaign::Campaign;
-use crate::record::decode_trigger;
+use crate::record::decode_id_and_trigger;
 
 fn of_campaign(id: &str, name: &str) -> CommandKind {
     let CommandKind::Schedule(plain) = schedule(id, "mail", 1_000) else { unreachable!() };
@@ -28,7 +28,7 @@ fn wrong_counts_of_campaigns_are_reported() {
     };
     let expiry = whole.rows().keys().find(|key| key[0] == keys::CAMPAIGN_EXPIRY).unwrap().clone();
     let waits = keys::trigger(mail(Class::Normal), at(1_000, 1, 0));
-    let mut unlabelled = decode_trigger(&whole.rows()[&waits[..]]).unwrap().1;
+    let mut unlabelled = decode_id_and_trigger(&whole.rows()[&waits[..]]).unwrap().1;
     unlabelled.labels.clear();
     for (write, expected) in [
         (changed(&open, |row| row.waiting = 2), "counts 2 waiting triggers and 1 dead letters, but there are 1 and 1"),

@@ -1,8 +1,8 @@
 //! Damages the rows of links.
 
 use super::*;
-use crate::record::links::{self, ConcurrencyKey, FollowUp, FollowUpMoves, ParentRow, QueuedTrigger, TriggerLinks};
-use crate::record::{decode_ended_details, decode_trigger};
+use crate::record::links::{self, ConcurrencyKeyRow, FollowUp, FollowUpMoves, ParentRow, QueuedTrigger, TriggerLinks};
+use crate::record::{decode_ended_details, decode_id_and_trigger};
 
 fn hash(id: &str) -> IdHash {
     IdHash::of("shop", id)
@@ -23,7 +23,7 @@ fn partition() -> MemoryStore {
     let concurrency = Some(Concurrency { key: "k".into(), limit: 1, strict: false });
     let keyed = || Links { concurrency: concurrency.clone(), ..Links::default() };
     let first = vec![
-        linked("p", 1_000, Links { children: Some(ParentOptions::default()), ..Links::default() }),
+        linked("p", 1_000, Links { options_as_parent: Some(ParentOptions::default()), ..Links::default() }),
         linked("ran", 1_000, child()),
         linked("dead", 1_000, child()),
         schedule("out", "mail", 1_000),
@@ -57,7 +57,7 @@ fn changed<T: Message + Default>(store: &MemoryStore, key: &[u8], change: impl F
 fn trigger(store: &MemoryStore, id: &str, change: impl FnOnce(&mut Option<Box<TriggerLinks>>)) -> Write {
     let record = IdRecord::decode(&store.rows()[&id_key(id)]).unwrap();
     let key = keys::trigger(record.lane, record.position);
-    let (_, mut trigger) = decode_trigger(&store.rows()[&key[..]]).unwrap();
+    let (_, mut trigger) = decode_id_and_trigger(&store.rows()[&key[..]]).unwrap();
     change(&mut trigger.links);
     put(&key, encode_trigger(id, &trigger))
 }
@@ -106,7 +106,7 @@ fn inconsistent_links_are_reported() {
     let whole = partition();
     let links = |id, change: fn(&mut TriggerLinks)| trigger(&whole, id, |links| change(links.as_mut().unwrap()));
     let parent = |change: fn(&mut ParentRow)| changed(&whole, &keys::parent_row(hash("p")), change);
-    let key = |change: fn(&mut ConcurrencyKey)| changed(&whole, &keys::concurrency_key(hash("k")), change);
+    let key = |change: fn(&mut ConcurrencyKeyRow)| changed(&whole, &keys::concurrency_key(hash("k")), change);
     let third = keys::concurrency_queue(hash("k"), at(3 * MINUTE, 1, 8));
     let copy = |from: &[u8], to: &[u8]| put(to, whole.rows()[from].to_vec());
     let history = keys::individually_ended_index(mail(Class::Normal), at(1_000, 1, 3));
@@ -116,7 +116,7 @@ fn inconsistent_links_are_reported() {
     let cases = [
         (put(&keys::linked_counter(TopicId(0)), encode_counter(8)), "is 8, but 7 triggers have links"),
         (put(&keys::linked_counter(TopicId(9)), encode_counter(0)), "unknown topic"),
-        (put(&keys::lane(mail(Class::Blocked)), floor.encode()), "must not have a floor"),
+        (put(&keys::lane_marks(mail(Class::Blocked)), floor.encode()), "must not have a floor"),
         (put(&history, &output[..output.len() - 1]), "cannot be read"),
         (trigger(&whole, "after", |links| *links = None), "is blocked without links"),
         (links("after", |links| links.first_attempt_class_number = 7), "cannot be read"),
@@ -124,8 +124,8 @@ fn inconsistent_links_are_reported() {
         (links("after", |links| links.dependencies[0].outcome_number = 0), "\"ran\", which will not notify it"),
         (links("child", |links| links.dependents.clear()), "\"child\", which will not notify it"),
         (links("child", |links| links.dependents[0].first_generation += 1), "will not notify it"),
-        (links("child", |links| links.parent_options = Some(ParentOptions::default())), "but is not blocked"),
-        (links("child", |links| links.parent.clear()), "\"p\" has 0 pending"),
+        (links("child", |links| links.options_as_parent = Some(ParentOptions::default())), "but is not blocked"),
+        (links("child", |links| links.parent_id.clear()), "\"p\" has 0 pending"),
         (parent(|row| row.counts.pending = 2), "has 2 pending and 1 failed children, but \"p\" has 1 pending"),
         (parent(|row| row.counts.failed = 0), "at least 1 failed"),
         (parent(|row| row.wait_for_dead_letters = true), "\"p\" has 2 pending"),
@@ -143,7 +143,7 @@ fn inconsistent_links_are_reported() {
         (copy(&keys::concurrency_key(hash("k")), &keys::concurrency_key(hash("j"))), "has the wrong name"),
         (links("third", |links| links.queue_due_ms += 1), "not in the queue of the key"),
         (
-            changed(&whole, &third, |row: &mut QueuedTrigger| row.member.id = "after".into()),
+            changed(&whole, &third, |row: &mut QueuedTrigger| row.trigger.id = "after".into()),
             "does not wait at this place",
         ),
         (copy(&third, &keys::concurrency_queue(hash("j"), at(3 * MINUTE, 1, 8))), "does not wait at this place"),
@@ -161,10 +161,11 @@ fn inconsistent_links_are_reported() {
 #[test]
 fn only_a_follow_up_excuses_a_trigger_without_an_obstacle() {
     let whole = partition();
-    let free_slot = vec![changed(&whole, &keys::concurrency_key(hash("k")), |row: &mut ConcurrencyKey| row.limit = 2)];
+    let free_slot =
+        vec![changed(&whole, &keys::concurrency_key(hash("k")), |row: &mut ConcurrencyKeyRow| row.limit = 2)];
     let no_child = vec![
         changed(&whole, &keys::parent_row(hash("p")), |row: &mut ParentRow| row.counts.pending = 0),
-        trigger(&whole, "child", |links| links.as_mut().unwrap().parent.clear()),
+        trigger(&whole, "child", |links| links.as_mut().unwrap().parent_id.clear()),
     ];
     for (damage, right, wrong) in [
         (free_slot, FollowUpMoves::FillConcurrencySlots("k".into()), FollowUpMoves::FinalizeChildCounts("k".into())),

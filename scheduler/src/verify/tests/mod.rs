@@ -55,7 +55,7 @@ fn report(id: &str, position: Position) -> Option<DeliveryRef> {
         namespace: "shop".into(),
         id: id.into(),
         generation: position.generation.number(),
-        token: Some(FencingToken { epoch: 1, term: 1, counter: 9 }),
+        fencing_token: Some(FencingToken { epoch: 1, term: 1, counter: 9 }),
         attempt: 1,
         executor: "e1".into(),
     })
@@ -134,7 +134,7 @@ fn applied(level: u32, log: Vec<(u64, Vec<CommandKind>)>) -> MemoryStore {
 fn problems(store: &MemoryStore) -> Vec<Problem> {
     let mut problems = Vec::new();
     let summary = check_rows(store, &mut |problem| problems.push(problem)).unwrap();
-    assert_eq!(summary.problems, problems.len() as u64);
+    assert_eq!(summary.problem_count, problems.len() as u64);
     problems
 }
 
@@ -143,7 +143,7 @@ fn put(key: &[u8], value: impl Into<Vec<u8>>) -> Write {
 }
 
 fn id_key(id: &str) -> Vec<u8> {
-    keys::id(IdHash::of("shop", id)).to_vec()
+    keys::id_record(IdHash::of("shop", id)).to_vec()
 }
 
 fn id_row(store: &MemoryStore, id: &str, change: impl FnOnce(&mut IdRecord)) -> Write {
@@ -159,7 +159,7 @@ fn a_partition_with_rows_of_every_kind_has_no_problem() {
     let tags: std::collections::BTreeSet<u8> = store.rows().keys().map(|key| key[0]).collect();
     let all = [
         keys::META,
-        keys::TOPIC_NAME,
+        keys::TOPIC_ID_BY_NAME,
         keys::TOPIC,
         keys::LANE_MARKS,
         keys::TRIGGER,
@@ -167,9 +167,9 @@ fn a_partition_with_rows_of_every_kind_has_no_problem() {
         keys::RUN,
         keys::FIRE_RECORD,
         keys::RELEASED_RANGE,
-        keys::MINUTE_COUNT,
+        keys::DUE_PER_MINUTE_COUNT,
         keys::UNFINISHED_COUNT,
-        keys::EXPIRY,
+        keys::ENDED_TRIGGER_EXPIRY,
         keys::INDIVIDUALLY_ENDED_INDEX,
         keys::COMPLETION_COUNT,
     ];
@@ -191,7 +191,9 @@ fn missing_rows_are_reported() {
         let lost_for_good = match key[0] {
             keys::RELEASED_RANGE => true,
             keys::FIRE_RECORD => key[..] != now,
-            keys::MINUTE_COUNT => keys::minute_counter_fields(key).is_some_and(|(minute, _)| minute == Timestamp::MIN),
+            keys::DUE_PER_MINUTE_COUNT => {
+                keys::minute_counter_fields(key).is_some_and(|(minute, _)| minute == Timestamp::MIN)
+            }
             _ => false,
         };
         // Initial marks and a zero counter are equivalent to an absent row.
@@ -234,7 +236,7 @@ fn inconsistent_rows_are_reported() {
         put(&run_key, run.encode())
     };
     let marks = |lane: LaneId, change: &dyn Fn(&mut LaneMarks)| {
-        let key = keys::lane(lane);
+        let key = keys::lane_marks(lane);
         let mut marks =
             whole.rows().get(&key[..]).map_or_else(LaneMarks::default, |value| LaneMarks::decode(value).unwrap());
         change(&mut marks);
@@ -259,7 +261,7 @@ fn inconsistent_rows_are_reported() {
         (put(&keys::highest_deleted_topic_version(), ""), "cannot be read"),
         (deleted(0), "triggers have not ended"),
         (deleted(1), "above the stored highest"),
-        (put(&keys::namespace("shop"), ""), "namespace row cannot be read"),
+        (put(&keys::namespace_settings("shop"), ""), "namespace row cannot be read"),
         (
             put(&keys::topic_number_by_name("shop", "other"), crate::record::encode_topic_id(TopicId(0))),
             "has another name",
@@ -278,7 +280,7 @@ fn inconsistent_rows_are_reported() {
         (marks(mail(Class::Dead), &|marks| marks.floor = at(1, 0, 0)), "must not have a floor"),
         (marks(mail(Class::Retry), &|marks| marks.retention_floor = at(1, 0, 0)), "only a first-attempt lane"),
         (
-            put(&keys::lane(LaneId::new(TopicId(5), Class::High)), LaneMarks::default().encode()),
+            put(&keys::lane_marks(LaneId::new(TopicId(5), Class::High)), LaneMarks::default().encode()),
             "unknown topic or lane",
         ),
         (put(&keys::fire_record(Timestamp::from_millis(2_500)), encode_fire_record(1)), "the earlier record"),
@@ -313,7 +315,7 @@ fn inconsistent_rows_are_reported() {
         (id_row(&whole, "far", |record| record.position = at(1_000, 1, 0)), "that no run has completed"),
         (id_row(&whole, "a", |record| record.position = at(999, 1, 0)), "that no run has completed"),
         (id_row(&whole, "a", |record| record.position = at(999, 1, 0)), "the row of that id does not match"),
-        (id_row(&whole, "b", |record| record.created = far), "newer than the last applied entry"),
+        (id_row(&whole, "b", |record| record.first_scheduled_at = far), "newer than the last applied entry"),
         (
             id_row(&whole, "b", |record| record.lane = LaneId::new(TopicId(3), Class::Normal)),
             "a lane of an unknown topic",
@@ -352,19 +354,19 @@ fn inconsistent_rows_are_reported() {
         ),
         (
             put(
-                &keys::expiry(far, IdHash::of("shop", "b")),
+                &keys::ended_trigger_expiry(far, IdHash::of("shop", "b")),
                 keys::individually_ended_index(normal, at(5 * MINUTE, 1, 3)).to_vec(),
             ),
             "a different id",
         ),
         (
             put(
-                &keys::expiry(far, IdHash::of("shop", "x")),
+                &keys::ended_trigger_expiry(far, IdHash::of("shop", "x")),
                 keys::individually_ended_index(normal, at(1, 1, 3)).to_vec(),
             ),
             "a missing row",
         ),
-        (put(&keys::expiry(far, IdHash::of("shop", "x")), "what"), "the key of a history row"),
+        (put(&keys::ended_trigger_expiry(far, IdHash::of("shop", "x")), "what"), "the key of a history row"),
         (
             counter(&keys::unfinished_counter(normal), 4),
             "is 4 but should be 3: the lane has 4 rows, of which 1 are completed",
@@ -400,7 +402,7 @@ fn keys_are_described() {
         encode_trigger("x", &Default::default()),
     )]);
     let row = "trigger of shop/mail, normal, due 1000 ms, generation 4097 (entry 1, place 1)";
-    assert!(problems(&store).iter().any(|problem| problem.row == row), "{:#?}", problems(&store));
+    assert!(problems(&store).iter().any(|problem| problem.row_description == row), "{:#?}", problems(&store));
     // Any key can be described.
     for tag in 0..=0xffu8 {
         for length in 0..40 {

@@ -61,7 +61,7 @@ fn a_retry_or_a_snooze_keeps_the_others_waiting() {
         })]);
         linked.pass(100);
         assert_eq!(neighbours(&linked), ("Blocked Blocked Blocked".into(), [1, 0, 0, 0]));
-        assert_eq!(linked.get("successor").blocked_by.unwrap().slot_holder_ids, ["x"]);
+        assert_eq!(linked.get("successor").blocked_by.unwrap().concurrency_slot_holder_ids, ["x"]);
         linked.complete("x", "");
         assert_eq!(neighbours(&linked), ("Fired Fired Fired".into(), [0, 1, 0, 0]));
     }
@@ -207,7 +207,7 @@ fn a_replacement_must_repeat_the_links_and_keeps_its_dependents() {
         (Links::default(), "depends_on"),
         (Links { ignore_failed_dependencies: true, ..links.clone() }, "ignore_failed_dependencies"),
         (Links { parent: "p".into(), ..links.clone() }, "parent"),
-        (Links { children: parent(false).children, ..links.clone() }, "children"),
+        (Links { options_as_parent: parent(false).options_as_parent, ..links.clone() }, "children"),
         (key("j", 1, false), "concurrency.key"),
         (key("k", 1, true), "concurrency.strict"),
     ] {
@@ -235,7 +235,7 @@ fn a_result_outlives_the_retention_and_the_id_of_its_dependency() {
 
 #[test]
 fn the_late_policy_counts_from_the_own_due_time() {
-    let x = Schedule { skip_when_later_ms: 5_000, ..linked("x", 2_000, after("a")) };
+    let x = Schedule { dead_letter_lateness_ms: 5_000, ..linked("x", 2_000, after("a")) };
     for (blocked_ms, state) in [(3_000, "Fired"), (9_000, "DeadLettered")] {
         let mut linked = Linked::with([plain("a"), CommandKind::Schedule(x.clone())]);
         linked.pass(blocked_ms);

@@ -143,7 +143,7 @@ fn after_any_end(ids: &str) -> Links {
 }
 
 fn parent(wait_for_dead_letters: bool) -> Links {
-    Links { children: Some(ParentOptions { wait_for_dead_letters }), ..Links::default() }
+    Links { options_as_parent: Some(ParentOptions { wait_for_dead_letters }), ..Links::default() }
 }
 
 fn child_of(parent: &str) -> Links {
@@ -185,7 +185,7 @@ fn shift(id: &str, due: u64) -> CommandKind {
 }
 
 fn skip(id: &str) -> CommandKind {
-    CommandKind::Skip(Skip { namespace: NAMESPACE.into(), id: id.into(), generation: 0 })
+    CommandKind::Skip(SkipToDeadLetters { namespace: NAMESPACE.into(), id: id.into(), generation: 0 })
 }
 
 fn set_topic(topic: &str, version: u64, settings: TopicSettings) -> CommandKind {

@@ -94,11 +94,11 @@ impl Job {
     }
 
     fn awaits_children(&self) -> bool {
-        self.links.children.is_some() && self.final_counts.is_none() && !self.has_ended()
+        self.links.options_as_parent.is_some() && self.final_counts.is_none() && !self.has_ended()
     }
 
     fn awaits_others(&self) -> bool {
-        self.awaits_children() || self.dependencies.iter().any(|(_, result)| result.is_awaited())
+        self.awaits_children() || self.dependencies.iter().any(|(_, result)| result.is_result_pending())
     }
 }
 
@@ -224,7 +224,8 @@ impl Model {
     /// Returns whether a job waits for `target`, directly or through others.
     fn waits_for(&self, at: usize, target: usize) -> bool {
         let job = &self.jobs[at];
-        let dependencies = job.dependencies.iter().filter(|(_, result)| result.is_awaited()).map(|(other, _)| *other);
+        let dependencies =
+            job.dependencies.iter().filter(|(_, result)| result.is_result_pending()).map(|(other, _)| *other);
         let children = (0..self.jobs.len()).filter(|it| job.awaits_children() && self.jobs[*it].parent == Some(at));
         !job.has_ended() && dependencies.chain(children).any(|other| other == target || self.waits_for(other, target))
     }
@@ -305,7 +306,7 @@ impl Model {
     /// Returns whether the command is accepted.
     pub fn close(&mut self, at: usize) -> bool {
         self.jobs[at].closed = true;
-        self.jobs[at].links.children.is_some() || self.jobs[at].has_ended()
+        self.jobs[at].links.options_as_parent.is_some() || self.jobs[at].has_ended()
     }
 
     fn pass_results_on(&mut self) {
@@ -315,7 +316,8 @@ impl Model {
             in_link_order.sort_by_key(|at| self.jobs[*at].limit_of);
             for at in in_link_order {
                 let job = &mut self.jobs[at];
-                let awaited = job.dependencies.iter_mut().find(|(other, result)| *other == from && result.is_awaited());
+                let awaited =
+                    job.dependencies.iter_mut().find(|(other, result)| *other == from && result.is_result_pending());
                 let (Some((_, result)), State::Blocked) = (awaited, job.state) else { continue };
                 if outcome == TriggerStatus::Completed || job.links.ignore_failed_dependencies {
                     let output = if is_final { output.clone() } else { Bytes::new() };
@@ -348,7 +350,7 @@ impl Model {
 
     pub fn counts(&self, at: usize) -> Option<ChildCounts> {
         let parent = &self.jobs[at];
-        let waits = parent.links.children.filter(|_| !parent.has_ended())?.wait_for_dead_letters;
+        let waits = parent.links.options_as_parent.filter(|_| !parent.has_ended())?.wait_for_dead_letters;
         let mut counts = ChildCounts { closed: parent.closed, ..ChildCounts::default() };
         for child in self.jobs.iter().filter(|job| job.parent == Some(at)) {
             match child.state {
@@ -364,13 +366,13 @@ impl Model {
 
     pub fn obstacles(&self, at: usize) -> Option<Obstacles> {
         let job = Some(&self.jobs[at]).filter(|job| job.state == State::Blocked)?;
-        let awaited = job.dependencies.iter().filter(|(_, result)| result.is_awaited());
+        let awaited = job.dependencies.iter().filter(|(_, result)| result.is_result_pending());
         let others = self.members(at).into_iter().map(|other| &self.jobs[other]);
         let holders = others.filter(|other| job.in_key && other.state != State::Blocked);
         Some(Obstacles {
             dependencies: awaited.map(|(_, result)| result.id.clone()).collect(),
             waits_for_children: job.awaits_children(),
-            slot_holder_ids: holders.map(|holder| holder.id.clone()).collect(),
+            concurrency_slot_holder_ids: holders.map(|holder| holder.id.clone()).collect(),
         })
     }
 

@@ -91,10 +91,10 @@ impl World {
             links = keyed(&format!("{tag}k{}", self.below(4) / 3), [1, 1, 2, 3][self.below(4)], self.one_in(3));
         }
         if self.one_in(5) {
-            links.children = parent(self.one_in(2)).children;
+            links.options_as_parent = parent(self.one_in(2)).options_as_parent;
         }
         if self.one_in(3) {
-            let parent = self.pick(|job| job.id.starts_with(tag) && job.links.children.is_some());
+            let parent = self.pick(|job| job.id.starts_with(tag) && job.links.options_as_parent.is_some());
             links.parent = parent.map_or_else(|| self.any_id(tag), |(_, job)| job.id);
         }
         for _ in 0..[0, 0, 0, 1, 1, 2][self.below(6)] {
@@ -220,7 +220,7 @@ impl World {
 
     fn report(&mut self, job: &Job) -> Option<DeliveryRef> {
         report(&job.id, job.generation, job.failed + 1)
-            .map(|report| DeliveryRef { token: token(self.next()), ..report })
+            .map(|report| DeliveryRef { fencing_token: token(self.next()), ..report })
     }
 
     fn complete(&mut self) -> Option<CommandKind> {
@@ -318,7 +318,8 @@ impl World {
             }
             26..=27 => {
                 let takes_any = self.one_in(4);
-                let (at, job) = self.pick(|job| takes_any || (job.links.children.is_some() && !job.has_ended()))?;
+                let (at, job) =
+                    self.pick(|job| takes_any || (job.links.options_as_parent.is_some() && !job.has_ended()))?;
                 return Some((close(&job.id), self.model.close(at)));
             }
             28 => {

@@ -43,10 +43,10 @@ impl Model {
             let trigger = rows.get(&position).map(|id| (id.clone(), self.ids[id].clone()));
             match trigger {
                 Some((id, trigger)) if matches!(trigger.state, State::Fired(_)) => {
-                    let first = command.token.unwrap();
+                    let first = command.first_fencing_token.unwrap();
                     let token = Some(FencingToken { counter: first.counter + item as u64, ..first });
                     let report = DeliveryRef {
-                        token,
+                        fencing_token: token,
                         attempt: 1,
                         executor: command.executors[0].clone(),
                         ..DeliveryRef::default()

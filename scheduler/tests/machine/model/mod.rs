@@ -119,7 +119,7 @@ impl Trigger {
             decided_at: ms(self.version_at),
             executor: String::new(),
             attempt: 0,
-            token: None,
+            fencing_token: None,
         };
         match &self.state {
             State::Scheduled => scheduled,
@@ -316,7 +316,7 @@ impl Model {
             decided_at: decided,
             executor: String::new(),
             attempt,
-            token: None,
+            fencing_token: None,
             ..before
         };
         let visible_until = self.now + self.topics[trigger.topic].1.settings.retention_ms;
@@ -393,7 +393,7 @@ impl Model {
         trigger.campaign = campaigns::campaign_of(command);
         self.campaign(&trigger);
         trigger.class = Class::from_priority(command.priority).unwrap();
-        trigger.skip = command.skip_when_later_ms;
+        trigger.skip = command.dead_letter_lateness_ms;
         self.version(&command.id, trigger, due, generation)?;
         let trigger = self.ids.get_mut(&command.id).unwrap();
         trigger.replacement = Some((command.fingerprint, trigger.receipt()));
@@ -432,11 +432,11 @@ impl Model {
                 decided_at: ms(0),
                 executor: String::new(),
                 attempt: 0,
-                token: None,
+                fencing_token: None,
             },
             fingerprint: command.fingerprint,
             replacement: None,
-            skip: command.skip_when_later_ms,
+            skip: command.dead_letter_lateness_ms,
             campaign: campaigns::campaign_of(command),
             state: State::Scheduled,
             place: (class, Position { due: ms(due), generation }),
@@ -493,7 +493,7 @@ impl Model {
             decided_at: ms(self.now),
             executor: report.map_or_else(|| trigger.receipt().executor, |report| report.executor.clone()),
             attempt: report.map_or(trigger.failed(), |report| report.attempt),
-            token: report.map_or(trigger.receipt().token, |report| report.token),
+            fencing_token: report.map_or(trigger.receipt().fencing_token, |report| report.fencing_token),
             ..trigger.receipt()
         };
         let retention = self.topics[trigger.topic].1.settings.retention_ms;
@@ -540,7 +540,9 @@ impl Model {
         match &trigger.state {
             State::Scheduled => Err(invalid()),
             State::Fired(_) => Ok(Reply::Superseded),
-            State::Retrying { failure, .. } if failure.attempt == report.attempt && failure.token == report.token => {
+            State::Retrying { failure, .. }
+                if failure.attempt == report.attempt && failure.fencing_token == report.fencing_token =>
+            {
                 Ok(Reply::AlreadyDecided(failure.clone()))
             }
             State::Retrying { .. } => Ok(Reply::Superseded),
@@ -559,7 +561,7 @@ impl Model {
             decided_at: ms(self.now),
             executor: report.executor.clone(),
             attempt: report.attempt,
-            token: report.token,
+            fencing_token: report.fencing_token,
         };
         trigger.place = (class, Position { due: ms(due), generation: trigger.generation });
         trigger.state = match class {

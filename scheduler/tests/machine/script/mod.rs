@@ -220,7 +220,7 @@ impl<'t> Words<'t> {
             namespace: NAMESPACE.into(),
             id: self.id(),
             generation: self.expected_generation(),
-            token: Some(FencingToken { epoch: 1, term: 1, counter: self.number("token", 1) }),
+            fencing_token: Some(FencingToken { epoch: 1, term: 1, counter: self.number("token", 1) }),
             attempt: self.number("attempt", 1) as u32,
             executor: self.text("by", "e1"),
         })
@@ -364,7 +364,7 @@ fn schedule(words: &Words<'_>) -> Schedule {
         labels: label.map(|(key, value)| Label { key: key.into(), value: value.into() }).into_iter().collect(),
         priority: class_of(&words.text("class", "normal")) as u32,
         retry,
-        skip_when_later_ms: words.number("skip", 0),
+        dead_letter_lateness_ms: words.number("skip", 0),
         fingerprint: words.number("fp", 1),
         local_time: words.named.get("zone").map(|&zone| LocalTime { zone: zone.into(), ..LocalTime::default() }),
         if_exists: if words.bare.contains(&"restart") { IfExists::Restart } else { IfExists::Same }.into(),
@@ -384,7 +384,7 @@ fn show_receipt(receipt: &Receipt) -> String {
         TriggerStatus::Aborted => "aborted",
     };
     let fired = receipt.fired.map_or("-".to_owned(), |fired| format!("{}/{}", fired.time.as_millis(), fired.index));
-    let token = receipt.token.map_or("-".to_owned(), |token| token.counter.to_string());
+    let token = receipt.fencing_token.map_or("-".to_owned(), |token| token.counter.to_string());
     format!(
         "outcome={outcome} gen={}.{} due={} fired={fired} decided={}/{} by={} attempt={} token={token}",
         receipt.generation.log_index(),

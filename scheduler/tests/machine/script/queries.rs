@@ -23,7 +23,7 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
                 view.topic,
                 view.first_attempt_class,
                 view.failed_attempts,
-                view.created.as_millis(),
+                view.first_scheduled_at.as_millis(),
                 view.requested_due.map_or("-".to_owned(), |due| due.as_millis().to_string()),
                 view.retry_at.map_or("-".to_owned(), |due| due.as_millis().to_string()),
                 if view.last_error.is_empty() { "-".to_owned() } else { view.last_error.replace(' ', "-") },
@@ -69,7 +69,7 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
             )
             .unwrap();
             let mut shown: Vec<_> = rows.rows.iter().map(|row| format!("{}/{}", row.id, row.failed_attempts)).collect();
-            if let Some(next) = rows.next {
+            if let Some(next) = rows.next_after {
                 shown.push(format!("next={}", show_position(next)));
             }
             shown.join(" ")
@@ -99,7 +99,7 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
             )
         }
         "counts" => {
-            let topic = read::find_topic(store, NAMESPACE, &words.id()).unwrap().unwrap();
+            let topic = read::topic_by_name(store, NAMESPACE, &words.id()).unwrap().unwrap();
             let counts = read::topic_counts(store, topic.id).unwrap();
             format!(
                 "scheduled={} fired={} retrying={} dead={} completed={}",
@@ -170,7 +170,7 @@ fn list(words: &Words<'_>, store: &dyn Read) -> String {
             }
             ids.push(view.id);
         }
-        let Some(next) = page.next else { return ids.join(" ") };
+        let Some(next) = page.next_cursor else { return ids.join(" ") };
         assert_eq!(read::Cursor::from_bytes(&next.to_bytes()), Some(next));
         after = Some(next);
     }

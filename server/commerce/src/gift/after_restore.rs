@@ -23,7 +23,7 @@ use rpc::calls::LeaderContext;
 use scheduler::store::{Read, StoreError};
 
 use super::convert;
-use super::derivation::{derive_secrets, fingerprint_in_seed, first_link_and_code, idempotency_key_prefix};
+use super::derivation::{derive_first_link_and_code, derive_secrets, fingerprint_in_seed, idempotency_key_prefix};
 use crate::collisions::UNIQUE_SECRET_ATTEMPTS_MAX;
 use crate::times::proto_time;
 
@@ -53,7 +53,7 @@ pub fn pre_restore_secrets(
     }
     // A code that another gift has is derived again in the next attempt, so find the first unused one.
     for attempt_number in 1..=UNIQUE_SECRET_ATTEMPTS_MAX {
-        let secrets = first_link_and_code(vault, namespace, &gift, feature_level, attempt_number);
+        let secrets = derive_first_link_and_code(vault, namespace, &gift, feature_level, attempt_number);
         let code = secrets.code.as_ref().map_or(&[][..], |code| &code.hash);
         if gift::get_by_code_hash(rows, namespace, code)?.is_none() {
             return Ok(Some(secrets));
@@ -77,7 +77,7 @@ pub(super) fn possible_sends_by_lost_cluster(namespace: &str, gift: &Gift, resum
         prefix: idempotency_key_prefix(namespace, gift, channel.name()),
     };
     (gift.restored_while_due_at != 0).then(|| v1::LostSends {
-        keys: gift.recipient().gift_channels().into_iter().map(keys).collect(),
+        keys: gift.recipient().gift_delivery_channels().into_iter().map(keys).collect(),
         last_round: domain::gift::max_send_rounds_within(gift.restored_while_due_at.saturating_sub(gift.send_at)),
         restored_at: Some(proto_time(gift.restored_while_due_at)),
         resumed,
@@ -100,7 +100,7 @@ pub(super) async fn redeem_accepting_if_restored(
         let gift = gift::get_by_code_hash(rows, namespace, &command.code_hash)?;
         Ok(gift.filter(|gift| is_restored && gift.state() == State::Sent).and_then(|gift| gift.secrets?.link))
     };
-    let Some(link) = partition.small_read_linearizable(unaccepted_link).await? else { return result };
+    let Some(link) = partition.read_few_rows_linearizable(unaccepted_link).await? else { return result };
     partition
         .commit_enum_style_command(
             namespace,
@@ -111,22 +111,22 @@ pub(super) async fn redeem_accepting_if_restored(
 }
 
 /// Records a redemption that a restore has lost. `v` has the violations of the request's other fields.
-pub(super) async fn record_lost_redemption(
+pub(super) async fn record_redemption_lost_in_restore(
     LeaderContext { replica: partition, namespace, .. }: LeaderContext<'_>,
     mut v: Violations,
     operator: String,
     message: v1::ResolveGiftRequest,
 ) -> Result<v1::ResolveGiftResponse, Error> {
-    let shop = v.check_and_normalize_name("shop", &message.shop, 1..=SHOP_CHARS_MAX);
+    let shop = v.check_and_normalize_single_line("shop", &message.shop, 1..=SHOP_CHARS_MAX);
     v.require(message.was_sent, "was_sent", || "expected true when shop is set".into());
-    v.require(partition.small_read_linearizable(was_restored_from_backup).await?, "shop", || {
+    v.require(partition.read_few_rows_linearizable(was_restored_from_backup).await?, "shop", || {
         "expected none, because the cluster was never restored: redeem the gift's code".into()
     });
     v.into_result(())?;
     let lost_redemption = Some(LostRedemption { shop, operator });
     let command = recovery::Command { gift_id: message.gift_id.clone(), lost_redemption, ..Default::default() };
     partition.commit_business_command::<BackupRestoreBusiness>(namespace, command).await?;
-    let gift = partition.small_read_linearizable(|rows| gift::get(rows, namespace, &message.gift_id)).await?;
+    let gift = partition.read_few_rows_linearizable(|rows| gift::get(rows, namespace, &message.gift_id)).await?;
     Ok(v1::ResolveGiftResponse { gift: gift.map(convert::gift_to_proto) })
 }
 

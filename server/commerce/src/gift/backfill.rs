@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use domain::Business;
-use domain::gift::{self, IndexBackfillBusiness, Level4CleanupBusiness};
+use domain::gift::{self, FeatureLevel4MigrationBusiness, IndexBackfillBusiness};
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::time::clock::sleep_until_process_wide_tick;
@@ -27,11 +27,11 @@ pub(crate) async fn run(partition: Partition) {
 }
 
 async fn update_older_gifts(replica: &Replica) -> Result<(), Error> {
-    let (is_indexed, is_cleaned) = replica.small_read_local(|rows| {
+    let (is_indexed, is_cleaned) = replica.read_few_rows_local(|rows| {
         Ok((gift::is_index_backfill_complete(rows)?, gift::is_level_4_cleanup_complete(rows)?))
     })?;
     // A cluster that is not used for gifts writes nothing.
-    if is_indexed && is_cleaned || !replica.small_read_local(gift::has_gifts)? {
+    if is_indexed && is_cleaned || !replica.read_few_rows_local(gift::has_gifts)? {
         return Ok(());
     }
     if !is_indexed {
@@ -40,7 +40,7 @@ async fn update_older_gifts(replica: &Replica) -> Result<(), Error> {
     }
     if !is_cleaned {
         // Among other things, this removes the erased people and former recipients that feature levels below 4 left.
-        run_pass::<Level4CleanupBusiness>(replica).await?;
+        run_pass::<FeatureLevel4MigrationBusiness>(replica).await?;
         tracing::info!(partition = replica.number(), "all earlier erasures of gifts are complete");
     }
     Ok(())

@@ -14,8 +14,11 @@ use crate::times::{optional_proto_time, proto_time};
 
 /// Returns the sender's view of a gift.
 pub(crate) fn gift_to_proto(gift: Gift) -> v1::Gift {
-    let channel =
-        gift.send_progress.as_ref().and_then(|sending| sending.accepted_attempt.as_ref()).map(|sent| sent.channel());
+    let channel = gift
+        .send_progress
+        .as_ref()
+        .and_then(|sending| sending.attempt_accepted_by_provider.as_ref())
+        .map(|sent| sent.channel());
     v1::Gift {
         ended: gift.has_ended(),
         // Why the gift is delayed, has failed or needs manual review. It is empty once the problem is solved.
@@ -70,7 +73,7 @@ fn event_to_proto(event: Event) -> v1::GiftEvent {
     v1::GiftEvent {
         at: Some(proto_time(event.at)),
         state: state_to_proto(event.state()).into(),
-        what: event.what,
+        what: event.description,
         log_index: event.log_index,
     }
 }
@@ -88,7 +91,7 @@ pub(crate) fn channel_to_proto(channel: Channel) -> v1::Channel {
 
 /// Returns the API's receipt: the partition, log index and time of the entry that produced `reply`.
 pub(crate) fn commit_receipt(partition: u32, reply: &Reply) -> v1::GiftReceipt {
-    let decided = Some(proto_time(reply.time));
+    let decided = Some(proto_time(reply.decided_at_ms));
     v1::GiftReceipt { partition, log_index: reply.log_index, decided }
 }
 
@@ -98,27 +101,28 @@ pub(crate) fn commit_receipt(partition: u32, reply: &Reply) -> v1::GiftReceipt {
 /// Returns the timestamp in milliseconds, and the local time if one was given. `(0, None)` is a placeholder after a
 /// violation.
 pub(crate) fn resolve_send_time(
-    v: &mut Violations,
+    violations: &mut Violations,
     given: Option<v1::SendTime>,
-    zone: &str,
+    recipient_zone: &str,
     zones: &TimeZones,
 ) -> (u64, Option<LocalTime>) {
     use v1::send_time::When;
     match given.and_then(|given| given.when) {
         None => {
-            v.push("send", "expected one of at, local, got none");
+            violations.push("send", "expected one of at, local, got none");
             (0, None)
         }
-        Some(When::At(at)) => (timestamp_from_proto(v, "send.at", &at).as_millis(), None),
+        Some(When::At(at)) => (timestamp_from_proto(violations, "send.at", &at).as_millis(), None),
         // The recipient's zone has already been reported as invalid.
-        Some(When::Local(local)) if local.time_zone.is_empty() && zone.is_empty() => (0, None),
+        Some(When::Local(local)) if local.time_zone.is_empty() && recipient_zone.is_empty() => (0, None),
         Some(When::Local(mut local)) => {
             local.date_time =
                 input::time::parse_date(&local.date_time).map_or(local.date_time, |day| format!("{day}T00:00"));
             if local.time_zone.is_empty() {
-                zone.clone_into(&mut local.time_zone);
+                recipient_zone.clone_into(&mut local.time_zone);
             }
-            local_time_from_proto(v, "send.local", &local, zones).map_or((0, None), |(at, local)| (at, Some(local)))
+            local_time_from_proto(violations, "send.local", &local, zones)
+                .map_or((0, None), |(at, local)| (at, Some(local)))
         }
     }
 }

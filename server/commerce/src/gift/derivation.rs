@@ -12,7 +12,7 @@ use super::link;
 
 /// Returns the first link and code of a gift at a feature level. `attempt_number` starts at 1, and increases each time
 /// that the derived link or code is already in use.
-pub(super) fn first_link_and_code(
+pub(super) fn derive_first_link_and_code(
     vault: &Vault,
     namespace: &str,
     gift: &Gift,
@@ -84,7 +84,7 @@ mod tests {
 
     fn token(gift: &Gift, level: u32, attempt_number: usize) -> String {
         let vault = Vault::new([0x77; 32]);
-        let draw = first_link_and_code(&vault, "shop", gift, level, attempt_number);
+        let draw = derive_first_link_and_code(&vault, "shop", gift, level, attempt_number);
         link::decrypt_secret(&vault, "link", "shop", "g", draw.link.as_ref()).unwrap()
     }
 

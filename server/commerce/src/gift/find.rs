@@ -34,7 +34,8 @@ impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
                 let expected = "expected a Korean number, or one with + and its country code";
                 let phone = parse_search_phone(&phone).ok_or_else(|| Error::invalid("phone", expected))?;
                 // `None`: search all partitions.
-                pagination::list(node, GiftsByPhone { namespace, phone }, None, call, page_size, &page_token).await?
+                pagination::read_page(node, GiftsByPhone { namespace, phone }, None, call, page_size, &page_token)
+                    .await?
             }
             [false, true, false, false] => {
                 let Some(PersonIdentifier::Email(email)) =
@@ -44,18 +45,18 @@ impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
                 };
                 let list = GiftsByEmail { namespace: namespace.clone(), email };
                 let token = self.decrypt_page_token(&namespace, &page_token)?;
-                let (gifts, next) = pagination::list(node, list, None, call, page_size, &token).await?;
+                let (gifts, next) = pagination::read_page(node, list, None, call, page_size, &token).await?;
                 (gifts, self.encrypt_page_token(&namespace, &next)?)
             }
             [false, false, true, false] => {
                 // A code, like a link, contains the hash slot of its gift, so only one partition is asked.
                 let code = rpc::codes::parse_code_field(&code)?;
-                let hash = link::code_hash(node.commerce_vault()?, &namespace, &code.text);
+                let hash = link::code_hash(node.require_commerce_vault()?, &namespace, &code.text);
                 return self
                     .find_by_hash(code.hash_slot, GiftByHashQuery { namespace, hash, is_link: false }, call)
                     .await;
             }
-            [false, false, false, true] => match link::parse_token(node.commerce_vault()?, &namespace, &link) {
+            [false, false, false, true] => match link::parse_token(node.require_commerce_vault()?, &namespace, &link) {
                 Ok(link::LinkToken { hash_slot: slot, hash }) => {
                     return self.find_by_hash(slot, GiftByHashQuery { namespace, hash, is_link: true }, call).await;
                 }
@@ -75,14 +76,15 @@ impl GiftHandler {
             return Ok(String::new());
         }
         // The ciphertext is bound to this list and namespace.
-        Ok(URL_SAFE_NO_PAD.encode(self.node.commerce_vault()?.encrypt_text(&[GiftsByEmail::NAME, namespace], token)))
+        Ok(URL_SAFE_NO_PAD
+            .encode(self.node.require_commerce_vault()?.encrypt_text(&[GiftsByEmail::NAME, namespace], token)))
     }
 
     fn decrypt_page_token(&self, namespace: &str, token: &str) -> Result<String, Error> {
         if token.is_empty() {
             return Ok(String::new());
         }
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         let ciphertext = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
         let invalid_token = |_| Error::invalid("page_token", "expected the next_page_token of the previous page");
         vault.decrypt_text(&[GiftsByEmail::NAME, namespace], &ciphertext).map_err(invalid_token)
@@ -172,7 +174,7 @@ impl Query for GiftByHashQuery {
 
     async fn run(&self, replica: &Replica) -> Result<v1::FindGiftsResponse, Error> {
         let find = if self.is_link { gift::get_by_link_hash } else { gift::get_by_code_hash };
-        let gift = replica.small_read_local(|rows| find(rows, &self.namespace, &self.hash))?;
+        let gift = replica.read_few_rows_local(|rows| find(rows, &self.namespace, &self.hash))?;
         Ok(v1::FindGiftsResponse {
             gifts: gift.map(convert::gift_to_proto).into_iter().collect(),
             ..Default::default()

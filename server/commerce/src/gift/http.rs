@@ -22,7 +22,7 @@ pub(crate) async fn watch(
 ) -> Result<Response, Problem> {
     let permit = api.try_acquire_watch_permit()?;
     let seen_version = headers.get("last-event-id").and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
-    let path = format!("/v1/namespaces/{namespace}/gifts/{gift_id}/watch");
+    let path_for_errors = format!("/v1/namespaces/{namespace}/gifts/{gift_id}/watch");
     let mut message = v1::WatchGiftRequest { namespace, gift_id, sender_id: query.sender_id.unwrap_or_default() };
     // A signed-in user may only watch the gifts that they have sent.
     caller.fill_or_check_user_id(&mut message.sender_id)?;
@@ -35,7 +35,7 @@ pub(crate) async fn watch(
     if already_seen.is_some_and(|gift| gift.ended) {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    Ok(api.event_stream_response(path, first, rest, to_event))
+    Ok(api.event_stream_response(path_for_errors, first, rest, to_event))
 }
 
 /// Renames the field `giftId` to `id`, as in the path.

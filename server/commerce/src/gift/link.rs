@@ -29,15 +29,15 @@ pub(crate) struct LinkToken {
 
 /// Generates a random token. It ends in a letter or digit, because chat apps treat a final hyphen or underscore as text
 /// outside the link.
-pub(crate) fn generate_token(slot: u16) -> String {
-    generate_token_with_rng(slot, rand::random)
+pub(crate) fn generate_token(hash_slot: u16) -> String {
+    generate_token_with_rng(hash_slot, rand::random)
 }
 
 /// Generates a token like [`generate_token`], with bytes from `source`.
-pub(crate) fn generate_token_with_rng(slot: u16, mut source: impl FnMut() -> [u8; RANDOM_BYTES]) -> String {
+pub(crate) fn generate_token_with_rng(hash_slot: u16, mut source: impl FnMut() -> [u8; RANDOM_BYTES]) -> String {
     loop {
         let random_bytes = source();
-        let token = URL_SAFE_NO_PAD.encode([&slot.to_be_bytes()[..], &random_bytes].concat());
+        let token = URL_SAFE_NO_PAD.encode([&hash_slot.to_be_bytes()[..], &random_bytes].concat());
         if token.ends_with(|last: char| last.is_ascii_alphanumeric()) {
             return token;
         }

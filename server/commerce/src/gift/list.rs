@@ -41,7 +41,7 @@ impl AnyNodeHandler<v1::SearchGiftsRequest> for GiftHandler {
     ) -> Result<v1::SearchGiftsResponse, Error> {
         let mut v = Violations::new();
         let sender_id = &message.sender_id;
-        let shop = v.check_and_normalize_name("shop", &message.shop, 0..=64);
+        let shop = v.check_and_normalize_single_line("shop", &message.shop, 0..=64);
         let from = message.send_from.map(|at| timestamp_from_proto(&mut v, "send_from", &at).as_millis());
         let to = message.send_to.map(|at| timestamp_from_proto(&mut v, "send_to", &at).as_millis());
         if !sender_id.is_empty() {
@@ -53,7 +53,7 @@ impl AnyNodeHandler<v1::SearchGiftsRequest> for GiftHandler {
         let list = GiftSearch { namespace: namespace.to_owned(), sender_id: sender_id.clone(), shop, from_ms, to_ms };
         // `None`: the list covers all partitions.
         let (gifts, next_page_token) =
-            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
+            pagination::read_page(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::SearchGiftsResponse { gifts, next_page_token })
     }
 }
@@ -108,7 +108,7 @@ impl AnyNodeHandler<v1::ListAttentionRequest> for GiftHandler {
     ) -> Result<v1::ListAttentionResponse, Error> {
         let list = GiftsNeedingReview { namespace: namespace.to_owned() };
         let (gifts, next_page_token) =
-            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
+            pagination::read_page(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListAttentionResponse { gifts, next_page_token })
     }
 }

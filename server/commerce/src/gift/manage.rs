@@ -11,7 +11,7 @@ use prost::Message;
 use proto::gift::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use super::receive::random_secrets;
+use super::receive::random_link_and_code;
 use super::reserve::check_gift_id;
 use super::{GiftHandler, convert, people, warnings};
 
@@ -52,15 +52,23 @@ impl GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::EditGiftRequest,
     ) -> Result<v1::EditGiftResponse, Error> {
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         let stored = find_gift(leader, &message.gift_id, &message.sender_id).await?;
-        let payment = leader.replica.small_read_local(|rows| payment::get(rows, leader.namespace, &message.gift_id))?;
+        let payment =
+            leader.replica.read_few_rows_local(|rows| payment::get(rows, leader.namespace, &message.gift_id))?;
         let mut v = Violations::new();
         let request_id = v.parse_request_id("request_id", &message.request_id);
         let checksum = edit_checksum(vault, leader.namespace, &message);
         let zones = self.node.time_zones();
         let recipient = message.recipient.map(|given| {
-            people::apply_changes(&mut v, "recipient", given, stored.recipient().clone(), zones, &self.kakao_directory)
+            people::merge_party_changes(
+                &mut v,
+                "recipient",
+                given,
+                stored.recipient().clone(),
+                zones,
+                &self.kakao_address_directory,
+            )
         });
         let greeting =
             message.message.map(|given| v.check_and_normalize_multiline("message", &given, gift::MESSAGE_CHARS_MAX));
@@ -74,7 +82,8 @@ impl GiftHandler {
         v.into_result(())?;
         // Apply cannot generate random values, so a new link (the recipient's secret URL) and code are made here. It
         // uses them only if the current link has not reached the recipient.
-        let secrets = stored.state().is_held_by_recipient().then(|| random_secrets(vault, leader.namespace, &stored));
+        let secrets =
+            stored.state().is_held_by_recipient().then(|| random_link_and_code(vault, leader.namespace, &stored));
         let command = CommandKind::Edit(gift::Edit {
             secrets,
             gift_id: message.gift_id,
@@ -152,11 +161,11 @@ impl LeaderHandler<v1::ResolveGiftRequest> for GiftHandler {
     ) -> Result<v1::ResolveGiftResponse, Error> {
         require_valid_gift_id(&message.gift_id)?;
         let mut v = Violations::new();
-        let operator = v.check_and_normalize_name("operator", &message.operator, 1..=64);
+        let operator = v.check_and_normalize_single_line("operator", &message.operator, 1..=64);
         v.require(operator != "provider", "operator", || "expected the operator's name; `provider` is reserved".into());
         // With a shop, the operator reports a redemption that was lost in a restore from a backup.
         if !message.shop.is_empty() {
-            return super::after_restore::record_lost_redemption(leader, v, operator, message).await;
+            return super::after_restore::record_redemption_lost_in_restore(leader, v, operator, message).await;
         }
         v.into_result(())?;
         let result = if message.was_sent { SendCheckResult::Sent } else { SendCheckResult::NotSent };
@@ -196,13 +205,17 @@ pub(super) fn require_valid_gift_id(gift_id: &str) -> Result<(), Error> {
 /// Validates the id, and returns the gift with a linearizable read. An empty `sender_id` matches every gift.
 pub(super) async fn find_gift(leader: LeaderContext<'_>, id: &str, sender_id: &str) -> Result<Gift, Error> {
     require_valid_gift_id(id)?;
-    let stored = leader.replica.small_read_linearizable(|rows| gift::get(rows, leader.namespace, id)).await?;
-    require_sender(leader.replica, stored, sender_id)
+    let stored = leader.replica.read_few_rows_linearizable(|rows| gift::get(rows, leader.namespace, id)).await?;
+    require_gift_of_sender(leader.replica, stored, sender_id)
 }
 
 /// Returns the gift, or NOT_FOUND if it is missing or belongs to another sender. An empty `sender_id` matches every
 /// gift.
-pub(super) fn require_sender(partition: &Partition, gift: Option<Gift>, sender_id: &str) -> Result<Gift, Error> {
+pub(super) fn require_gift_of_sender(
+    partition: &Partition,
+    gift: Option<Gift>,
+    sender_id: &str,
+) -> Result<Gift, Error> {
     gift.filter(|gift| sender_id.is_empty() || gift.sender().id == sender_id)
         .ok_or_else(|| not_found(partition.number(), "gift"))
 }

@@ -61,7 +61,7 @@ use crate::product::ProductHandler;
 pub(crate) struct GiftHandler {
     pub node: Node,
     /// Resolves the ids of KakaoTalk users to their message addresses. It is empty without `gift.key_file`.
-    pub(crate) kakao_directory: KakaoDirectory,
+    pub(crate) kakao_address_directory: KakaoDirectory,
     pub(crate) products: ProductHandler,
     /// Paces the task that *settles* prepared gifts: after they were sent, it updates their main rows.
     pub(crate) settlement_pacer: sending::settle::SettlementPacer,
@@ -71,16 +71,16 @@ rpc::handler! {
     GiftHandler: GiftService, GiftDeliveryService;
 
     fn partition_of_gift_token(&self, namespace: &str, token: &str) -> Result<&Partition, Error> {
-        Ok(self.node.partition_of_hash_slot(link::parse_token(self.node.commerce_vault()?, namespace, token)?.hash_slot))
+        Ok(self.node.partition_of_hash_slot(link::parse_token(self.node.require_commerce_vault()?, namespace, token)?.hash_slot))
     }
 }
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
-    rpc::pagination::register_list::<list::GiftSearch>(node);
-    rpc::pagination::register_list::<list::GiftsNeedingReview>(node);
-    rpc::pagination::register_list::<find::GiftsByPhone>(node);
-    rpc::pagination::register_list::<find::GiftsByEmail>(node);
+    rpc::pagination::register_list_query::<list::GiftSearch>(node);
+    rpc::pagination::register_list_query::<list::GiftsNeedingReview>(node);
+    rpc::pagination::register_list_query::<find::GiftsByPhone>(node);
+    rpc::pagination::register_list_query::<find::GiftsByEmail>(node);
     node.queries().register::<find::GiftByHashQuery>();
     node.queries().register::<summary::CountGiftsQuery>();
 }

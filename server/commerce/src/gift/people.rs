@@ -99,7 +99,7 @@ pub(crate) fn check_and_normalize_party(
     v.require(matches!(language.as_str(), "ko" | "en"), &path("language"), || "expected ko or en".into());
     let party = Party {
         id: given.id,
-        name: v.check_and_normalize_name(&path("name"), &given.name, 0..=NAME_CHARS_MAX),
+        name: v.check_and_normalize_single_line(&path("name"), &given.name, 0..=NAME_CHARS_MAX),
         phone,
         kakao,
         email,
@@ -116,7 +116,7 @@ pub(crate) fn check_and_normalize_party(
 /// Applies the changes in `given` to a stored person. Empty fields keep their values, except that all addresses are
 /// replaced together. A new phone number means a different person, whose gift must not fall back to the old e-mail
 /// address.
-pub(crate) fn apply_changes(
+pub(crate) fn merge_party_changes(
     v: &mut Violations,
     field: &str,
     given: v1::Party,
@@ -269,7 +269,7 @@ mod tests {
         };
         let change = |given: v1::Party| {
             let mut v = Violations::new();
-            let party = apply_changes(
+            let party = merge_party_changes(
                 &mut v,
                 "recipient",
                 given,
@@ -293,7 +293,7 @@ mod tests {
         let stored = Party { email: "hana..park@example.com".into(), ..Party::default() };
         let mut v = Violations::new();
         let given = v1::Party { name: "하나".into(), ..v1::Party::default() };
-        let party = apply_changes(
+        let party = merge_party_changes(
             &mut v,
             "recipient",
             given,

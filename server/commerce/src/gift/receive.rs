@@ -34,7 +34,7 @@ impl LeaderHandler<v1::OpenGiftRequest> for GiftHandler {
         message: v1::OpenGiftRequest,
     ) -> Result<v1::OpenGiftResponse, Error> {
         let LeaderContext { replica: partition, namespace, .. } = leader;
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         let token = link::parse_token(vault, namespace, &message.token)?;
         let stored = partition.read_linearizable(|rows| {
             let gift = gift::get_by_link_hash(rows, namespace, &token.hash)?;
@@ -44,13 +44,13 @@ impl LeaderHandler<v1::OpenGiftRequest> for GiftHandler {
         // The gift is in doubt, but the caller has its link, so it was sent. Only this response shows that: the stored
         // state changes when the gift is accepted or transferred.
         if gift.state() == State::SendUnknown
-            && gift.expires_after(now)
+            && gift.is_unexpired_at(now)
             && partition.feature_level_for_writes() >= LEVEL_0_5
         {
             gift.state = State::Sent.into();
         }
         let was_transferred = !gift.is_current_link(&token.hash);
-        let code = match was_transferred || gift.state() != State::Accepted || !gift.expires_after(now) {
+        let code = match was_transferred || gift.state() != State::Accepted || !gift.is_unexpired_at(now) {
             true => String::new(),
             false => decrypt_code(vault, namespace, &gift)?,
         };
@@ -70,7 +70,7 @@ impl LeaderHandler<v1::AcceptGiftRequest> for GiftHandler {
         message: v1::AcceptGiftRequest,
     ) -> Result<v1::AcceptGiftResponse, Error> {
         let LeaderContext { replica: partition, namespace, .. } = leader;
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         let token = link::parse_token(vault, namespace, &message.token)?;
         let gift = self.read_as_holder(partition, namespace, &token, &message.nonce).await?;
         let accepted = match gift.state() {
@@ -94,7 +94,7 @@ impl LeaderHandler<v1::TransferGiftRequest> for GiftHandler {
         message: v1::TransferGiftRequest,
     ) -> Result<v1::TransferGiftResponse, Error> {
         let LeaderContext { replica: partition, namespace, .. } = leader;
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         let token = link::parse_token(vault, namespace, &message.token)?;
         let to = Violations::run_checks(|v| {
             people::check_and_normalize_party(
@@ -102,7 +102,7 @@ impl LeaderHandler<v1::TransferGiftRequest> for GiftHandler {
                 "to",
                 message.to.unwrap_or_default(),
                 self.node.time_zones(),
-                &self.kakao_directory,
+                &self.kakao_address_directory,
             )
         })?;
         let gift = self.read_as_holder(partition, namespace, &token, &message.nonce).await?;
@@ -115,7 +115,7 @@ impl LeaderHandler<v1::TransferGiftRequest> for GiftHandler {
                 link_hash: token.hash.clone(),
                 request_id: Bytes::new(),
                 to: Some(to.clone()),
-                secrets: Some(random_secrets(vault, namespace, &gift)),
+                secrets: Some(random_link_and_code(vault, namespace, &gift)),
             });
             partition.commit_enum_style_command(namespace, command)
         };
@@ -133,14 +133,14 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
         message: v1::RedeemGiftRequest,
         call: CallContext,
     ) -> Result<v1::RedeemGiftResponse, Error> {
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         let mut v = Violations::new();
         let request_id = v.parse_request_id("request_id", &message.request_id);
         let shop = shop_from_key_or_request(
             self.node.api_keys().key_if_shop_role(call.api_key_id())?.as_ref(),
             &message.shop,
         )?;
-        let shop = v.check_and_normalize_name("shop", &shop, 1..=SHOP_CHARS_MAX);
+        let shop = v.check_and_normalize_single_line("shop", &shop, 1..=SHOP_CHARS_MAX);
         let terminal_secret = input::text::fold_lookalikes_and_trim(&message.terminal_secret);
         let code = match rpc::codes::parse(&message.code) {
             Ok(code) => code,
@@ -182,7 +182,7 @@ impl GiftHandler {
         code: Code,
         call: CallContext,
     ) -> Result<v1::RedeemGiftResponse, Error> {
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         let partition = self.node.partition_of_hash_slot(code.hash_slot);
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
@@ -211,16 +211,17 @@ impl GiftHandler {
     ) -> Result<Gift, Error> {
         let stored = partition.read_linearizable(|rows| gift::get_by_link_hash(rows, namespace, &token.hash)).await?;
         let gift = stored.ok_or_else(|| not_found(partition.number(), "link"))?;
-        let stale =
-            |what| Error::BusinessRefused { partition: partition.number(), refusal: domain::Refusal::stale_link(what) };
+        let stale = |what| Error::BusinessRefused {
+            partition: partition.number(),
+            refusal: domain::Refusal::stale_link_or_nonce(what),
+        };
         if !gift.is_current_link(&token.hash) {
             return Err(stale("link"));
         }
-        if !self
-            .node
-            .commerce_vault()?
-            .is_valid_signature(&nonce_context(namespace, &gift.id, gift.holder_number.to_string().as_str()), nonce)
-        {
+        if !self.node.require_commerce_vault()?.is_valid_signature(
+            &signed_parts_of_nonce(namespace, &gift.id, gift.holder_number.to_string().as_str()),
+            nonce,
+        ) {
             return Err(stale("nonce"));
         }
         Ok(gift)
@@ -235,7 +236,7 @@ fn have_common_address(one: &Party, other: &Party) -> bool {
 /// Returns the recipient's view at `now`. A gift past its expiry is shown as expired even if its expiry trigger has not
 /// fired yet.
 fn recipient_view_at(gift: Gift, now: Timestamp) -> v1::Gift {
-    let expired = gift.state().is_held_by_recipient() && !gift.expires_after(now);
+    let expired = gift.state().is_held_by_recipient() && !gift.is_unexpired_at(now);
     let mut view = convert::recipient_view(gift);
     if expired {
         view.state = v1::GiftState::Expired.into();
@@ -249,18 +250,18 @@ fn decrypt_code(vault: &Vault, namespace: &str, gift: &Gift) -> Result<String, E
     link::decrypt_secret(vault, "code", namespace, &gift.id, code)
 }
 
-fn nonce_context<'a>(namespace: &'a str, gift_id: &'a str, holder_number: &'a str) -> [&'a str; 3] {
+fn signed_parts_of_nonce<'a>(namespace: &'a str, gift_id: &'a str, holder_number: &'a str) -> [&'a str; 3] {
     [namespace, gift_id, holder_number]
 }
 
 /// Returns the nonce of the gift's current holder. A transfer changes it, so the pages of an earlier holder stop
 /// working.
 fn holder_nonce(vault: &Vault, namespace: &str, gift: &Gift) -> String {
-    vault.signature_of(&nonce_context(namespace, &gift.id, &gift.holder_number.to_string()))
+    vault.signature_of(&signed_parts_of_nonce(namespace, &gift.id, &gift.holder_number.to_string()))
 }
 
 /// Generates a random link and code for a gift. Both contain the gift's hash slot.
-pub(super) fn random_secrets(vault: &Vault, namespace: &str, gift: &Gift) -> GiftSecrets {
+pub(super) fn random_link_and_code(vault: &Vault, namespace: &str, gift: &Gift) -> GiftSecrets {
     let slot = routing::hash_slot(namespace, &gift.id);
     let form = gift.product.as_ref().map_or(CodeForm::Base32, |product| product.code_form());
     let code = rpc::codes::generate(form, slot);

@@ -23,25 +23,30 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
     ) -> Result<v1::ReserveResponse, Error> {
         let LeaderContext { replica: partition, namespace, call } = leader;
         // Without the gift key, the gift could never be sent, so fail before it is paid.
-        self.node.commerce_vault()?;
+        self.node.require_commerce_vault()?;
         let mut v = Violations::new();
         check_id_with_min_length(&mut v, &message.gift_id, self.node.config().gift_id_length_min);
         // The ids of products and senders have the same syntax as those of triggers.
         v.check_trigger_id("product_id", &message.product_id);
         let sender = message.sender.clone().unwrap_or_default();
         v.check_trigger_id("sender.id", &sender.id);
-        let sender =
-            people::check_and_normalize_party(&mut v, "sender", sender, self.node.time_zones(), &self.kakao_directory);
+        let sender = people::check_and_normalize_party(
+            &mut v,
+            "sender",
+            sender,
+            self.node.time_zones(),
+            &self.kakao_address_directory,
+        );
         let recipient = message.recipient.clone().unwrap_or_default();
         let recipient = people::check_and_normalize_party(
             &mut v,
             "recipient",
             recipient,
             self.node.time_zones(),
-            &self.kakao_directory,
+            &self.kakao_address_directory,
         );
         let greeting = v.check_and_normalize_multiline("message", &message.message, gift::MESSAGE_CHARS_MAX);
-        let (send_at, local) =
+        let (send_at, send_at_local) =
             convert::resolve_send_time(&mut v, message.send.clone(), &recipient.time_zone, self.node.time_zones());
         let authorization = message.payment.clone().unwrap_or_default();
         v.require(!authorization.payment_key.is_empty(), "payment.payment_key", || {
@@ -54,7 +59,7 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
         );
         if let Err(error) = v.into_result(()) {
             // This may be a retry of a request that was accepted, and paid, before a validation rule was added.
-            let stored = partition.small_read_local(|rows| gift::get(rows, namespace, &message.gift_id))?;
+            let stored = partition.read_few_rows_local(|rows| gift::get(rows, namespace, &message.gift_id))?;
             stored.filter(|gift| gift.reservation_fingerprint == request_fingerprint(&message)).ok_or(error)?;
         }
         let product = self.products.product_for_gift(namespace, &message.product_id, call).await?;
@@ -71,7 +76,7 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
             message: greeting,
             product: Some(product),
             send_at,
-            send_at_local: local,
+            send_at_local,
             reservation_fingerprint: request_fingerprint(&message),
             payment: Some(payment),
         };
@@ -105,9 +110,9 @@ impl GiftHandler {
     /// equal only after normalization has another hash. It is recognized here by comparing it with the stored gift, and
     /// proposed again with the stored hash.
     async fn commit_reservation(&self, leader: LeaderContext<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
-        let intake = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        let admission = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         // A new gift counts as one trigger against the namespace's quota, and a retry as none.
-        let _quota_reservation = intake
+        let _quota_reservation = admission
             .reserve_quota(|rows| Ok(gift::get(rows, leader.namespace, &command.gift_id)?.is_none().into()))
             .await?;
         let result =
@@ -140,7 +145,7 @@ fn read_gift_and_payment(
     namespace: &str,
     id: &str,
 ) -> Result<(Option<Gift>, Option<Payment>), Error> {
-    partition.small_read_local(|rows| Ok((gift::get(rows, namespace, id)?, payment::get(rows, namespace, id)?)))
+    partition.read_few_rows_local(|rows| Ok((gift::get(rows, namespace, id)?, payment::get(rows, namespace, id)?)))
 }
 
 /// Returns the hash of a request as it was sent, by which retries are recognized.

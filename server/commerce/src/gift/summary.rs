@@ -41,7 +41,8 @@ impl AnyNodeHandler<v1::SummarizeGiftsRequest> for GiftHandler {
                 summary.next_page_token = page_token_of(&page);
                 break;
             }
-            let query = CountGiftsQuery { namespace: namespace.to_owned(), after_gift_id: page.after, from_ms, to_ms };
+            let query =
+                CountGiftsQuery { namespace: namespace.to_owned(), after_gift_id: page.after_key, from_ms, to_ms };
             let part = self.node.query_partition(partition, &query, call).await?;
             let v1::SummarizeGiftsResponse {
                 due,
@@ -60,7 +61,7 @@ impl AnyNodeHandler<v1::SummarizeGiftsRequest> for GiftHandler {
             summary.failed += failed;
             summary.cancelled += cancelled;
             summary.pending_payment += pending_payment;
-            page = PageStart { partition: page.partition + u32::from(after.is_empty()), after };
+            page = PageStart { partition: page.partition + u32::from(after.is_empty()), after_key: after };
         }
         Ok(summary)
     }
@@ -127,10 +128,11 @@ pub fn write_gauges(page: &mut gauges::MetricsPage, node: &Node) {
         "bosingak_gifts_total",
         "Gifts by the final state of their sending, on every replica. Labels: namespace, partition, state.",
     );
-    for replica in node.partitions().iter().filter_map(Partition::usable_replica) {
+    for replica in node.partitions().iter().filter_map(Partition::member_replica_with_data) {
         for topic in replica.published_state().topics().iter().filter(|topic| topic.name == GIFT_SEND_TOPIC) {
-            for (state, count) in
-                replica.small_read_local(|rows| gift::send_outcome_counts(rows, &topic.namespace)).unwrap_or_default()
+            for (state, count) in replica
+                .read_few_rows_local(|rows| gift::send_outcome_counts(rows, &topic.namespace))
+                .unwrap_or_default()
             {
                 let number = replica.number().to_string();
                 let namespace = topic.namespace.clone();

@@ -9,7 +9,7 @@ use proto::gift::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
 use super::manage::{find_gift, require_valid_gift_id};
-use super::receive::random_secrets;
+use super::receive::random_link_and_code;
 use super::{GiftHandler, convert, people};
 use crate::collisions;
 use crate::times::proto_time;
@@ -40,10 +40,13 @@ impl LeaderHandler<v1::ResendGiftRequest> for GiftHandler {
 impl GiftHandler {
     /// Commits a resend. The gift gets a new link and code if the key that encrypted its old ones was lost.
     async fn resend(&self, leader: LeaderContext<'_>, mut command: SupportCommand) -> Result<SupportResult, Error> {
-        let stored =
-            leader.replica.small_read_linearizable(|rows| gift::get(rows, leader.namespace, &command.gift_id)).await?;
+        let stored = leader
+            .replica
+            .read_few_rows_linearizable(|rows| gift::get(rows, leader.namespace, &command.gift_id))
+            .await?;
         if let Some(gift) = stored.filter(gift::Gift::is_link_lost_in_restore) {
-            command.secrets = Some(random_secrets(self.node.commerce_vault()?, leader.namespace, &gift));
+            command.replacement_secrets =
+                Some(random_link_and_code(self.node.require_commerce_vault()?, leader.namespace, &gift));
         }
         commit(leader, command).await
     }
@@ -55,7 +58,7 @@ impl GiftHandler {
         command: SupportCommand,
         phone: String,
     ) -> Result<SupportResult, Error> {
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         // The empty sender id matches every gift.
         let gift = find_gift(leader, &command.gift_id, "").await?;
         let hash = vault.keyed_hash(&["correct", leader.namespace, &gift.id], &phone);
@@ -66,7 +69,7 @@ impl GiftHandler {
         let attempt = |_| {
             let correction = PhoneCorrection {
                 phone: phone.clone(),
-                secrets: Some(random_secrets(vault, leader.namespace, &gift)),
+                secrets: Some(random_link_and_code(vault, leader.namespace, &gift)),
                 phone_checksum: checksum,
             };
             commit(leader, SupportCommand { kind: Some(SupportAction::CorrectPhone(correction)), ..command.clone() })
@@ -92,7 +95,13 @@ fn support_command(kind: SupportAction, gift_id: String, request_id: &str) -> Re
     require_valid_gift_id(&gift_id)?;
     let request = Violations::run_checks(|v| v.parse_request_id("request_id", request_id))?;
     // The expected version 0 matches any version.
-    Ok(SupportCommand { gift_id, request_id: request, expected_version: 0, kind: Some(kind), secrets: None })
+    Ok(SupportCommand {
+        gift_id,
+        request_id: request,
+        expected_version: 0,
+        kind: Some(kind),
+        replacement_secrets: None,
+    })
 }
 
 struct SupportResult {

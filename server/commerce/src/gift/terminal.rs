@@ -74,7 +74,7 @@ impl GiftHandler {
         code: Code,
         call: CallContext,
     ) -> Result<v1::RedeemGiftResponse, Error> {
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         let partition = self.node.partition_of(namespace, &message.shop);
         if let Some(result) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(result);
@@ -144,7 +144,7 @@ impl GiftHandler {
                 .await?;
             if let Some(stored) = stored.filter(|stored| stored.is_authenticated_by(&secret)) {
                 let Some(until) = stored.locked_until(now) else { return Ok(None) };
-                metrics::record_redeem_attempt(RedeemAttempt::Locked);
+                metrics::record_redeem_attempt(RedeemAttempt::TerminalLocked);
                 return reject(Refusal::terminal_locked(until, now));
             }
             // The secret is wrong. Fall through, so that the attempt counts towards locking the terminal.
@@ -159,7 +159,7 @@ impl GiftHandler {
         let result = partition.commit_enum_style_command(namespace, CommandKind::CountTerminalAttempt(count)).await;
         let result = result.inspect_err(|error| match error {
             Error::BusinessRefused { refusal, .. } if refusal.reason() == Reason::TerminalLocked => {
-                metrics::record_redeem_attempt(RedeemAttempt::Locked)
+                metrics::record_redeem_attempt(RedeemAttempt::TerminalLocked)
             }
             Error::BusinessRefused { refusal, .. } if refusal.reason() == Reason::TerminalNotAuthenticated => {
                 metrics::record_redeem_attempt(RedeemAttempt::WrongSecret);

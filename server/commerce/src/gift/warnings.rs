@@ -6,12 +6,12 @@ use node::time::zones::TimeZones;
 use scheduler::time::Timestamp;
 
 use super::expiry;
-use crate::payment::with_refund_deadline;
+use crate::payment::with_refund_deadline_filled_in;
 use crate::times::proto_time;
 
 /// Returns the warning for a gift that waits to be sent, if it can outlive its provider's deadline for refunds.
 pub(super) fn refund_deadline_warning(zones: &TimeZones, gift: &Gift, payment: Option<&Payment>) -> Option<String> {
-    let Payment { refundable_until, method, .. } = with_refund_deadline(payment?.clone());
+    let Payment { refundable_until, method, .. } = with_refund_deadline_filled_in(payment?.clone());
     let sent = Timestamp::from_millis(gift.send_at);
     let expires_at = expiry::expiry_times(zones, &gift.recipient().time_zone, gift.product(), sent).ok()?.expires_at;
     // A `refundable_until` of 0 means that no deadline is known.

@@ -13,7 +13,7 @@ use proto::gift::v1;
 use rpc::calls::LeaderHandler;
 use rpc::grpc::server_streaming_router;
 
-use super::manage::require_sender;
+use super::manage::require_gift_of_sender;
 use super::{GiftHandler, convert};
 use crate::subscription::RecordSubscription;
 use crate::watch::{WatchedRecord, stream_changes};
@@ -61,8 +61,8 @@ impl GiftHandler {
         let request = v1::GetGiftRequest { namespace, gift_id: message.gift_id, sender_id: message.sender_id };
         let partition = partition.number();
         let reason = "this node does not have the gift, and the leader does not answer";
-        let timed_out = move || Error::NoQuorum { partition, reason: reason.into() };
-        Ok(stream_changes(self.clone(), subscription, timed_out, move |handler, call, _| {
+        let timeout_error = move || Error::NoQuorum { partition, reason: reason.into() };
+        Ok(stream_changes(self.clone(), subscription, timeout_error, move |handler, call, _| {
             handler.read_gift(request.clone(), call)
         }))
     }
@@ -70,9 +70,9 @@ impl GiftHandler {
     /// Reads the gift from the local replica, or from the leader if this node does not have it.
     async fn read_gift(self, request: v1::GetGiftRequest, call: CallContext) -> Result<v1::Gift, Error> {
         let partition = self.node.partition_of(&request.namespace, &request.gift_id);
-        if let Some(replica) = partition.usable_replica() {
+        if let Some(replica) = partition.member_replica_with_data() {
             let stored = replica.read_local(|rows| gift::get(rows, &request.namespace, &request.gift_id))?;
-            if let Ok(gift) = require_sender(partition, stored, &request.sender_id) {
+            if let Ok(gift) = require_gift_of_sender(partition, stored, &request.sender_id) {
                 return Ok(convert::gift_to_proto(gift));
             }
         }

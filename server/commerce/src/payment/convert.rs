@@ -4,11 +4,11 @@ use domain::ledger::{DayReport, Report};
 use domain::payment::{Payment, PaymentState, RefundState};
 use proto::payment::v1;
 
-use super::deadline::with_refund_deadline;
+use super::deadline::with_refund_deadline_filled_in;
 use crate::times::optional_proto_time;
 
 pub(crate) fn payment_to_proto(payment: Payment) -> v1::Payment {
-    let payment = with_refund_deadline(payment);
+    let payment = with_refund_deadline_filled_in(payment);
     let state = same_variant!(payment.state(), PaymentState => v1::PaymentState, [
         Ready, InProgress, Done, Fail, Unknown,
     ]);

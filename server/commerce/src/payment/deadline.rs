@@ -11,7 +11,7 @@ use super::TOSS_PROVIDER;
 const DEADLINE_MS_MAX: u64 = 253_402_300_799_999;
 
 /// Returns the payment with `refundable_until` filled in. That stays 0 if the deadline is unknown.
-pub(crate) fn with_refund_deadline(payment: Payment) -> Payment {
+pub(crate) fn with_refund_deadline_filled_in(payment: Payment) -> Payment {
     let refundable_until = match payment.refundable_until {
         0 => deadline_from_method(&payment).unwrap_or_default(),
         stored => stored.min(DEADLINE_MS_MAX),
@@ -55,7 +55,7 @@ mod tests {
             let provider = TOSS_PROVIDER.into();
             let method = method.into();
             let payment = Payment { provider, method, captured_at, refundable_until, ..Payment::default() };
-            assert_eq!(with_refund_deadline(payment).refundable_until, expected);
+            assert_eq!(with_refund_deadline_filled_in(payment).refundable_until, expected);
         }
     }
 }

@@ -25,7 +25,7 @@ impl AnyNodeHandler<v1::ListPaymentsRequest> for PaymentHandler {
         let list = PaymentList { namespace: namespace.to_owned(), sale_id: message.sale_id, state: message.state };
         // `None`: the list is not restricted to one partition.
         let (payments, next_page_token) =
-            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
+            pagination::read_page(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListPaymentsResponse { payments, next_page_token })
     }
 }

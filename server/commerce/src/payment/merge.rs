@@ -30,12 +30,12 @@ pub(crate) async fn run(partition: Partition) {
 
 async fn merge_in_all_orders(replica: &Replica) -> Result<(), Error> {
     let namespaces =
-        replica.small_read_linearizable(|rows| ReviewList::Orders.count_by_namespace(rows, usize::MAX)).await?;
+        replica.read_few_rows_linearizable(|rows| ReviewList::Orders.count_by_namespace(rows, usize::MAX)).await?;
     for namespace in namespaces.keys() {
         let mut after_order_id = String::new();
         loop {
             let orders = replica
-                .small_read_linearizable(|rows| {
+                .read_few_rows_linearizable(|rows| {
                     sale::orders_in_review(rows, namespace, &after_order_id, ORDERS_PER_READ)
                 })
                 .await?;
@@ -51,8 +51,8 @@ async fn merge_in_all_orders(replica: &Replica) -> Result<(), Error> {
 }
 
 async fn merge_refunds_of(replica: &Replica, namespace: &str, payment_id: String) -> Result<(), Error> {
-    let stored = replica.small_read_local(|rows| payment::get(rows, namespace, &payment_id))?;
-    if stored.is_some_and(|payment| payment.can_merge_refunds()) {
+    let stored = replica.read_few_rows_local(|rows| payment::get(rows, namespace, &payment_id))?;
+    if stored.is_some_and(|payment| payment.can_merge_into_full_refund()) {
         // Applying this retry merges the refunds.
         let command =
             RetryRefund { payment: payment_id.clone(), operator: "the cluster".to_owned(), ..RetryRefund::default() };

@@ -21,7 +21,7 @@ use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::store::Read;
 
 pub(crate) use convert::payment_to_proto;
-pub(crate) use deadline::with_refund_deadline;
+pub(crate) use deadline::with_refund_deadline_filled_in;
 pub(crate) use merge::run as merge_refunds;
 pub(crate) use wait::await_payment;
 
@@ -38,7 +38,7 @@ rpc::handler!(PaymentHandler: PaymentService);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
-    rpc::pagination::register_list::<list::PaymentList>(node);
+    rpc::pagination::register_list_query::<list::PaymentList>(node);
     node.queries().register::<reconcile::WatermarkQuery>();
     node.queries().register::<reconcile::LedgerQuery>();
 }
@@ -56,7 +56,7 @@ impl LeaderHandler<v1::GetPaymentRequest> for PaymentHandler {
             None => payment::get_archived_summary(rows, leader.namespace, &message.id),
             stored => Ok(stored),
         };
-        let stored = leader.replica.small_read_linearizable(read).await?;
+        let stored = leader.replica.read_few_rows_linearizable(read).await?;
         let stored = stored.ok_or_else(|| not_found(leader.replica.number(), "payment"))?;
         Ok(v1::GetPaymentResponse { payment: Some(payment_to_proto(stored)) })
     }

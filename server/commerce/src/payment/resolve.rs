@@ -41,7 +41,7 @@ impl LeaderHandler<v1::ResolveRefundRequest> for PaymentHandler {
     ) -> Result<v1::ResolveRefundResponse, Error> {
         let mut v = Violations::new();
         v.check_trigger_id("id", &message.id);
-        let note = v.check_and_normalize_name("note", &message.note, 1..=payment::NOTE_CHARS_MAX);
+        let note = v.check_and_normalize_single_line("note", &message.note, 1..=payment::NOTE_CHARS_MAX);
         let operator = check_operator_name(&mut v, &message.operator);
         let request_id = v.parse_request_id("request_id", &message.request_id);
         v.into_result(())?;
@@ -91,7 +91,7 @@ fn check_capture_fields(v: &mut Violations, message: &v1::ResolvePaymentRequest)
 }
 
 fn check_operator_name(v: &mut Violations, name: &str) -> String {
-    v.check_and_normalize_name("operator", name, 1..=payment::OPERATOR_NAME_CHARS_MAX)
+    v.check_and_normalize_single_line("operator", name, 1..=payment::OPERATOR_NAME_CHARS_MAX)
 }
 
 #[cfg(test)]

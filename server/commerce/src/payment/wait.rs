@@ -27,7 +27,7 @@ pub(crate) async fn await_payment<T>(
         let current = read();
         let moved_away =
             || Error::OutcomeUnknown { reason: "the partition has left this node during the payment".into() };
-        partition.usable_replica().ok_or_else(moved_away).and(current)
+        partition.member_replica_with_data().ok_or_else(moved_away).and(current)
     };
     let wait = async {
         loop {

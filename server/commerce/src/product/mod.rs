@@ -30,8 +30,9 @@ impl LeaderHandler<v1::PutProductRequest> for ProductHandler {
     ) -> Result<v1::PutProductResponse, Error> {
         let mut product = product_from_proto(message.product.unwrap_or_default());
         let mut v = Violations::new();
-        product.name = v.check_and_normalize_name("product.name", &product.name, 1..=product::NAME_CHARS_MAX);
-        product.brand = v.check_and_normalize_name("product.brand", &product.brand, 1..=product::BRAND_CHARS_MAX);
+        product.name = v.check_and_normalize_single_line("product.name", &product.name, 1..=product::NAME_CHARS_MAX);
+        product.brand =
+            v.check_and_normalize_single_line("product.brand", &product.brand, 1..=product::BRAND_CHARS_MAX);
         product.image_url = product.image_url.trim().to_owned();
         v.into_result(())?;
         product::check(&product).map_err(invalid_field_from_refusal)?;
@@ -56,7 +57,7 @@ impl LeaderHandler<v1::GetProductRequest> for ProductHandler {
         // A product id is validated like a trigger id.
         Violations::run_checks(|v| v.check_trigger_id("id", &message.id))?;
         let stored =
-            leader.replica.small_read_linearizable(|rows| product::get(rows, leader.namespace, &message.id)).await?;
+            leader.replica.read_few_rows_linearizable(|rows| product::get(rows, leader.namespace, &message.id)).await?;
         let stored = stored.ok_or_else(|| not_found(leader.replica.number(), "product"))?;
         Ok(v1::GetProductResponse { product: Some(product_to_proto(stored)) })
     }
@@ -72,7 +73,7 @@ impl AnyNodeHandler<v1::ListProductsRequest> for ProductHandler {
         let list = ProductList { namespace: namespace.to_owned() };
         // `None`: the list covers all partitions.
         let (products, next_page_token) =
-            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
+            pagination::read_page(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListProductsResponse { products, next_page_token })
     }
 }
@@ -104,8 +105,8 @@ impl ProductHandler {
         id: &str,
         call: CallContext,
     ) -> Result<product::Product, Error> {
-        if let Some(replica) = self.node.partition_of(namespace, id).usable_replica()
-            && let Ok(Some(stored)) = replica.small_read_local(|rows| product::get(rows, namespace, id))
+        if let Some(replica) = self.node.partition_of(namespace, id).member_replica_with_data()
+            && let Ok(Some(stored)) = replica.read_few_rows_local(|rows| product::get(rows, namespace, id))
             && stored.on_sale
         {
             return Ok(stored);

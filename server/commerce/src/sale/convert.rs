@@ -13,7 +13,7 @@ use crate::times::{optional_proto_time, proto_time};
 /// Converts an order for a list, which shows no codes.
 pub(super) fn order_without_codes(order: Order, source: ListSource<'_>) -> v1::Order {
     // The namespace and the vault are needed only to decrypt codes. The conversion cannot fail without them.
-    order_to_proto(order, source.now, source.replica.local_replica_feature_level(), "", None).unwrap_or_default()
+    order_to_proto(order, source.log_time, source.replica.local_replica_feature_level(), "", None).unwrap_or_default()
 }
 
 /// Converts an order as of `now` and this feature level. Voucher codes are included if `vault` is given.
@@ -51,7 +51,7 @@ pub(super) fn order_to_proto(
         refund_won: order.refund_won,
         // An item may require that an executor approves each order. `rejection` is its reason for not doing so.
         awaits_approval: order.awaits_approval && order.state_at(now) == sale::OrderState::Pending,
-        rejection: order.rejection,
+        rejection: order.rejection_reason,
         seats: order.seats,
         // The operator who gave the order to the user for free, if any.
         given_by: order.given_by,

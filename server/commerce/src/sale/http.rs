@@ -9,9 +9,9 @@ use futures::{FutureExt, StreamExt, stream};
 use node::error::Error;
 use proto::sale::v1;
 use rpc::auth::caller::Caller;
-use rpc::authenticate::streams::interrupt_with;
+use rpc::authenticate::streams::end_early_with_item;
 use rpc::http::json::{Path, Query};
-use rpc::http::sse::StartedWatch;
+use rpc::http::sse::FirstStateAndChanges;
 use rpc::http::{HttpState, Problem, WaitingLineToken, origins, socket, sse};
 use rpc::routes::queries::WatchPlaceQuery;
 use serde_json::json;
@@ -45,19 +45,19 @@ pub(crate) async fn watch_order(
 /// Watches a place in a line.
 pub(crate) async fn watch_place(
     State(api): State<HttpState<SaleHandler>>,
-    Path(sale): Path<(String, String)>,
+    Path(namespace_and_sale): Path<(String, String)>,
     Query(query): Query<WatchPlaceQuery>,
     caller: Caller,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let started = start_place_watch(&api, &caller, sale, query, &uri, &headers).await?;
+    let started = start_place_watch(&api, &caller, namespace_and_sale, query, &uri, &headers).await?;
     Ok(event_response(&api, "place", &uri, &headers, started))
 }
 
 pub(crate) async fn watch_place_over_websocket(
     State(api): State<HttpState<SaleHandler>>,
-    Path(sale): Path<(String, String)>,
+    Path(namespace_and_sale): Path<(String, String)>,
     Query(query): Query<WatchPlaceQuery>,
     uri: Uri,
     headers: HeaderMap,
@@ -71,10 +71,10 @@ pub(crate) async fn watch_place_over_websocket(
     if !origins::is_allowed(&headers, &config.allowed_origins) {
         return Err(Problem::invalid_field("Origin", "expected a site that is listed in api.allowed_origins"));
     }
-    let (first, rest) = start_place_watch(&api, &caller, sale, query, &uri, &headers).await?;
+    let (first, rest) = start_place_watch(&api, &caller, namespace_and_sale, query, &uri, &headers).await?;
     let mut changes = stream::iter(first.map(Ok)).chain(rest).boxed();
     if let Some(revoked) = api.gateway.watch_revocation(&caller) {
-        changes = interrupt_with(changes, revoked.map(Err)).boxed();
+        changes = end_early_with_item(changes, revoked.map(Err)).boxed();
     }
     let messages = changes.flat_map(move |change| stream::iter(to_messages(change, &uri))).boxed();
     let upgrade = upgrade
@@ -96,7 +96,7 @@ async fn start_place_watch(
     query: WatchPlaceQuery,
     uri: &Uri,
     headers: &HeaderMap,
-) -> Result<StartedWatch<v1::Place>, Problem> {
+) -> Result<FirstStateAndChanges<v1::Place>, Problem> {
     if api.watch_permits.available_permits() <= WATCHES_RESERVED_FOR_BACK_ENDS {
         return Err(sse::too_many_watches_error());
     }
@@ -135,7 +135,7 @@ fn event_response<T: WatchedRecord + prost::Name>(
     name: &'static str,
     uri: &Uri,
     headers: &HeaderMap,
-    (first, rest): StartedWatch<T>,
+    (first, rest): FirstStateAndChanges<T>,
 ) -> Response {
     if headers.get("last-event-id").is_some_and(|id| id == FINAL_EVENT_ID) {
         return StatusCode::NO_CONTENT.into_response();

@@ -54,7 +54,7 @@ pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
             let sale_ids = sale::find_in_all_namespaces(rows, is_in_report_period, REPORTED_SALES_MAX - sales.len())?;
             let with_items = sale_ids
                 .into_iter()
-                .map(|(namespace, id)| Ok(sale::get(rows, &namespace, &id)?.map(|sale| (namespace, sale))));
+                .map(|(namespace, id)| Ok(sale::get_with_items(rows, &namespace, &id)?.map(|sale| (namespace, sale))));
             Ok(with_items.collect::<Result<Vec<_>, StoreError>>()?.into_iter().flatten().collect())
         };
         // A replica that is being opened cannot be read, and is skipped.
@@ -85,11 +85,11 @@ pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
     for_each_item(&sales, |labels, _, counts| {
         for (state, count) in [
             // The stored count of pending orders includes those whose payment has begun.
-            ("pending", counts.pending.saturating_sub(counts.paying)),
+            ("pending", counts.pending_orders.saturating_sub(counts.paying)),
             ("paying", counts.paying),
             ("completed", counts.completed_orders()),
-            ("failed", counts.failed),
-            ("cancelled", counts.cancelled),
+            ("failed", counts.failed_orders),
+            ("cancelled", counts.cancelled_orders),
         ] {
             page.add_sample(&with_label(labels, "state", state), count as f64);
         }
@@ -122,7 +122,7 @@ fn write_waiting_line_metrics(page: &mut MetricsPage, sales: &[(String, Answer)]
     page.begin_gauge(LINE_USERS, "Users in a line who wait, may enter, or are active. Labels: namespace, sale, state.");
     for (labels, _, line) in &lines {
         for (state, count) in
-            [("waiting", line.waiting_count()), ("offered", line.open_offer_count()), ("active", line.active)]
+            [("waiting", line.waiting_count()), ("offered", line.open_offer_count()), ("active", line.active_count)]
         {
             page.add_sample(&with_label(labels, "state", state), count as f64);
         }

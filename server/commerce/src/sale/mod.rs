@@ -43,25 +43,25 @@ use scheduler::time::Timestamp;
 pub use convert::code_encryption_context;
 pub use metrics::{write_gauges, write_payment_metrics};
 pub use readiness::write_open_and_upcoming_metrics;
-pub(crate) use settings::normalized_settings;
+pub(crate) use settings::normalized_settings_if_valid;
 pub(crate) use watch::routes as watch_routes;
 
 /// The handler of the calls about sales, orders, vouchers and waiting lines.
 #[derive(Clone)]
 pub(crate) struct SaleHandler {
     pub node: Node,
-    pub memory: Arc<SaleMemory>,
+    pub in_memory_state: Arc<SaleMemory>,
 }
 
 rpc::handler!(SaleHandler: SaleService);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
-    pagination::register_list::<SaleList>(node);
-    pagination::register_list::<order::OrderList>(node);
-    pagination::register_list::<order::OrdersNeedingReview>(node);
-    pagination::register_list::<order::OrdersWithIdAcrossSales>(node);
-    pagination::register_list::<voucher::lists::UsableVouchers>(node);
+    pagination::register_list_query::<SaleList>(node);
+    pagination::register_list_query::<order::OrderList>(node);
+    pagination::register_list_query::<order::OrdersNeedingReview>(node);
+    pagination::register_list_query::<order::OrdersWithIdAcrossSales>(node);
+    pagination::register_list_query::<voucher::lists::UsableVouchers>(node);
     node.queries().register::<line::PlaceQuery>();
     node.queries().register::<shows::ShowsQuery>();
     node.queries().register::<stock::RemainingStockQuery>();
@@ -73,9 +73,9 @@ pub(crate) fn register_queries(node: &Node) {
 #[derive(Default)]
 pub(crate) struct SaleMemory {
     request_tallies: tally::PendingTallies,
-    stock: stock::StockCaches,
-    place_rate_limit: line::PlaceRateLimit,
-    shows: recent_cache::RecentCache<v1::ListShowsResponse>,
+    stock_caches: stock::StockCaches,
+    rate_limit_per_place: line::PlaceRateLimit,
+    show_list_cache: recent_cache::RecentCache<v1::ListShowsResponse>,
     /// Whether a sale shows its dates and seats only to the users whom its waiting line has let in.
     restricts_reads: recent_cache::RecentCache<bool>,
 }
@@ -90,17 +90,23 @@ impl SaleHandler {
     }
 
     /// Proposes a command about an order, and returns the order with its codes.
-    async fn propose_order_change(&self, leader: LeaderContext<'_>, kind: CommandKind) -> Result<v1::Order, Error> {
-        let vault = self.node.commerce_vault()?;
+    async fn commit_order_change(&self, leader: LeaderContext<'_>, kind: CommandKind) -> Result<v1::Order, Error> {
+        let vault = self.node.require_commerce_vault()?;
         let order = self.commit_sale_command(leader, kind).await?.answer.order.unwrap_or_default();
         order_to_proto_with_codes(leader, order, vault)
     }
 }
 
 /// Returns an order, with a linearizable read.
-async fn find_order(leader: LeaderContext<'_>, sale_id: &str, order_id: &str) -> Result<sale::Order, Error> {
-    let stored =
-        leader.replica.small_read_linearizable(|rows| sale::order(rows, leader.namespace, sale_id, order_id)).await?;
+async fn read_order_linearizable(
+    leader: LeaderContext<'_>,
+    sale_id: &str,
+    order_id: &str,
+) -> Result<sale::Order, Error> {
+    let stored = leader
+        .replica
+        .read_few_rows_linearizable(|rows| sale::get_order(rows, leader.namespace, sale_id, order_id))
+        .await?;
     stored.ok_or_else(|| not_found(leader.replica.number(), "order"))
 }
 
@@ -168,13 +174,15 @@ impl LeaderHandler<v1::GetSaleRequest> for SaleHandler {
         message: v1::GetSaleRequest,
     ) -> Result<v1::GetSaleResponse, Error> {
         sale::check_id("sale_id", &message.sale_id).map_err(invalid_field_from_refusal)?;
-        let stored =
-            leader.replica.read_linearizable(|rows| sale::get(rows, leader.namespace, &message.sale_id)).await?;
+        let stored = leader
+            .replica
+            .read_linearizable(|rows| sale::get_with_items(rows, leader.namespace, &message.sale_id))
+            .await?;
         let stored = stored.ok_or_else(|| not_found(leader.replica.number(), "sale"))?;
         let reader = line::read_access::SaleReader { user: &message.user_id, line_token: &message.token };
         // A waiting line can hide the items from users who have not been let in. A user who has completed a purchase
         // still sees them, for the date and the description of the show.
-        let state = self.place_state_if_denied(leader.namespace, &message.sale_id, reader, leader.call).await?;
+        let state = self.place_state_if_read_denied(leader.namespace, &message.sale_id, reader, leader.call).await?;
         let is_hidden = state.is_some_and(|state| state != sale::PlaceState::Completed);
         // The payments whose outcome at the provider is unknown.
         let unknown = leader
@@ -202,7 +210,7 @@ impl AnyNodeHandler<v1::ListSalesRequest> for SaleHandler {
         let list = SaleList { namespace: namespace.to_owned() };
         // `None` lists all partitions.
         let (sales, next_page_token) =
-            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
+            pagination::read_page(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListSalesResponse { sales, next_page_token })
     }
 }
@@ -220,10 +228,10 @@ impl PagedList for SaleList {
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Sale>, StoreError> {
         let to_row = |sale: sale::Sale| {
-            let now = time_for_sale_state(source.replica, source.now, &sale);
+            let now = time_for_sale_state(source.replica, source.log_time, &sale);
             let items = match sale.state(now) {
                 sale::State::Closed => Vec::new(),
-                _ => sale::item_stocks(source.rows, &self.namespace, &sale.id)?,
+                _ => sale::items_with_counts(source.rows, &self.namespace, &sale.id)?,
             };
             let availability = settings::availability_of_sale(&sale, &items, now).into();
             Ok((sale.id.clone(), Some(v1::Sale { availability, ..settings::sale_to_proto_without_items(sale, now) })))

@@ -26,7 +26,7 @@ pub async fn write_open_and_upcoming_metrics(page: &mut MetricsPage, node: &Node
         HAS_LEADER_METRIC,
         "1 if a sale's partition has a leader, from ten minutes before the opening. Labels: namespace, sale.",
     );
-    for replica in node.partitions().iter().filter_map(Partition::usable_replica).collect::<Vec<_>>() {
+    for replica in node.partitions().iter().filter_map(Partition::member_replica_with_data).collect::<Vec<_>>() {
         // A replica that is being opened cannot be read, and is skipped.
         let sales = replica
             .read_local(|rows| open_or_upcoming_sales(rows, node.current_time(), sales_left))
@@ -61,7 +61,7 @@ fn open_or_upcoming_sales(
         now.after(REPORT_AHEAD).as_millis() >= sale.opens_at && now.as_millis() < sale.effective_closes_at()
     };
     let with_price = |(namespace, id): (String, String)| {
-        let items = sale::get(rows, &namespace, &id)?.unwrap_or_default().items;
+        let items = sale::get_with_items(rows, &namespace, &id)?.unwrap_or_default().items;
         Ok((namespace, id, items.iter().filter_map(|stock| stock.item.as_ref()).any(|item| item.price_won > 0)))
     };
     sale::find_in_all_namespaces(rows, is_open_or_opens_soon, max)?.into_iter().map(with_price).collect()
@@ -69,7 +69,7 @@ fn open_or_upcoming_sales(
 
 /// Returns the namespace of each executor that confirms payments, or `None` if this node does not lead the partition.
 async fn payment_executor_namespaces(partition: &Partition) -> Option<Vec<String>> {
-    let sessions = backlog::dispatch_status(partition).await?.dispatcher.sessions.into_iter();
+    let sessions = backlog::dispatch_status(partition).await?.dispatcher_snapshot.sessions.into_iter();
     let confirming =
         sessions.filter(|session| session.subscribed_topics.iter().any(|topic| **topic == *PAYMENT_CONFIRM_TOPIC));
     Some(confirming.map(|session| session.namespace.to_string()).collect())

@@ -55,7 +55,7 @@ pub(super) fn sale_from_proto(v: &mut Violations, given: v1::Sale, zones: &TimeZ
     // The default retention of orders is stored as 0.
     let keep_days = if given.keep_days == DEFAULT_ORDER_RETENTION_DAYS { 0 } else { given.keep_days };
     let id = given.id;
-    let title = v.check_and_normalize_name("sale.title", &given.title, 0..=100);
+    let title = v.check_and_normalize_single_line("sale.title", &given.title, 0..=100);
     let sale = Sale {
         id,
         title,
@@ -79,7 +79,7 @@ fn line_from_proto(v: &mut Violations, given: v1::Line, zones: &TimeZones) -> Li
         opens_at,
         opens_at_local: opens_local,
         active_max: nonzero_or(given.active_max, default.active_max),
-        active_for: active_for.unwrap_or(default.active_for),
+        active_for_ms: active_for.unwrap_or(default.active_for_ms),
         waiting_max: nonzero_or(given.waiting_max, default.waiting_max),
         // The most times that a user whose active time is up goes to the end of the line.
         rejoin_max: given.rejoin_max,
@@ -115,14 +115,14 @@ fn item_from_proto(v: &mut Violations, field: &str, item: v1::Item, zones: &Time
     );
     let cancel = item.cancel_terms.filter(|terms| *terms != v1::CancelTerms::default());
     let default_days = if item.gift_card.is_some() { DEFAULT_GIFT_CARD_VALID_DAYS } else { DEFAULT_VALID_DAYS };
-    let seats: Vec<SeatBlock> = item.seats.into_iter().map(block_from_proto).collect();
+    let seats: Vec<SeatBlock> = item.seats.into_iter().map(seat_block_from_proto).collect();
     let steps =
         item.refund_steps.iter().map(|step| RefundStep { days_before: step.days_before, percent: step.percent });
     let mut refund_steps: Vec<RefundStep> = steps.collect();
     refund_steps.sort_by_key(|step| Reverse(step.days_before));
     Item {
         id: item.id,
-        name: v.check_and_normalize_name(&format!("{field}.name"), &item.name, 0..=100),
+        name: v.check_and_normalize_single_line(&format!("{field}.name"), &item.name, 0..=100),
         stock: if seats.is_empty() {
             item.stock
         } else {
@@ -171,7 +171,7 @@ fn normalize_section(given: &str) -> String {
         .join("-")
 }
 
-fn block_from_proto(given: v1::SeatBlock) -> SeatBlock {
+fn seat_block_from_proto(given: v1::SeatBlock) -> SeatBlock {
     let has_only_seat_numbers = given.section.is_empty() && given.rows == 0;
     SeatBlock {
         section: normalize_section(&given.section),
@@ -207,7 +207,7 @@ pub(super) fn resolve_time(
 }
 
 /// Returns only the settings of a sale, as they would be stored, or `None` if they are invalid.
-pub(crate) fn normalized_settings(given: v1::Sale, zones: &TimeZones) -> Option<v1::Sale> {
+pub(crate) fn normalized_settings_if_valid(given: v1::Sale, zones: &TimeZones) -> Option<v1::Sale> {
     let (sale, items) = Violations::run_checks(|v| sale_from_proto(v, given, zones)).ok()?;
     // `free` (the available units), `results` (the counts of requests) and `state` are not settings.
     let item = |stored| v1::Item {
@@ -271,18 +271,18 @@ fn line_to_proto(settings: LineSettings, counters: &LineCounters) -> v1::Line {
         opens_at: optional_proto_time(settings.opens_at),
         opens_at_local: settings.opens_at_local.map(local_time_to_proto),
         active_max: settings.active_max,
-        active_for: Some(delay_to_proto(Delay::from_millis(settings.active_for))),
+        active_for: Some(delay_to_proto(Delay::from_millis(settings.active_for_ms))),
         waiting_max: settings.waiting_max,
         waiting: saturating_u32(counters.waiting_count()),
         offered: saturating_u32(counters.open_offer_count()),
-        active: saturating_u32(counters.active),
+        active: saturating_u32(counters.active_count),
         entered: counters.entered_total,
         rejoin_max: settings.rejoin_max,
         restrict_reads: settings.restrict_reads,
     }
 }
 
-pub(super) fn block_to_proto(block: SeatBlock) -> v1::SeatBlock {
+pub(super) fn seat_block_to_proto(block: SeatBlock) -> v1::SeatBlock {
     let SeatBlock { section, rows, seats_per_row, first_row } = block;
     v1::SeatBlock { section, rows, seats_per_row, first_row }
 }
@@ -293,7 +293,7 @@ fn item_to_proto(item_stock: ItemWithCounts) -> v1::Item {
     let counts = item_stock.counts.unwrap_or_default();
     v1::Item {
         free,
-        used: counts.used,
+        used: counts.used_vouchers,
         spent_won: counts.spent_won,
         sold: counts.sold_units,
         held: counts.held_units,
@@ -312,7 +312,7 @@ fn item_to_proto(item_stock: ItemWithCounts) -> v1::Item {
         price_won: item.price_won,
         pay_within: (item.price_won != 0).then(|| delay_to_proto(Delay::from_millis(item.pay_within))),
         topic: item.topic,
-        seats: item.seats.into_iter().map(block_to_proto).collect(),
+        seats: item.seats.into_iter().map(seat_block_to_proto).collect(),
         starts_at: optional_proto_time(item.starts_at),
         starts_at_local: item.starts_at_local.map(local_time_to_proto),
         refund_steps: item
@@ -344,12 +344,12 @@ fn counts_to_proto(counts: ItemCounts) -> v1::Results {
     v1::Results {
         requests: counts.orders_placed + counts.duplicate_requests + refusals,
         completed: counts.completed_orders(),
-        pending: counts.pending,
-        failed: counts.failed,
+        pending: counts.pending_orders,
+        failed: counts.failed_orders,
         paying: counts.paying,
         declined: counts.declined,
         rejected: counts.rejected,
-        cancelled: counts.cancelled,
+        cancelled: counts.cancelled_orders,
         repeated: counts.duplicate_requests,
         refused: counts.refused.into_iter().map(|refused| (refused.reason, refused.count)).collect(),
     }

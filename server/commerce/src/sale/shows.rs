@@ -38,7 +38,7 @@ impl AnyNodeHandler<v1::ListShowsRequest> for SaleHandler {
                 )
                 .await
         };
-        let mut listed = match self.memory.shows.get_or_read(&[namespace, id], read).await {
+        let mut listed = match self.in_memory_state.show_list_cache.get_or_read(&[namespace, id], read).await {
             Ok(listed) => listed,
             // This replica may not have a new sale yet.
             Err(_) => match self.node.forward_unless_leader(partition, &message, call).await? {
@@ -71,7 +71,7 @@ impl Query for ShowsQuery {
 
     async fn run(&self, replica: &Replica) -> Result<v1::ListShowsResponse, Error> {
         let now = replica.time_for_expiry_checks();
-        let stored = replica.read_local(|rows| sale::get(rows, &self.namespace, &self.sale_id))?;
+        let stored = replica.read_local(|rows| sale::get_with_items(rows, &self.namespace, &self.sale_id))?;
         let Some(Answer { sale: Some(sale), items, .. }) = stored else {
             return Err(not_found(replica.number(), "sale"));
         };

@@ -89,7 +89,7 @@ impl SaleHandler {
             };
             self.node.query_partition(self.node.partition_of(namespace, sale), &query, call).await
         };
-        self.memory.stock.remaining_stock.get_or_read(&[namespace, sale], read).await
+        self.in_memory_state.stock_caches.remaining_stock.get_or_read(&[namespace, sale], read).await
     }
 }
 
@@ -117,7 +117,7 @@ impl Query for RemainingStockQuery {
 
 fn count_remaining(rows: &dyn Read, namespace: &str, id: &str, now: Timestamp) -> Result<RemainingStock, StoreError> {
     let mut remaining = RemainingStock::default();
-    let stored = sale::get(rows, namespace, id)?.unwrap_or_default();
+    let stored = sale::get_with_items(rows, namespace, id)?.unwrap_or_default();
     let mut items = stored.items;
     if let Some(sale) = &stored.sale {
         remaining.availability = settings::availability_of_sale(sale, &items, now).into();
@@ -167,7 +167,8 @@ impl AnyNodeHandler<v1::ListSeatsRequest> for SaleHandler {
             self.node.query_partition(partition, &query, call).await
         };
         let form = if with_seat_names { "names" } else { "plan" };
-        match self.memory.stock.seat_plans.get_or_read(&[namespace, sale_id, form, item_id], read).await {
+        match self.in_memory_state.stock_caches.seat_plans.get_or_read(&[namespace, sale_id, form, item_id], read).await
+        {
             Ok(plan) => Ok(plan),
             // This replica may not have a new item yet, so ask the leader. `None` means that this node is the leader.
             Err(_) => match self.node.forward_unless_leader(partition, &message, call).await? {
@@ -203,7 +204,7 @@ impl Query for SeatPlanQuery {
         let now = replica.time_for_expiry_checks();
         let (plan, stored) = replica.read_local(|rows| {
             let plan = sale::seat_occupancy(rows, &self.namespace, &self.sale_id, &self.item_id, now)?;
-            Ok((plan, sale::get(rows, &self.namespace, &self.sale_id)?.unwrap_or_default()))
+            Ok((plan, sale::get_with_items(rows, &self.namespace, &self.sale_id)?.unwrap_or_default()))
         })?;
         let item = stored.items.iter().find(|stock| stock.item.as_ref().is_some_and(|item| item.id == self.item_id));
         let (Some(plan), Some(sale), Some(item)) = (plan, &stored.sale, item) else {
@@ -229,7 +230,7 @@ fn seats_to_proto(plan: sale::SeatOccupancy, with_names: bool) -> v1::ListSeatsR
             }
         }
     }
-    response.blocks = plan.blocks.into_iter().map(settings::block_to_proto).collect();
+    response.blocks = plan.blocks.into_iter().map(settings::seat_block_to_proto).collect();
     response.seats = plan.seats;
     v1::ListSeatsResponse { etag: hex::encode(&Sha256::digest(response.encode_to_vec())[..12]), ..response }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use domain::sale::{
     self, Command, CommandKind, PlaceOrder, REJECTIONS_PER_EVENT_MAX, RejectedOrder, RejectionCount, SaleBusiness,
-    Tally, TallyOfItem,
+    TallyOfItem, UnloggedOrderTally,
 };
 use node::error::Error;
 use node::partition::Replica;
@@ -50,7 +50,7 @@ impl PendingTallies {
         let pending = by_sale.entry(key.clone()).or_default();
         *pending.counts.entry((order.item.clone(), result.to_owned())).or_default() += 1;
         pending.closed_as_sold_out += u64::from(is_sold_out);
-        if pending.rejections.len() < REJECTIONS_PER_EVENT_MAX && sale::is_reported_to_seller(reason) {
+        if pending.rejections.len() < REJECTIONS_PER_EVENT_MAX && sale::is_rejection_reported_to_seller(reason) {
             pending.rejections.push(RejectedOrder {
                 order: order.id.clone(),
                 item: order.item.clone(),
@@ -84,29 +84,35 @@ fn is_closed_as_sold_out(leader: LeaderContext<'_>, id: &str) -> bool {
     // `line_status` is a cheap way to read the sale's own row. No user's entry in the line is needed, so the user id is
     // empty.
     let status =
-        leader.replica.small_read_local(|rows| sale::line_status(rows, leader.namespace, id, "")).ok().flatten();
+        leader.replica.read_few_rows_local(|rows| sale::line_status(rows, leader.namespace, id, "")).ok().flatten();
     status.is_some_and(|status| {
-        status.sale.sold_out_at != 0 && leader.replica.current_time().as_millis() < status.sale.closes_at
+        status.sale.closed_as_sold_out_at != 0 && leader.replica.current_time().as_millis() < status.sale.closes_at
     })
 }
 
 /// Commits a sale's counts until a second passes without any. Uncommitted counts are lost if the node stops.
-async fn commit_counts(tallies: PendingTallies, partition: Replica, key: SaleKey) {
+async fn commit_counts(tallies: PendingTallies, replica: Replica, key: SaleKey) {
     let (namespace, sale_id) = &key;
     loop {
         tokio::time::sleep(COMMIT_INTERVAL).await;
         let Some(PendingTally { counts, mut rejections, closed_as_sold_out }) = tallies.take(&key) else { return };
-        let status = partition.read_local(|rows| sale::line_status(rows, namespace, sale_id, "")).ok().flatten();
+        let status = replica.read_local(|rows| sale::line_status(rows, namespace, sale_id, "")).ok().flatten();
         if status.is_none_or(|status| status.sale.rejection_topic.is_empty()) {
             rejections.clear();
         }
-        let term = partition.raft_group().watch_leadership().borrow().term;
-        let number = next_tally_number(partition.current_time().as_millis());
-        let tally =
-            Tally { sale: sale_id.clone(), term, number, items: group_by_item(counts), rejections, closed_as_sold_out };
+        let term = replica.raft_group().watch_leadership().borrow().term;
+        let number = next_tally_number(replica.current_time().as_millis());
+        let tally = UnloggedOrderTally {
+            sale: sale_id.clone(),
+            term,
+            number,
+            items: group_by_item(counts),
+            rejections,
+            closed_as_sold_out,
+        };
         for _ in 0..COMMIT_ATTEMPTS_MAX {
-            let command = Command { kind: Some(CommandKind::Tally(tally.clone())) };
-            match partition.commit_business_command::<SaleBusiness>(namespace, command).await {
+            let command = Command { kind: Some(CommandKind::UnloggedOrderTally(tally.clone())) };
+            match replica.commit_business_command::<SaleBusiness>(namespace, command).await {
                 Err(Error::OutcomeUnknown { .. } | Error::Overloaded { .. }) => {
                     tokio::time::sleep(COMMIT_INTERVAL).await
                 }

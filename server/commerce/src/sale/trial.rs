@@ -5,12 +5,12 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use pages::trial::{CONTENT_SECURITY_POLICY, FILES, QR_BYTES_MAX, QR_PATH};
+use pages::trial::{CONTENT_SECURITY_POLICY, QR_PATH, QR_REQUEST_BYTES_MAX, STATIC_FILES};
 use serde_json::json;
 
 pub(crate) fn router() -> Router {
-    let router = Router::new().route(QR_PATH, post(render_qr_code).layer(DefaultBodyLimit::max(QR_BYTES_MAX)));
-    FILES.iter().fold(router, |router, file| {
+    let router = Router::new().route(QR_PATH, post(render_qr_code).layer(DefaultBodyLimit::max(QR_REQUEST_BYTES_MAX)));
+    STATIC_FILES.iter().fold(router, |router, file| {
         let headers = [
             ("content-type", file.content_type),
             ("content-security-policy", CONTENT_SECURITY_POLICY),

@@ -7,7 +7,7 @@ use domain::sale::{Answer, FormerDates, Item};
 pub(super) fn change_warnings(sale_with_items: &Answer) -> Vec<String> {
     let version = sale_with_items.sale.as_ref().map_or(0, |sale| sale.version);
     let items = sale_with_items.items.iter().filter_map(|item_stock| item_stock.item.as_ref());
-    let item_warnings = items.filter_map(|item| Some(item_warning(item, item.dates_replaced_by(version)?)));
+    let item_warnings = items.filter_map(|item| Some(item_warning(item, item.dates_replaced_in_version(version)?)));
     let sold_out = sale_with_items.sale.iter().filter(|sale| sale.effective_closes_at() < sale.closes_at);
     item_warnings
         .chain(sold_out.map(|_| "the sale has sold out, and stays closed until you open it".to_owned()))

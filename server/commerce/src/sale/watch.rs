@@ -75,18 +75,20 @@ impl SaleHandler {
 
     async fn read_order(self, request: v1::GetOrderRequest, call: CallContext) -> Result<v1::Order, Error> {
         let v1::GetOrderRequest { namespace, sale_id, order_id } = &request;
-        if let Some(replica) = self.node.partition_of(namespace, sale_id).usable_replica() {
+        if let Some(replica) = self.node.partition_of(namespace, sale_id).member_replica_with_data() {
             // Use the watermark as the time, and read it before the rows. With a time that is ahead of the rows, an
             // order that was paid in time could appear to have failed.
             let now = replica.published_state().watermark();
-            if let Some(order) = replica.small_read_local(|rows| sale::order(rows, namespace, sale_id, order_id))? {
+            if let Some(order) =
+                replica.read_few_rows_local(|rows| sale::get_order(rows, namespace, sale_id, order_id))?
+            {
                 return convert::order_to_proto(
                     order,
                     now,
                     replica.local_replica_feature_level(),
                     namespace,
                     // With the vault, the order includes its voucher codes.
-                    Some(self.node.commerce_vault()?),
+                    Some(self.node.require_commerce_vault()?),
                 );
             }
         }
@@ -102,11 +104,12 @@ impl SaleHandler {
         let namespace = Violations::run_checks(|v| v.check_namespace_or_default("namespace", namespace))?;
         // The request names the place by its line token, or by its user.
         let place_ref = self.identify_place(&namespace, &sale_id, &token, &user_id)?;
-        self.memory.place_rate_limit.count_or_reject_call(LineCall::GetPosition, &sale_id, &place_ref)?;
+        self.in_memory_state.rate_limit_per_place.count_or_reject_call(LineCall::GetPosition, &sale_id, &place_ref)?;
         // A line may have a million streams. They poll anyway, so they keep no queries open at the sale's leader.
         let partition = self.node.partition_of(&namespace, &sale_id);
         let change_notification_id = sale::place_watch_id(&sale_id, &place_ref.user);
-        let subscription = RecordSubscription::local_only(&self.node, partition, &namespace, &change_notification_id);
+        let subscription =
+            RecordSubscription::on_local_replica_only(&self.node, partition, &namespace, &change_notification_id);
         if subscription.other_subscriber_count() >= STREAMS_PER_PLACE_MAX {
             return Err(Error::Overloaded {
                 what: "the number of streams of this place",

@@ -33,8 +33,9 @@ impl LeaderHandler<v1::PutShopRequest> for ShopHandler {
         message: v1::PutShopRequest,
     ) -> Result<v1::PutShopResponse, Error> {
         let v1::Shop { id, name, .. } = message.shop.unwrap_or_default();
-        let name =
-            Violations::run_checks(|v| v.check_and_normalize_name("shop.name", &name, 1..=shop::NAME_CHARS_MAX))?;
+        let name = Violations::run_checks(|v| {
+            v.check_and_normalize_single_line("shop.name", &name, 1..=shop::NAME_CHARS_MAX)
+        })?;
         shop::check_id_and_name(&id, &name).map_err(invalid_field_from_refusal)?;
         let command = PutShop { id, name, expected_version: message.expected_version };
         let reply = leader.replica.commit_enum_style_command(leader.namespace, CommandKind::PutShop(command)).await?;
@@ -71,7 +72,7 @@ impl AnyNodeHandler<v1::ListShopsRequest> for ShopHandler {
         let list = ShopList { namespace: namespace.to_owned() };
         // `None`: list all partitions.
         let (shops, next_page_token) =
-            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
+            pagination::read_page(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListShopsResponse { shops, next_page_token })
     }
 }
@@ -100,7 +101,7 @@ impl LeaderHandler<v1::AddTerminalRequest> for ShopHandler {
         leader: LeaderContext<'_>,
         message: v1::AddTerminalRequest,
     ) -> Result<v1::AddTerminalResponse, Error> {
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         check_ids(&message.shop_id, &message.terminal_id)?;
         let request_id = Violations::run_checks(|v| v.parse_request_id("request_id", &message.request_id))?;
         let plain_secret = secret::generate();
@@ -157,5 +158,8 @@ fn check_ids(shop: &str, terminal: &str) -> Result<(), Error> {
 
 /// Returns the terminal's state after the command.
 fn terminal_in_reply(reply: &Reply) -> Option<v1::Terminal> {
-    reply.terminal.clone().map(|terminal| convert::terminal_to_proto(terminal, Timestamp::from_millis(reply.time)))
+    reply
+        .terminal
+        .clone()
+        .map(|terminal| convert::terminal_to_proto(terminal, Timestamp::from_millis(reply.decided_at_ms)))
 }

@@ -45,7 +45,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Sends the steps of a partition whenever this node leads it. Runs until it is dropped.
-pub async fn run(handler: StepHandler, partition: Partition) {
+pub async fn send_while_leader(handler: StepHandler, partition: Partition) {
     let work = |namespace, id, payload| send_step(handler.clone(), namespace, id, payload);
     partition.run_built_in_executor(REMOTE_STEP_TOPIC, work).await;
 }
@@ -76,7 +76,7 @@ async fn send_step(handler: StepHandler, namespace: Arc<str>, trigger_id: String
     };
     match Reply::decode(reply).and_then(|reply| step.completion_command(reply)) {
         // The success carries the command that records the target's reply in the sending partition.
-        Ok(result) => WorkResult::success(commands::encode_business_command(result)),
+        Ok(completion_command) => WorkResult::success(commands::encode_business_command(completion_command)),
         Err(error) => WorkResult::Fail { error: error.to_string() },
     }
 }

@@ -15,8 +15,8 @@ use super::user_ref::UserIdQuery;
 
 #[tonic::async_trait]
 impl CommerceLookups for UserHandler {
-    async fn check_session(&self, token: &SessionToken) -> Result<(), Error> {
-        UserHandler::check_session(self, token).await.map(drop)
+    async fn require_live_session(&self, token: &SessionToken) -> Result<(), Error> {
+        UserHandler::require_live_session(self, token).await.map(drop)
     }
 
     fn check_stream_limit(&self, token: &SessionToken) -> Result<(), Error> {
@@ -49,11 +49,15 @@ impl CommerceLookups for UserHandler {
     }
 
     fn gift_code_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {
-        Ok(crate::gift::code_hash(self.node.commerce_vault()?, namespace, &rpc::codes::parse_code_field(code)?.text))
+        Ok(crate::gift::code_hash(
+            self.node.require_commerce_vault()?,
+            namespace,
+            &rpc::codes::parse_code_field(code)?.text,
+        ))
     }
 
     fn normalized_sale_settings(&self, sale: proto::sale::v1::Sale) -> Option<proto::sale::v1::Sale> {
-        crate::sale::normalized_settings(sale, self.node.time_zones())
+        crate::sale::normalized_settings_if_valid(sale, self.node.time_zones())
     }
 
     fn normalized_product_settings(&self, product: proto::product::v1::Product) -> proto::product::v1::Product {

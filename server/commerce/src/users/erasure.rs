@@ -24,7 +24,7 @@ pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
         sleep_until_process_wide_tick(POLL_INTERVAL).await;
         while let Some(replica) = partition.replica_if_leader()
             && let Ok(Some(erasure)) =
-                replica.small_read_local(|rows| users::oldest_due_erasure(rows, replica.current_time()))
+                replica.read_few_rows_local(|rows| users::oldest_due_erasure(rows, replica.current_time()))
         {
             if let Err(error) = erase_in_all_partitions(handler, partition, &erasure).await {
                 tracing::warn!(user = erasure.user, %error, "erasing a user's gifts failed, and will be retried");
@@ -37,9 +37,9 @@ pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
 async fn erase_in_all_partitions(
     handler: &UserHandler,
     user_partition: &Partition,
-    erasure: &users::Erasure,
+    erasure: &users::PendingErasure,
 ) -> Result<(), Error> {
-    let users::Erasure { namespace, user, due, .. } = erasure;
+    let users::PendingErasure { namespace, user, due, .. } = erasure;
     for partition in 0..handler.node.partitions().len() as u32 {
         // `before` is a cursor over the gifts that the user sent. It starts at 0, and is 0 again after the last batch.
         let mut request =

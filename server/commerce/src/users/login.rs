@@ -31,7 +31,7 @@ impl AnyNodeHandler<v1::SignUpRequest> for UserHandler {
         // This check only avoids hashing the password for a login that is taken. Apply checks again, and decides
         // between concurrent sign-ups.
         if partition
-            .small_read_linearizable(|rows| users::get_by_login_hash(rows, namespace, &login_hash))
+            .read_few_rows_linearizable(|rows| users::get_by_login_hash(rows, namespace, &login_hash))
             .await?
             .is_some()
         {
@@ -41,12 +41,12 @@ impl AnyNodeHandler<v1::SignUpRequest> for UserHandler {
             });
         }
         let password = match password {
-            Some(password) => Some(self.memory.hasher.acquire_permit(call).await?.hash(password).await?),
+            Some(password) => Some(self.in_memory_state.hasher.acquire_permit(call).await?.hash(password).await?),
             None => None,
         };
         let sign_up = |session| CommandKind::SignUp(SignUp { login_hash: login_hash.clone(), password, session });
         let session = self.open_session(partition, namespace, user_ref::generate_user_id(&login_hash), sign_up).await?;
-        self.memory.login_throttle.reset(&login_hash);
+        self.in_memory_state.login_throttle.reset(&login_hash);
         Ok(v1::SignUpResponse { session: Some(session) })
     }
 }
@@ -65,15 +65,15 @@ impl AnyNodeHandler<v1::LogInRequest> for UserHandler {
             return Ok(response);
         }
         let stored =
-            partition.small_read_linearizable(|rows| users::get_by_login_hash(rows, namespace, &login_hash)).await?;
-        let (id, verified_password) = match password {
+            partition.read_few_rows_linearizable(|rows| users::get_by_login_hash(rows, namespace, &login_hash)).await?;
+        let (id, verified_password_hash) = match password {
             Some(password) => {
                 self.verify_password(&login_hash, stored, password, call).await.map(|user| (user.id, user.password))?
             }
             // With `without_password`, a service opens the session on the user's behalf.
             None => (stored.ok_or_else(|| not_found(partition.number(), "user"))?.id, None),
         };
-        let log_in = |session| CommandKind::LogIn(LogIn { session, verified_password });
+        let log_in = |session| CommandKind::LogIn(LogIn { session, verified_password_hash });
         Ok(v1::LogInResponse { session: Some(self.open_session(partition, namespace, id, log_in).await?) })
     }
 }
@@ -86,12 +86,12 @@ impl UserHandler {
         password: String,
         call: CallContext,
     ) -> Result<User, Error> {
-        let throttle = &self.memory.login_throttle;
+        let throttle = &self.in_memory_state.login_throttle;
         let clock = self.node.clock();
         // The first check rejects a locked login before it waits for the hasher. The attempt counts only once it has a
         // permit.
         throttle.check(login_hash, clock.monotonic_time())?;
-        let permit = self.memory.hasher.acquire_permit(call).await?;
+        let permit = self.in_memory_state.hasher.acquire_permit(call).await?;
         throttle.check_and_record_attempt(login_hash, clock.monotonic_time())?;
         let is_correct = permit.verify(password, user.as_ref().and_then(|user| user.password.clone())).await?;
         let user =

@@ -41,12 +41,12 @@ impl AnyNodeHandler<v1::SetPasswordRequest> for UserHandler {
             return Ok(response);
         }
         let user = find_user(partition, namespace, &user_ref).await?;
-        let password_hash = self.memory.hasher.acquire_permit(call).await?.hash(password).await?;
+        let password_hash = self.in_memory_state.hasher.acquire_permit(call).await?.hash(password).await?;
         let user = self
             .commit_user_command(partition, namespace, &user.id, CommandKind::SetPassword(password_hash))
             .await?
             .user;
-        self.memory.login_throttle.reset(&user.login_hash);
+        self.in_memory_state.login_throttle.reset(&user.login_hash);
         // A restore from backup brings the old password back. Operators find the affected users by this log line.
         tracing::info!(namespace, user = user.id, "a password was replaced");
         Ok(v1::SetPasswordResponse { user: Some(user_to_proto(partition, user)?) })
@@ -62,7 +62,7 @@ impl AnyNodeHandler<v1::BlockUserRequest> for UserHandler {
     ) -> Result<v1::BlockUserResponse, Error> {
         let (user_ref, partition) = self.parse_id_or_login(namespace, &message.user)?;
         let mut v = Violations::new();
-        let reason = v.check_and_normalize_name("reason", &message.reason, 0..=200);
+        let reason = v.check_and_normalize_single_line("reason", &message.reason, 0..=200);
         // A request with `undo` unblocks the user.
         let block = v.into_result(Block { blocked: !message.undo, reason })?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
@@ -95,7 +95,7 @@ impl AnyNodeHandler<v1::EraseUserRequest> for UserHandler {
 
 async fn find_user(partition: &Partition, namespace: &str, user_ref: &UserRef) -> Result<User, Error> {
     partition
-        .small_read_linearizable(|rows| user_ref.read_user(rows, namespace))
+        .read_few_rows_linearizable(|rows| user_ref.read_user(rows, namespace))
         .await?
         .ok_or_else(|| not_found(partition.number(), "user"))
 }

@@ -25,7 +25,7 @@ use crate::sale::SaleHandler;
 #[derive(Clone)]
 pub(crate) struct UserHandler {
     pub(crate) node: Node,
-    pub(crate) memory: Arc<UserMemory>,
+    pub(crate) in_memory_state: Arc<UserMemory>,
     pub(crate) sales: SaleHandler,
 }
 
@@ -58,7 +58,7 @@ impl UserMemory {
 
 /// Sends queued login tokens to a partition's leader for checking, and erases the personal data of the partition's
 /// erased users from their gifts. Runs until dropped.
-pub(crate) async fn run(handler: UserHandler, partition: Partition) {
+pub(crate) async fn run_session_checks_and_erasures(handler: UserHandler, partition: Partition) {
     tokio::join!(sessions::send_queued_checks(&handler, partition.number()), erasure::run(&handler, &partition));
 }
 
@@ -83,5 +83,5 @@ impl UserHandler {
 
 /// Returns the cluster epoch, which a restore from backup raises.
 fn cluster_epoch(replica: &Replica) -> Result<u64, Error> {
-    Ok(replica.small_read_local(scheduler::read::meta)?.epoch)
+    Ok(replica.read_few_rows_local(scheduler::read::meta)?.epoch)
 }

@@ -25,10 +25,10 @@ pub(super) struct PasswordHasher {
 pub(super) struct HashPermit(OwnedSemaphorePermit);
 
 impl PasswordHasher {
-    pub fn new(threads: usize) -> PasswordHasher {
+    pub fn new(concurrent_hashes_max: usize) -> PasswordHasher {
         PasswordHasher {
             queue_permits: Semaphore::new(QUEUED_HASHES_MAX),
-            hash_permits: Arc::new(Semaphore::new(threads)),
+            hash_permits: Arc::new(Semaphore::new(concurrent_hashes_max)),
         }
     }
 
@@ -55,21 +55,21 @@ impl HashPermit {
         Ok(self.compute(password, stored.clone()).await?.hash.ct_eq(&stored.hash).into())
     }
 
-    async fn compute(self, password: String, settings: PasswordHash) -> Result<PasswordHash, Error> {
+    async fn compute(self, password: String, salt_and_costs: PasswordHash) -> Result<PasswordHash, Error> {
         node::metrics::increment(node::metrics::PASSWORD_HASHES);
         let HashPermit(permit) = self;
         let computed = tokio::task::spawn_blocking(move || {
             // The thread holds the permit, because it keeps running if the caller disconnects.
             let _permit = permit;
             // The parallelism is 1. With `None`, the output is as long as the buffer `hash`.
-            let params = Params::new(settings.memory_kib, settings.passes, 1, None)?;
+            let params = Params::new(salt_and_costs.memory_kib, salt_and_costs.passes, 1, None)?;
             let mut hash = vec![0; 32];
             Argon2::new(Algorithm::Argon2id, Version::V0x13, params).hash_password_into(
                 password.as_bytes(),
-                &settings.salt,
+                &salt_and_costs.salt,
                 &mut hash,
             )?;
-            Ok::<_, argon2::Error>(PasswordHash { hash: hash.into(), ..settings })
+            Ok::<_, argon2::Error>(PasswordHash { hash: hash.into(), ..salt_and_costs })
         });
         let internal_error =
             |error: &dyn std::fmt::Display| Error::Internal(format!("a password cannot be hashed: {error}"));

@@ -35,12 +35,12 @@ impl UserHandler {
             sale::CancelOrderRequest::METHOD => {
                 let request: sale::CancelOrderRequest = decode_request(message.clone())?;
                 // `in_full` refunds the whole price, whatever the cancellation terms are.
-                reject_service_only(request.in_full, "in_full")?;
+                reject_if_service_only_used(request.in_full, "in_full")?;
                 (request.sale_id, request.order_id)
             }
             sale::QuoteCancelRequest::METHOD => {
                 let request: sale::QuoteCancelRequest = decode_request(message.clone())?;
-                reject_service_only(request.in_full, "in_full")?;
+                reject_if_service_only_used(request.in_full, "in_full")?;
                 (request.sale_id, request.order_id)
             }
             _ => return bind_request_to_user(caller, &token.text, method, message),
@@ -59,7 +59,7 @@ fn bind_request_to_user(caller: &Caller, token: &str, method: &str, message: Byt
             .payment
             .as_ref()
             .is_some_and(|payment| !payment.order_id.is_empty() && payment.order_id != request.gift_id);
-        reject_service_only(names_other_order, "a payment.order_id other than the id of the gift")?;
+        reject_if_service_only_used(names_other_order, "a payment.order_id other than the id of the gift")?;
         caller.fill_or_check_user_id(&mut request.sender.get_or_insert_default().id)
     });
     rules.apply_if_type_matches(|request: &mut gift::GetGiftRequest| {
@@ -79,11 +79,11 @@ fn bind_request_to_user(caller: &Caller, token: &str, method: &str, message: Byt
     });
     rules.apply_if_type_matches(|request: &mut sale::PlaceOrderRequest| {
         // An order with `given_by` is issued by staff, free of charge.
-        reject_service_only(!request.given_by.is_empty(), "given_by")?;
+        reject_if_service_only_used(!request.given_by.is_empty(), "given_by")?;
         caller.fill_or_check_user_id(&mut request.user_id)
     });
     rules.apply_if_type_matches(|request: &mut sale::JoinLineRequest| {
-        reject_service_only(request.priority, "priority")?;
+        reject_if_service_only_used(request.priority, "priority")?;
         caller.fill_or_check_user_id(&mut request.user_id)
     });
     rules.apply_if_type_matches(|request: &mut sale::ListOrdersRequest| {
@@ -108,7 +108,10 @@ fn bind_request_to_user(caller: &Caller, token: &str, method: &str, message: Byt
         caller.fill_or_check_user_id(&mut request.user_id)
     });
     rules.apply_if_type_matches(|request: &mut user::LogOutRequest| {
-        reject_service_only(!request.token.is_empty() && request.token != token, "the token of another session")?;
+        reject_if_service_only_used(
+            !request.token.is_empty() && request.token != token,
+            "the token of another session",
+        )?;
         token.clone_into(&mut request.token);
         Ok(())
     });
@@ -136,11 +139,14 @@ fn authorize_anonymous_call(caller: &Caller, method: &str, message: Bytes) -> Re
     rules.apply_if_type_matches(|request: &mut user::SignUpRequest| {
         // Reserve logins such as `kakao:4711` for services, so that another user cannot claim one before its owner
         // does.
-        reject_service_only(input::text::normalize_single_line(&request.login).contains(':'), "a login with a colon")?;
-        reject_service_only(request.without_password, "without_password")
+        reject_if_service_only_used(
+            input::text::normalize_single_line(&request.login).contains(':'),
+            "a login with a colon",
+        )?;
+        reject_if_service_only_used(request.without_password, "without_password")
     });
     rules.apply_if_type_matches(|request: &mut user::LogInRequest| {
-        reject_service_only(request.without_password, "without_password")
+        reject_if_service_only_used(request.without_password, "without_password")
     });
     rules.result.unwrap_or_else(|| Err(Error::ResourceDenied { why: format!("{method} needs an API key") }))
 }
@@ -166,6 +172,6 @@ impl RuleMatcher<'_> {
 }
 
 /// Rejects a request that uses `what`, which only a caller with a service key may use.
-fn reject_service_only(is_used: bool, what: &str) -> Result<(), Error> {
+fn reject_if_service_only_used(is_used: bool, what: &str) -> Result<(), Error> {
     if is_used { Err(Error::ResourceDenied { why: format!("{what} needs a service key") }) } else { Ok(()) }
 }

@@ -53,7 +53,7 @@ impl Default for SessionCheckQueue {
 
 /// Sends the queued checks of a partition to its leader, one batch at a time.
 pub(super) async fn send_queued_checks(handler: &UserHandler, partition: u32) {
-    let mut queue = handler.memory.session_check_queues[partition as usize].receiver.lock().await;
+    let mut queue = handler.in_memory_state.session_check_queues[partition as usize].receiver.lock().await;
     let mut batch = Vec::new();
     while queue.recv_many(&mut batch, TOKENS_PER_BATCH_MAX).await > 0 {
         let (tokens, callers): (_, Vec<_>) = batch.drain(..).unzip();
@@ -74,10 +74,11 @@ pub(super) async fn send_queued_checks(handler: &UserHandler, partition: u32) {
 
 impl UserHandler {
     /// Returns the expiry of a token's session, or UNAUTHENTICATED if the session has ended.
-    pub(crate) async fn check_session(&self, token: &SessionToken) -> Result<Timestamp, Error> {
+    pub(crate) async fn require_live_session(&self, token: &SessionToken) -> Result<Timestamp, Error> {
         let partition = self.node.partition_of_hash_slot(token.hash_slot).number();
         let (reply, answer) = oneshot::channel();
-        let queued = self.memory.session_check_queues[partition as usize].sender.try_send((token.text.clone(), reply));
+        let queued =
+            self.in_memory_state.session_check_queues[partition as usize].sender.try_send((token.text.clone(), reply));
         queued.map_err(|_| Error::Overloaded {
             what: "the queue of sessions to check",
             retry_after: Duration::from_secs(1),
@@ -99,7 +100,7 @@ impl UserHandler {
         async move {
             loop {
                 let _ = tokio::time::timeout(RECHECK_EVERY, subscription.changed()).await;
-                match self.check_session(&token).await {
+                match self.require_live_session(&token).await {
                     Ok(_) => last_checked = Instant::now(),
                     // Tolerate every error that may pass with time, but not for long.
                     Err(error)
@@ -140,7 +141,7 @@ impl AnyNodeHandler<v1::CheckSessionsRequest> for UserHandler {
         // A restore raises the epoch, which ends the sessions of earlier epochs.
         let epoch = cluster_epoch(replica)?;
         let now = replica.current_time();
-        let expires_ms = replica.small_read_local(|rows| {
+        let expires_ms = replica.read_few_rows_local(|rows| {
             message.tokens.iter().map(|text| session_expiry_ms(rows, text, epoch, now)).collect()
         })?;
         Ok(v1::CheckSessionsResponse { expires_ms })
@@ -155,7 +156,7 @@ impl AnyNodeHandler<v1::CheckSessionRequest> for UserHandler {
         _: CallContext,
     ) -> Result<v1::CheckSessionResponse, Error> {
         let token = parse_token(namespace, &message.token)?;
-        let expires_at = Some(timestamp_to_proto(self.check_session(&token).await?));
+        let expires_at = Some(timestamp_to_proto(self.require_live_session(&token).await?));
         Ok(v1::CheckSessionResponse {
             session: Some(v1::Session { user_id: token.user_id, token: String::new(), expires_at }),
         })
@@ -174,7 +175,7 @@ impl AnyNodeHandler<v1::LogOutRequest> for UserHandler {
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        if partition.small_read_linearizable(|rows| users::get(rows, namespace, &token.user_id)).await?.is_some() {
+        if partition.read_few_rows_linearizable(|rows| users::get(rows, namespace, &token.user_id)).await?.is_some() {
             self.commit_user_command(
                 partition,
                 namespace,

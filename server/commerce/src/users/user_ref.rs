@@ -6,7 +6,7 @@ use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::validate::Violations;
-use rpc::auth::session_token::{hash_slot_of_login, hash_slot_of_user_id};
+use rpc::auth::session_token::{hash_slot_of_login_hash, hash_slot_of_user_id};
 use scheduler::store::{Read, StoreError};
 
 use super::UserHandler;
@@ -45,7 +45,7 @@ impl Query for UserIdQuery {
 
     async fn run(&self, replica: &Replica) -> Result<String, Error> {
         let Some(user_ref) = &self.user_ref else { return Ok(String::new()) };
-        Ok(replica.small_read_local(|rows| user_ref.read_user(rows, &self.namespace))?.unwrap_or_default().id)
+        Ok(replica.read_few_rows_local(|rows| user_ref.read_user(rows, &self.namespace))?.unwrap_or_default().id)
     }
 }
 
@@ -58,12 +58,12 @@ impl UserHandler {
         given: &str,
     ) -> Result<(Bytes, &Partition), Error> {
         let mut v = Violations::new();
-        let login = v.check_and_normalize_name(field, given, 1..=128).to_lowercase();
+        let login = v.check_and_normalize_single_line(field, given, 1..=128).to_lowercase();
         // Only a text in the form of a user id has a hash slot.
         v.require(hash_slot_of_user_id(&login).is_none(), field, || "expected a login, got a user id".into());
         v.into_result(())?;
-        let hash = self.node.commerce_vault()?.keyed_hash(&["login", namespace], &login);
-        let partition = self.node.partition_of_hash_slot(hash_slot_of_login(&hash));
+        let hash = self.node.require_commerce_vault()?.keyed_hash(&["login", namespace], &login);
+        let partition = self.node.partition_of_hash_slot(hash_slot_of_login_hash(&hash));
         Ok((hash, partition))
     }
 
@@ -81,5 +81,5 @@ impl UserHandler {
 /// Generates a user id: the login's hash slot, followed by random digits. The login of an erased user cannot be derived
 /// from it.
 pub(super) fn generate_user_id(login_hash: &[u8]) -> String {
-    format!("u_{:03x}{:029x}", hash_slot_of_login(login_hash), rand::random::<u128>() >> 12)
+    format!("u_{:03x}{:029x}", hash_slot_of_login_hash(login_hash), rand::random::<u128>() >> 12)
 }

@@ -88,7 +88,7 @@ impl Cx {
 
     fn permission_denied_text(&self, error: &Error) -> Option<String> {
         let caller = self.signed_in_caller.as_ref()?;
-        let topics = caller.key_scope().map(|scope| scope.topics.join(", ")).unwrap_or_default();
+        let topics = caller.api_key_scope().map(|scope| scope.topics.join(", ")).unwrap_or_default();
         let text = match error {
             Error::RightDenied { right, .. } if *right == DeniableRight::FullData.name() => {
                 tr!(

@@ -19,9 +19,9 @@ impl Cx {
         let problem = Problem::from(error.clone());
         let detail = problem.detail().to_owned();
         let title = self.error_title(problem.reason());
-        if !problem.errors().is_empty() {
+        if !problem.field_errors().is_empty() {
             let lines = problem
-                .errors()
+                .field_errors()
                 .iter()
                 .map(|field_error| self.violation_text_with_field_label(&field_error.field, &field_error.expected));
             return Notice::new(Tone::Bad, title, lines);
@@ -48,7 +48,7 @@ impl Cx {
     pub fn field_error(&self, name: &str) -> String {
         let Some(problem) = self.form_error.clone().map(Problem::from) else { return String::new() };
         let found =
-            problem.errors().iter().find(|field_error| violations::matches_form_field(&field_error.field, name));
+            problem.field_errors().iter().find(|field_error| violations::matches_form_field(&field_error.field, name));
         found.map(|field_error| self.violation_text(&field_error.field, &field_error.expected)).unwrap_or_default()
     }
 

@@ -75,7 +75,7 @@ pub fn submit(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         "pause" => delivery_controls::pause(cx).boxed(),
         "resume" => delivery_controls::resume(cx).boxed(),
         "rate" => delivery_controls::set_rate_and_target(cx).boxed(),
-        "trigger-change" => trigger::change(cx).boxed(),
+        "trigger-change" => trigger::submit_change(cx).boxed(),
         "selected" => selected_rows::submit(cx).boxed(),
         "bulk" => bulk::apply(cx).boxed(),
         "series-change" => series::pause_or_resume(cx).boxed(),

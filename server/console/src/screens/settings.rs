@@ -8,7 +8,7 @@ use crate::view::{Block, Field, Page, ScreenResult, Section};
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let caller = cx.caller()?;
-    let allowed = caller.key_scope().map(|scope| scope.namespaces.clone()).filter(|names| !names.is_empty());
+    let allowed = caller.api_key_scope().map(|scope| scope.namespaces.clone()).filter(|names| !names.is_empty());
     let names = match allowed {
         Some(names) => Ok(names),
         None => cx.call_cached(ListNamespacesRequest {}).await.map(|list| {

@@ -13,10 +13,11 @@ use crate::view::{Block, Input, Notice, Page, Reply, Section, Tone};
 pub fn show(cx: &Cx) -> Reply {
     let hint = cx.t("API 키 ID.SECRET에서 점 뒤의 부분입니다.", "The part after the dot in your API key, ID.SECRET.");
     // The parameter `next` is the page to open after the sign-in.
-    let mut form = cx.new_post_form("sign-in", &cx.params_named(&["next"]), cx.t("로그인", "Sign in")).fields([
-        cx.field("id", cx.t("키 ID", "Key id")).with_input_type(Input::Username).required(),
-        cx.field("secret", cx.t("시크릿", "Secret")).with_input_type(Input::Password).required().hint(hint),
-    ]);
+    let mut form =
+        cx.new_post_form("sign-in", &cx.current_params_named(&["next"]), cx.t("로그인", "Sign in")).fields([
+            cx.field("id", cx.t("키 ID", "Key id")).with_input_type(Input::Username).required(),
+            cx.field("secret", cx.t("시크릿", "Secret")).with_input_type(Input::Password).required().hint(hint),
+        ]);
     // Remove the namespace parameter `ns`, so that the person starts in the first namespace that the API key lists.
     form.hidden.retain(|(name, _)| name != "ns");
     let why = cx.t(
@@ -58,7 +59,7 @@ pub async fn submit(cx: &Cx) -> Result<(Arc<ApiKey>, String), Error> {
     cx.with_audit_entry("SignIn", "", async { Ok(()) }).await?;
     // Only a screen of the console is accepted, so the link cannot lead to another site.
     let next = cx.param("next");
-    let is_screen =
-        next.bytes().all(|byte| byte.is_ascii_graphic()) && cx.may_open(next.split('?').next().unwrap_or_default());
+    let is_screen = next.bytes().all(|byte| byte.is_ascii_graphic())
+        && cx.may_open_screen(next.split('?').next().unwrap_or_default());
     Ok((key, if is_screen { next } else { "./" }.to_owned()))
 }

@@ -32,11 +32,11 @@ impl Form {
     }
 
     /// Styles the submit button as that of a destructive action.
-    pub fn dangerous(self) -> Form {
+    pub fn with_destructive_button(self) -> Form {
         Form { tone: Tone::Bad, ..self }
     }
 
-    pub fn side_by_side(self) -> Form {
+    pub fn with_fields_in_row(self) -> Form {
         Form { is_row: true, ..self }
     }
 

@@ -177,7 +177,7 @@ impl Block {
     }
 
     /// Returns a JSON document as a tree that folds, and any other text as it is.
-    pub fn json(text: &str) -> Block {
+    pub fn json_tree_or_text(text: &str) -> Block {
         Json::parse(text).map_or_else(|| Block::Code(text.to_owned()), Block::Json)
     }
 
@@ -246,7 +246,7 @@ impl Cell {
     }
 
     /// Returns the buttons of a row. Screen readers add `row_name` to the text of each.
-    pub fn actions(row_name: &str, links: impl IntoIterator<Item = Option<Link>>) -> Cell {
+    pub fn row_action_buttons(row_name: &str, links: impl IntoIterator<Item = Option<Link>>) -> Cell {
         Cell::Actions(links.into_iter().flatten().map(|link| Link { subject: row_name.to_owned(), ..link }).collect())
     }
 
@@ -277,7 +277,7 @@ impl Link {
         Link { text: text.into(), href, ..Link::default() }
     }
 
-    pub fn primary(self) -> Link {
+    pub fn styled_as_primary(self) -> Link {
         Link { tone: Tone::Info, ..self }
     }
 

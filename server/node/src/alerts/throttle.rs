@@ -9,14 +9,14 @@ const KINDS_MAX: usize = 1_000;
 const TEXT_CHARS_MAX: usize = 1_000;
 
 /// The unsent alerts by kind. A kind is any text that similar alerts share.
-pub struct AlertThrottle(BTreeMap<String, AlertKind>);
+pub struct AlertThrottle(BTreeMap<String, AlertKindState>);
 
 #[derive(Default)]
-struct AlertKind {
+struct AlertKindState {
     /// The text of the first alert that is not sent yet.
     text: String,
     unsent_count: u64,
-    sent_at: Option<Duration>,
+    last_sent_at: Option<Duration>,
 }
 
 impl AlertThrottle {
@@ -36,10 +36,10 @@ impl AlertThrottle {
 
     /// Returns the next text to send. `now` is a reading of the monotonic clock.
     pub fn take_next_to_send(&mut self, now: Duration) -> Option<String> {
-        let may_send = |kind: &AlertKind| kind.sent_at.is_none_or(|sent_at| now >= sent_at + QUIET_PERIOD);
+        let may_send = |kind: &AlertKindState| kind.last_sent_at.is_none_or(|sent_at| now >= sent_at + QUIET_PERIOD);
         self.0.retain(|_, kind| kind.unsent_count > 0 || !may_send(kind));
         let kind = self.0.values_mut().find(|kind| may_send(kind))?;
-        if kind.sent_at.replace(now).is_none() {
+        if kind.last_sent_at.replace(now).is_none() {
             kind.unsent_count -= 1;
             return Some(kind.text.clone());
         }

@@ -42,7 +42,7 @@ impl PeerLevels {
 
     /// Returns whether another node is known to run a build without this feature level. Outdated nodes do not count,
     /// because they cannot become leaders.
-    pub fn has_build_below(&self, level: u32) -> bool {
+    pub fn has_peer_below_level(&self, level: u32) -> bool {
         self.0.lock().values().any(|reported| (PREVIOUS_RELEASE_LEVEL..level).contains(&reported.level))
     }
 
@@ -216,8 +216,8 @@ mod tests {
 
     #[test]
     fn an_outdated_node_blocks_no_call() {
-        assert!(reported(&[PREVIOUS_RELEASE_LEVEL]).has_build_below(FEATURE_LEVEL));
-        assert!(!reported(&[OUTDATED, FEATURE_LEVEL]).has_build_below(FEATURE_LEVEL));
+        assert!(reported(&[PREVIOUS_RELEASE_LEVEL]).has_peer_below_level(FEATURE_LEVEL));
+        assert!(!reported(&[OUTDATED, FEATURE_LEVEL]).has_peer_below_level(FEATURE_LEVEL));
     }
 
     #[test]

@@ -42,7 +42,7 @@ impl Fitness {
 
     /// Returns why any member is unfit, if it is.
     pub fn unfit_cause_of(&self, node: u64) -> Option<UnfitCause> {
-        self.monitor().unfit_cause(node)
+        self.lock_monitor().unfit_cause(node)
     }
 
     /// Waits until this node is unfit.
@@ -53,16 +53,16 @@ impl Fitness {
 
     /// Returns whether this node's probes of another one keep failing or being late.
     pub fn has_bad_connection_to(&self, node: u64) -> bool {
-        self.monitor().has_bad_connection_to(node)
+        self.lock_monitor().has_bad_connection_to(node)
     }
 
-    pub(crate) fn monitor(&self) -> MutexGuard<'_, FitnessMonitor> {
+    pub(crate) fn lock_monitor(&self) -> MutexGuard<'_, FitnessMonitor> {
         self.monitor.lock()
     }
 
     /// Judges a round of probes, publishes the result, and returns the number of the next round.
     pub(crate) fn end_probe_round(&self, local: &LocalState) -> u64 {
-        let round = self.monitor().end_round(local);
+        let round = self.lock_monitor().end_round(local);
         let cause = self.unfit_cause_of(self.own_id);
         if cause != self.own_unfit_cause() {
             self.own_unfit_cause.send_replace(cause);

@@ -23,11 +23,11 @@ pub(super) trait Gossip: WireFormat + Clone + Default + PartialEq + Send + Sync 
     /// The request between nodes that carries the value. Its response is empty.
     const OPCODE: Opcode<Self, ()>;
 
-    fn to_file(&self) -> Vec<u8> {
+    fn to_file_content(&self) -> Vec<u8> {
         self.to_bytes()
     }
 
-    fn from_file(content: &[u8]) -> Result<Self, String> {
+    fn from_file_content(content: &[u8]) -> Result<Self, String> {
         Self::from_bytes(content)
     }
 }
@@ -47,7 +47,7 @@ impl<T: Gossip> GossipedValue<T> {
     pub fn open(dir: &Path) -> Self {
         let stored = match fs::read(dir.join(T::FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(T::default()),
-            stored => stored.map_err(|error| error.to_string()).and_then(|content| T::from_file(&content)),
+            stored => stored.map_err(|error| error.to_string()).and_then(|content| T::from_file_content(&content)),
         };
         let value = stored.unwrap_or_else(|error| {
             let file = T::FILE;
@@ -62,7 +62,7 @@ impl<T: Gossip> GossipedValue<T> {
         let mut saved = self.saved.lock();
         let value = self.value.lock().clone();
         if value != *saved {
-            raft::write_atomically(&self.dir, T::FILE, &value.to_file())?;
+            raft::write_atomically(&self.dir, T::FILE, &value.to_file_content())?;
             *saved = value;
         }
         Ok(())
@@ -78,7 +78,7 @@ impl<T: Gossip> GossipedValue<T> {
             return;
         }
         let save_task = tokio::task::spawn_blocking(move || this.save());
-        opcode.ask_others(raft, &value, GOSSIP_TIMEOUT).await;
+        opcode.query_all_other_nodes(raft, &value, GOSSIP_TIMEOUT).await;
         if let Ok(Err(error)) = save_task.await {
             tracing::warn!(%error, "cannot write {} in the data directory; this will be retried", T::FILE);
         }
@@ -86,9 +86,9 @@ impl<T: Gossip> GossipedValue<T> {
 
     /// Keeps the file and the other nodes up to date until dropped. Calls `before_broadcast` at the start of each
     /// repetition.
-    pub async fn keep_saving_and_broadcasting(&self, raft: &raft::Node<PartitionMachine>, before_publish: impl Fn()) {
+    pub async fn keep_saving_and_broadcasting(&self, raft: &raft::Node<PartitionMachine>, before_broadcast: impl Fn()) {
         loop {
-            before_publish();
+            before_broadcast();
             self.save_and_broadcast(raft).await;
             sleep_until_process_wide_tick(GOSSIP_INTERVAL).await;
         }

@@ -90,7 +90,7 @@ impl Layout {
     }
 
     /// Takes the zone and the count from a node's health report.
-    pub(crate) fn record_health_report(&self, node: u64, zone: &str, count: Option<ReplicationFactor>) {
+    pub(crate) fn record_zone_and_replication_factor(&self, node: u64, zone: &str, count: Option<ReplicationFactor>) {
         self.zones.lock().insert(node, zone.to_owned());
         self.merge_replica_count(count.unwrap_or_default());
     }
@@ -98,13 +98,13 @@ impl Layout {
 
 impl Gossip for ReplicationFactor {
     const FILE: &'static str = "REPLICAS";
-    const OPCODE: Opcode<Self, ()> = protocol::REPLICA_COUNT;
+    const OPCODE: Opcode<Self, ()> = protocol::ANNOUNCE_REPLICA_COUNT;
 
-    fn to_file(&self) -> Vec<u8> {
+    fn to_file_content(&self) -> Vec<u8> {
         format!("{} {} {}\n", self.term, self.sequence, self.replicas).into()
     }
 
-    fn from_file(content: &[u8]) -> Result<Self, String> {
+    fn from_file_content(content: &[u8]) -> Result<Self, String> {
         let parse = |text: &str| {
             let numbers: Vec<u64> = text.split_whitespace().map(|word| word.parse().ok()).collect::<Option<_>>()?;
             let [term, sequence, replicas] = numbers[..] else { return None };

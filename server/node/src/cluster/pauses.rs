@@ -45,8 +45,9 @@ impl KnownPauses {
         let pauses = KnownPauses::default();
         let topics = replica.published_state().topics();
         let stamped = topics.iter().filter(|topic| topic.settings.pause_stamp > 0);
-        pauses.merge(stamped.map(|topic| SetPause::of_topic(&topic.namespace, &topic.name, &topic.settings)));
-        pauses.merge(replica.published_state().namespaces().latest_pauses());
+        pauses
+            .merge(stamped.map(|topic| SetPause::from_topic_settings(&topic.namespace, &topic.name, &topic.settings)));
+        pauses.merge(replica.published_state().namespaces().latest_pauses_and_resumes());
         pauses
     }
 
@@ -62,13 +63,13 @@ impl KnownPauses {
     }
 
     /// Returns the stamp of a topic, or of the namespace if `topic` is empty. It is 0 if none is known.
-    pub fn stamp(&self, namespace: &str, topic: &str) -> u64 {
+    pub fn newest_stamp(&self, namespace: &str, topic: &str) -> u64 {
         self.get(namespace, topic).map_or(0, |newest| newest.stamp)
     }
 
     /// Returns whether this pause or resume, or a newer one, is known.
     pub(crate) fn has_same_or_newer(&self, pause: &SetPause) -> bool {
-        self.stamp(&pause.namespace, &pause.topic) >= pause.stamp
+        self.newest_stamp(&pause.namespace, &pause.topic) >= pause.stamp
     }
 
     /// Writes a newer pause or resume into the settings of a topic.

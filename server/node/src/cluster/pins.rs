@@ -19,7 +19,7 @@ pub struct LeaderPins {
 
 impl Gossip for PinTable {
     const FILE: &'static str = "PINS";
-    const OPCODE: Opcode<Self, ()> = protocol::LEADER_PINS;
+    const OPCODE: Opcode<Self, ()> = protocol::ANNOUNCE_LEADER_PINS;
 }
 
 impl LeaderPins {
@@ -90,12 +90,12 @@ mod tests {
     fn the_newer_pin_wins_and_an_unpin_is_not_revived() {
         let dir = tempfile::tempdir().unwrap();
         let pins = LeaderPins::open(dir.path(), 2);
-        pins.merge(PinTable::from_file(b"0 5 9 3\n7 1 1 1\n").unwrap());
+        pins.merge(PinTable::from_file_content(b"0 5 9 3\n7 1 1 1\n").unwrap());
         assert_eq!((pins.pinned_node(0), pins.pinned_node(7)), (Some(3), None));
-        pins.merge(PinTable::from_file(b"0 6 1 2\n").unwrap());
+        pins.merge(PinTable::from_file_content(b"0 6 1 2\n").unwrap());
         assert_eq!(pins.pinned_node(0), Some(2));
         pins.set(0, 6, None);
-        pins.merge(PinTable::from_file(b"0 6 1 2\n").unwrap());
+        pins.merge(PinTable::from_file_content(b"0 6 1 2\n").unwrap());
         assert_eq!(pins.pinned_node(0), None);
     }
 

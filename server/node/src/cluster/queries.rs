@@ -185,7 +185,7 @@ impl QueryRouter {
             let local_replica = if Q::LEADER_ONLY || self.fitness.is_unfit_while_majority_serves() {
                 partition.replica_if_leader()
             } else {
-                partition.usable_replica()
+                partition.member_replica_with_data()
             };
             let answer = match local_replica {
                 Some(replica) if Q::LEADER_ONLY => run_as_leader(query, &replica).await,
@@ -283,7 +283,7 @@ impl QueryRouter {
     pub(crate) async fn answer(&self, partitions: &[Partition], request: Bytes) -> Bytes {
         let response = match self.run(partitions, request).await {
             Ok(body) => QueryResponse { body, error: None },
-            Err(error) => QueryResponse { body: Bytes::new(), error: Some(status::to_status_message(error)) },
+            Err(error) => QueryResponse { body: Bytes::new(), error: Some(status::to_status_proto(error)) },
         };
         response.encode_to_vec().into()
     }
@@ -348,7 +348,7 @@ fn run_on_node<Q: NodeQuery>(
 fn response_body(name: &str, answer: Bytes) -> Result<Bytes, Error> {
     match QueryResponse::decode(answer).map_err(|error| decode_error(name, error))? {
         QueryResponse { body, error: None } => Ok(body),
-        QueryResponse { error: Some(error), .. } => Err(Error::Remote(Box::new(status::from_status_message(error)))),
+        QueryResponse { error: Some(error), .. } => Err(Error::Remote(Box::new(status::from_status_proto(error)))),
     }
 }
 

@@ -21,7 +21,8 @@ impl Fitness {
     /// serves the partition better.
     pub fn is_cut_off_from(&self, partition: &Partition) -> bool {
         let has_bad_connection = |leader| self.has_bad_connection_to(leader);
-        !self.is_fit() && (!partition.has_confirmed_leader() || partition.leader().is_some_and(has_bad_connection))
+        !self.is_fit()
+            && (!partition.has_confirmed_leader() || partition.leader_node_id().is_some_and(has_bad_connection))
     }
 
     /// Resolves when [`is_cut_off_from`](Self::is_cut_off_from) holds.
@@ -42,7 +43,7 @@ impl Fitness {
         partition: &Partition,
         response: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        let leader = partition.leader();
+        let leader = partition.leader_node_id();
         let lost = async {
             // Most calls end earlier, and need not subscribe to anything.
             sleep(CHECK_EVERY).await;
@@ -76,10 +77,10 @@ impl Fitness {
         let errors: Vec<_> = unavailable.collect::<Option<_>>().unwrap_or_default();
         // The call must not report that it had no effect if one item may have had one.
         let is_unknown = |error: &&pb::Status| {
-            status::reason_of_status_message(error).as_deref() == Some(Reason::OutcomeUnknown.api_name())
+            status::reason_of_status_proto(error).as_deref() == Some(Reason::OutcomeUnknown.api_name())
         };
         match errors.into_iter().max_by_key(is_unknown) {
-            Some(error) if !self.is_fit() => Err(Error::Remote(Box::new(status::from_status_message(error.clone())))),
+            Some(error) if !self.is_fit() => Err(Error::Remote(Box::new(status::from_status_proto(error.clone())))),
             _ => Ok(()),
         }
     }

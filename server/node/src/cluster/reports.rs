@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
-use super::protocol::WarningReport;
+use super::protocol::WarningAndConfigReport;
 
 /// How long key files may differ without a warning. Operators copy them to one node after another.
 const KEY_MISMATCH_GRACE: Duration = Duration::from_secs(60);
@@ -17,7 +17,7 @@ pub struct NodeReports(Arc<Mutex<ReportTable>>);
 
 #[derive(Default)]
 pub struct ReportTable {
-    pub own: Option<WarningReport>,
+    pub own_report: Option<WarningAndConfigReport>,
     pub by_peer: BTreeMap<u64, PeerReport>,
     /// The number of reports so far whose time zone data differed from this node's.
     pub tzdb_mismatch_count: u64,
@@ -56,12 +56,12 @@ impl HashMismatch {
 
 impl NodeReports {
     /// Returns the report of this node.
-    pub fn own_report(&self) -> Result<WarningReport, String> {
-        self.lock().own.clone().ok_or_else(|| "this node is starting".into())
+    pub fn own_report(&self) -> Result<WarningAndConfigReport, String> {
+        self.lock().own_report.clone().ok_or_else(|| "this node is starting".into())
     }
 
     /// Stores the report of another node, and notes where it differs from this node's.
-    pub fn record(&self, node: u64, theirs: WarningReport, ours: &WarningReport, now: Duration) {
+    pub fn record(&self, node: u64, theirs: WarningAndConfigReport, ours: &WarningAndConfigReport, now: Duration) {
         let mut table = self.lock();
         table.tzdb_mismatch_count += u64::from(theirs.tzdb_version != ours.tzdb_version);
         let peer = table.by_peer.entry(node).or_default();

@@ -51,8 +51,8 @@ impl ReservedTopics {
         let businesses = self.cached(namespace).or_else(|| {
             // A replica is usable if it has received all its data, and is still a member of its group.
             let read_local =
-                |partition: &Partition| businesses_with_records(&partition.usable_replica()?, namespace).ok();
-            if !partitions.iter().all(|partition| partition.usable_replica().is_some()) {
+                |partition: &Partition| businesses_with_records(&partition.member_replica_with_data()?, namespace).ok();
+            if !partitions.iter().all(|partition| partition.member_replica_with_data().is_some()) {
                 return None;
             }
             Some(self.store_in_cache(namespace, partitions.iter().filter_map(read_local).fold(0, BitOr::bitor)))
@@ -90,7 +90,7 @@ impl ReservedTopics {
         let query = BusinessesWithRecordsQuery { namespace: namespace.to_owned() };
         let available = partitions
             .iter()
-            .filter(|partition| partition.has_confirmed_leader() || partition.usable_replica().is_some());
+            .filter(|partition| partition.has_confirmed_leader() || partition.member_replica_with_data().is_some());
         let requests: Vec<_> =
             available.map(|partition| queries.query_partition(partition, &query, QUERY_TIMEOUT)).collect();
         let answers = futures::future::join_all(requests).await;
@@ -146,8 +146,8 @@ impl Query for BusinessesWithRecordsQuery {
 
 fn businesses_with_records(replica: &Replica, namespace: &str) -> Result<BusinessBits, Error> {
     // Other calls use the cached result, so this read must not be cut short by its own caller's deadline.
-    // `small_read_local` is never interrupted.
-    replica.small_read_local(|rows| {
+    // `read_few_rows_local` is never interrupted.
+    replica.read_few_rows_local(|rows| {
         let mut businesses = 0;
         for (table, business) in [(PRODUCT, PRODUCTS), (SALE, SALES), (SHOP, SHOPS)] {
             if has_row(rows, table, namespace)? {

@@ -1,7 +1,7 @@
 //! Checks the values of the options, and builds the configuration from them.
 
 use super::*;
-use crate::validate::{RESERVED_NAMESPACE, Violations};
+use crate::validate::{SERVER_INTERNAL_NAMESPACE, Violations};
 
 const SELLER_CHARS_MAX: usize = 60;
 const EXPECTED_NETWORKS_TEXT: &str = "addresses and networks such as \"10.0.0.0/8\"";
@@ -27,14 +27,14 @@ impl Config {
         Ok(Config {
             node_id,
             data_dir: values.text("node.data")?.into(),
-            zone: zone(values)?,
+            zone: availability_zone(values)?,
             cluster_name,
             partition_count: u32::try_from(values.integer("cluster.partitions")?).unwrap_or(u32::MAX),
             initial_replica_count: Some(values.integer("cluster.replicas")? as u32).filter(|count| *count > 0),
             initial_members: members,
             joins_existing_cluster: values.is_true("cluster.join")?,
             rebalance_bytes_per_second: values.size_in_bytes("rebalance.bandwidth")?,
-            peak_threshold_per_minute: values.integer("rebalance.peak_per_minute")?,
+            peak_triggers_per_minute: values.integer("rebalance.peak_per_minute")?,
             listen_client: values.address("listen.client")?,
             listen_peers: values.address("listen.peers")?,
             listen_admin: values.address("listen.admin")?,
@@ -104,7 +104,7 @@ impl Config {
             kakao_address_book_file: values.path("gift.kakao_directory")?,
             gift_id_length_min: values.integer("gift.id_length_min")? as usize,
             time_zone_database: values.path("time_zone.database")?,
-            gift_prepare_threshold: values.integer("gift.prepare_from")?,
+            gift_prepare_threshold_per_minute: values.integer("gift.prepare_from")?,
             gift_page_requests_per_second: u32::try_from(values.integer("gift.page_rate")?)
                 .ok()
                 .and_then(NonZeroU32::new),
@@ -116,7 +116,7 @@ impl Config {
             // A trigger counts as late this long after its due time. If the option is set, it is also the default
             // lateness target of topics.
             late_bound: values.duration("late.bound")?,
-            default_lateness_target: match values.is_default("late.bound") {
+            default_lateness_target: match values.is_left_unset("late.bound") {
                 true => Duration::from_secs(300),
                 false => values.duration("late.bound")?,
             },
@@ -212,7 +212,7 @@ fn check_log_sizes(values: &OptionValues) -> Result<(), Error> {
     Ok(())
 }
 
-fn zone(values: &OptionValues) -> Result<String, Error> {
+fn availability_zone(values: &OptionValues) -> Result<String, Error> {
     let zone = values.text("node.zone")?.trim().to_owned();
     if zone.len() > 64 || !zone.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
         return Err(values.invalid_value_error("node.zone", "up to 64 characters of [A-Za-z0-9._-]".into()));
@@ -222,7 +222,7 @@ fn zone(values: &OptionValues) -> Result<String, Error> {
 
 fn alerts_namespace(values: &OptionValues) -> Result<Option<String>, Error> {
     let name = values.text("alerts.namespace")?;
-    if !name.is_empty() && (name == RESERVED_NAMESPACE || parse_namespace(&name).is_none()) {
+    if !name.is_empty() && (name == SERVER_INTERNAL_NAMESPACE || parse_namespace(&name).is_none()) {
         let expected = "1 to 64 characters of [a-z0-9-] other than bosingak, or an empty string";
         return Err(values.invalid_value_error("alerts.namespace", expected.into()));
     }

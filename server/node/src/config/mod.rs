@@ -83,7 +83,7 @@ pub struct Config {
     /// `rebalance.bandwidth`.
     pub rebalance_bytes_per_second: u64,
     /// `rebalance.peak_per_minute`: the number of due triggers that counts as a peak, when replicas should not move.
-    pub peak_threshold_per_minute: u64,
+    pub peak_triggers_per_minute: u64,
     pub listen_client: SocketAddr,
     pub listen_peers: SocketAddr,
     /// The address that serves metrics and health checks.
@@ -176,7 +176,7 @@ pub struct Config {
     pub time_zone_database: Option<PathBuf>,
     /// `gift.prepare_from`: the number of gifts due in one minute in a partition from which they are prepared; 0 is
     /// never.
-    pub gift_prepare_threshold: u64,
+    pub gift_prepare_threshold_per_minute: u64,
     /// `gift.page_rate`, for each client; `None` is unlimited.
     pub gift_page_requests_per_second: Option<NonZeroU32>,
     /// `limits.event_heartbeat`.

@@ -28,12 +28,12 @@ impl PortLimits {
         // A batch is copied several times on its way to the store. Two of the largest at once can exhaust 1 GiB.
         let has_little_memory = super::process_memory_limit_bytes().is_some_and(|bytes| bytes <= 1 << 30);
         let mut budget = values.size_in_bytes("limits.body_budget")?;
-        if has_little_memory && values.is_default("limits.body_budget") {
+        if has_little_memory && values.is_left_unset("limits.body_budget") {
             budget = budget / 4 * 3;
         }
         // A default budget that is too small is raised below, so that a configuration that only raises the message size
         // stays valid.
-        if budget < budget_min && !values.is_default("limits.body_budget") {
+        if budget < budget_min && !values.is_left_unset("limits.body_budget") {
             let expected = format!("at least twice limits.message_bytes_max, {}", units::format_size(budget_min));
             return Err(values.invalid_value_error("limits.body_budget", expected));
         }

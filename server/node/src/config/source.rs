@@ -221,7 +221,7 @@ impl OptionValues {
     }
 
     /// Returns whether no source has set the option.
-    pub fn is_default(&self, key: &str) -> bool {
+    pub fn is_left_unset(&self, key: &str) -> bool {
         matches!(self.text_and_origin(key).1, ValueOrigin::Default)
     }
 

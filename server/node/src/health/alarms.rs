@@ -16,7 +16,7 @@ use crate::cluster::{add_node_cli_command, format_partition_list, replace_node_c
 use crate::node::{Node, PEER_SILENCE_MAX};
 
 /// Returns the alarm for a partition whose canary has not completed in time.
-pub fn overdue_canary(partition: u32, age: Duration) -> String {
+pub fn overdue_canary_alarm(partition: u32, age: Duration) -> String {
     format!("partition {partition} may not be firing: no canary has completed for {} s", age.as_secs())
 }
 
@@ -27,7 +27,7 @@ pub fn without_asking_peers(node: &Node) -> Vec<String> {
 
 /// Returns the alarms of all nodes in a survey, worst first.
 pub fn from_survey(node: &Node, survey: &Survey) -> Vec<String> {
-    if !node.is_member() {
+    if !node.is_cluster_member() {
         return vec![crate::error::Error::NotMember.to_string()];
     }
     let mut alarms = Vec::new();
@@ -45,7 +45,7 @@ pub fn from_survey(node: &Node, survey: &Survey) -> Vec<String> {
         // A partition without a leader has an alarm of its own.
         let overdue =
             node.overdue_canaries().into_iter().filter(|(partition, _)| groups[*partition as usize].has_live_leader);
-        alarms.extend(overdue.map(|(partition, age)| overdue_canary(partition, age)));
+        alarms.extend(overdue.map(|(partition, age)| overdue_canary_alarm(partition, age)));
     }
     let members = node.raft().members();
     let unreachable = unreachable_members(node, survey);
@@ -117,7 +117,7 @@ fn unreachable_alarm(node: &Node, id: u64) -> String {
 /// Returns the alarms that only this node can know: about its replicas, disk and clock, and the partitions it leads.
 pub fn local_alarms(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u64]) -> Vec<String> {
     let mut alarms: Vec<String> = groups.iter().filter_map(replica_alarm).collect();
-    if let Err(error) = node.disk().check_free_space() {
+    if let Err(error) = node.disk().require_free_space() {
         alarms.push(format!("writes are refused: {error}"));
     }
     if node.has_hung_disk() && node.fitness().own_unfit_cause() != Some(UnfitCause::Disk) {
@@ -175,7 +175,7 @@ fn reported_alarms(groups: &[raft::GroupStatus], unreachable: &[u64], node: u64,
 }
 
 /// Returns the partitions that list a node as a member although it has no data of them.
-pub fn lost_replicas(groups: &[raft::GroupStatus], node: u64, report: &HealthReport) -> Vec<u32> {
+pub fn partitions_with_lost_replica(groups: &[raft::GroupStatus], node: u64, report: &HealthReport) -> Vec<u32> {
     let listed = groups.iter().filter(|group| group.replicas.iter().any(|replica| replica.node == node));
     listed
         .map(|group| group.partition)
@@ -192,7 +192,7 @@ fn cannot_vote_alarm(
     has_partial_placement: bool,
 ) -> Option<String> {
     let node = member.node;
-    let mut lost = report.map(|report| lost_replicas(groups, node, report)).unwrap_or_default();
+    let mut lost = report.map(|report| partitions_with_lost_replica(groups, node, report)).unwrap_or_default();
     if has_partial_placement && !report.is_some_and(HealthReport::has_no_data) {
         // The reports are not of the same instant, so a replica that is moving would seem lost. Its leader raises an
         // alarm if it stays silent.
@@ -290,7 +290,7 @@ mod tests {
     fn group(partition: u32, health: raft::Health, led: bool) -> raft::GroupStatus {
         let replica = |node| raft::ReplicaStatus {
             node,
-            endpoint: String::new(),
+            client_endpoint: String::new(),
             peer_endpoint: String::new(),
             is_voter: node <= 3,
             matched_index: None,
@@ -346,7 +346,7 @@ mod tests {
         let groups = [0, 1].map(|partition| group(partition, raft::Health::Running, true));
         let member = |node| raft::Member { node, client_endpoint: "a:1".into(), peer_endpoint: "a:2".into() };
         let replicas = [false, true].map(|vacant| ReplicaReport { has_no_replica: vacant, ..ReplicaReport::default() });
-        let report = HealthReport { replicas: replicas.into(), ..HealthReport::default() };
+        let report = HealthReport { replicas_by_partition: replicas.into(), ..HealthReport::default() };
         assert_eq!(cannot_vote_alarm(&groups, &member(3), None, false), None);
         assert_eq!(cannot_vote_alarm(&groups, &member(4), None, true), None);
         let lost = cannot_vote_alarm(&groups, &member(3), Some(&report), false).unwrap();
@@ -359,7 +359,8 @@ mod tests {
     fn a_broken_link_between_two_other_nodes_is_an_alarm() {
         let groups = [group(0, raft::Health::Running, true)];
         let replicas = vec![ReplicaReport { is_running_voter: true, ..ReplicaReport::default() }];
-        let report = HealthReport { replicas, unreachable_nodes: vec![3, 4], ..HealthReport::default() };
+        let report =
+            HealthReport { replicas_by_partition: replicas, unreachable_nodes: vec![3, 4], ..HealthReport::default() };
         let expected = ["node 2 cannot reach node 3", "node 2 has no contact with the leader of partition 0"];
         assert_eq!(reported_alarms(&groups, &[4], 2, &report), expected);
     }

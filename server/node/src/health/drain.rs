@@ -99,11 +99,11 @@ fn report_of(survey: &Survey, node: u64) -> Option<&HealthReport> {
 }
 
 /// Returns a node's replica if it is a running voter. One that has just started may not know that yet, so a replica
-/// that is catching up counts too. Only such a replica has `entries_behind`.
+/// that is catching up counts too. Only such a replica has `entries_behind_if_catching_up`.
 fn voting_replica(survey: &Survey, node: u64, partition: u32) -> Option<&ReplicaReport> {
     report_of(survey, node)?
         .replica(partition)
-        .filter(|replica| replica.is_running_voter || replica.entries_behind.is_some())
+        .filter(|replica| replica.is_running_voter || replica.entries_behind_if_catching_up.is_some())
 }
 
 /// Returns an objection to stopping `node` that does not pass by waiting, so that an operator must act.
@@ -213,8 +213,8 @@ fn describe_stalled(voters: &VotersByPartition, cause: impl Fn(u32, &[u64]) -> O
 /// Describes the lag of a replica, if it has any.
 fn describe_lag(node: u64, partition: u32, replica: &ReplicaReport, progress: &ReplicaProgress) -> Option<String> {
     let missing_entries = progress.missing_entries(node, partition);
-    (missing_entries > 0 || replica.entries_behind.is_some())
-        .then(|| lag_message(node, partition, missing_entries.max(replica.entries_behind.unwrap_or(0))))
+    (missing_entries > 0 || replica.entries_behind_if_catching_up.is_some())
+        .then(|| lag_message(node, partition, missing_entries.max(replica.entries_behind_if_catching_up.unwrap_or(0))))
 }
 
 /// Describes a replica that lacks this many entries, or an unknown number for 0.
@@ -236,7 +236,7 @@ mod tests {
     fn survey(nodes: u64, change: impl Fn(&mut [HealthReport])) -> Survey {
         let replicas =
             vec![ReplicaReport { is_running_voter: true, has_live_leader: true, ..ReplicaReport::default() }];
-        let report = |node| HealthReport { node, replicas: replicas.clone(), ..HealthReport::default() };
+        let report = |node| HealthReport { node, replicas_by_partition: replicas.clone(), ..HealthReport::default() };
         let mut reports: Vec<HealthReport> = (1..=nodes).map(report).collect();
         change(&mut reports);
         reports.into_iter().map(|report| (report.node, Ok(report))).collect()
@@ -253,7 +253,7 @@ mod tests {
     fn a_drain_needs_a_majority_without_the_node() {
         let of = |survey: &Survey| lasting_objection(1, &[(0, vec![1, 2, 3])], survey);
         assert_eq!(of(&survey(3, |all| all[1].drained = true)), None);
-        let mut halted = survey(3, |all| all[2].replicas[0].is_running_voter = false);
+        let mut halted = survey(3, |all| all[2].replicas_by_partition[0].is_running_voter = false);
         let expected = "stopping node 1 would lose the majority of partition 0: node 3 cannot vote; repair it first";
         assert_eq!(of(&halted).unwrap(), expected);
         for missing in [MissingReport::Unreachable, MissingReport::BadResponse("slow".into())] {
@@ -289,11 +289,15 @@ mod tests {
         assert_eq!(of(&[5, 100, 120], |_| ()), "", "the drained node itself may lag");
         assert_eq!(of(&[100, 100, 100, 100, 5], |_| ()), "", "three of five remain");
         assert!(of(&[100, 100, 97], |_| ()).starts_with("node 3 is 3 entries behind"));
-        let stalled_disk = of(&[100; 3], |all| all[0].replicas[0].entries_behind_by_node = [(2, 0), (3, 8)].into());
+        let stalled_disk =
+            of(&[100; 3], |all| all[0].replicas_by_partition[0].entries_behind_by_node = [(2, 0), (3, 8)].into());
         assert!(stalled_disk.starts_with("node 3 is 8 entries behind"), "{stalled_disk}");
-        assert!(of(&[100; 3], |all| all[2].replicas[0].entries_behind = Some(0)).starts_with("node 3 is catching up"));
+        assert!(
+            of(&[100; 3], |all| all[2].replicas_by_partition[0].entries_behind_if_catching_up = Some(0))
+                .starts_with("node 3 is catching up")
+        );
         assert_eq!(
-            of(&[100; 3], |all| all[2].replicas[0].has_live_leader = false),
+            of(&[100; 3], |all| all[2].replicas_by_partition[0].has_live_leader = false),
             "node 3 has no contact with a leader"
         );
         assert_eq!(of(&[100; 3], |all| all[2].unreachable_nodes = vec![2]), "nodes 2 and 3 cannot reach each other");
@@ -302,8 +306,9 @@ mod tests {
 
     #[test]
     fn a_change_of_voters_must_not_make_a_lagging_replica_decisive() {
-        let survey =
-            survey(4, |all| all[3].replicas[0] = ReplicaReport { has_no_replica: true, ..ReplicaReport::default() });
+        let survey = survey(4, |all| {
+            all[3].replicas_by_partition[0] = ReplicaReport { has_no_replica: true, ..ReplicaReport::default() }
+        });
         let of = |voters: &[u64]| stall_after_change(&[(0, voters.to_vec())], &survey, &applied(&[100, 100, 40, 0]));
         assert!(of(&[2, 3]).unwrap().contains("node 3 is 60 entries behind in partition 0"));
         assert_eq!((of(&[1, 2]), of(&[2, 3, 4]), of(&[3, 9])), (None, None, None));

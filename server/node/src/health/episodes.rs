@@ -12,7 +12,7 @@ pub(super) struct EpisodeTracker {
     starts_after: Duration,
     /// How long a text must be absent before its episode ends. Shorter gaps are ignored.
     ends_after: Duration,
-    by_subject: BTreeMap<String, Episode>,
+    by_identifying_words: BTreeMap<String, Episode>,
 }
 
 struct Episode {
@@ -31,7 +31,7 @@ pub(super) struct EpisodeChanges {
 
 impl EpisodeTracker {
     pub fn new(starts_after: Duration, ends_after: Duration) -> EpisodeTracker {
-        EpisodeTracker { starts_after, ends_after, by_subject: BTreeMap::new() }
+        EpisodeTracker { starts_after, ends_after, by_identifying_words: BTreeMap::new() }
     }
 
     /// Records the texts that are present at `now`.
@@ -39,7 +39,7 @@ impl EpisodeTracker {
         let mut changes = EpisodeChanges::default();
         for text in texts {
             let new_episode = || Episode { text: String::new(), first_seen: now, last_seen: now, has_started: false };
-            let episode = self.by_subject.entry(subject(text)).or_insert_with(new_episode);
+            let episode = self.by_identifying_words.entry(identifying_words(text)).or_insert_with(new_episode);
             episode.text = text.clone();
             episode.last_seen = now;
             if !episode.has_started && now - episode.first_seen >= self.starts_after {
@@ -47,7 +47,7 @@ impl EpisodeTracker {
                 changes.started.push(text.clone());
             }
         }
-        self.by_subject.retain(|_, episode| {
+        self.by_identifying_words.retain(|_, episode| {
             let has_ended = now - episode.last_seen > self.ends_after;
             if has_ended && episode.has_started {
                 changes.ended.push(episode.text.clone());
@@ -60,23 +60,23 @@ impl EpisodeTracker {
 
 /// Returns the part of a text that identifies it: the words before its details, which follow a colon, without the
 /// quantities and their units. The numbers of nodes and partitions are not quantities.
-fn subject(text: &str) -> String {
+fn identifying_words(text: &str) -> String {
     let is_number = |word: &str| word.trim_start_matches('(').starts_with(|first: char| first.is_ascii_digit());
     let mut parts = text.split(": ");
     let first = parts.next().unwrap_or_default();
     // A text may begin with the nodes that it is about, as in "node 3: ".
     let is_prefix = first.starts_with("node") && first.split(' ').skip(1).all(is_number);
     let mut words = first.split(' ').chain(parts.take(usize::from(is_prefix)).flat_map(|part| part.split(' ')));
-    let mut subject_words: Vec<&str> = Vec::new();
+    let mut kept_words: Vec<&str> = Vec::new();
     while let Some(word) = words.next() {
-        if !is_number(word) || matches!(subject_words.last(), Some(&("node" | "partition"))) {
-            subject_words.push(word);
-        } else if !matches!(subject_words.last(), Some(&("nodes" | "partitions"))) {
+        if !is_number(word) || matches!(kept_words.last(), Some(&("node" | "partition"))) {
+            kept_words.push(word);
+        } else if !matches!(kept_words.last(), Some(&("nodes" | "partitions"))) {
             // Skip the unit after a quantity.
             words.next();
         }
     }
-    subject_words.join(" ")
+    kept_words.join(" ")
 }
 
 #[cfg(test)]
@@ -93,7 +93,7 @@ mod tests {
             ("node 1 cannot forward to node 2 at 1.2.3.4:5: reset", "node 1 cannot forward to node 2 at 1.2.3.4:5: no"),
             ("plain connections are accepted (3 open); set it", "plain connections are accepted (0 open); set it"),
         ] {
-            assert_eq!(subject(one), subject(other));
+            assert_eq!(identifying_words(one), identifying_words(other));
         }
         for (one, other) in [
             ("node 2 is unreachable", "node 3 is unreachable"),
@@ -102,7 +102,7 @@ mod tests {
             ("node 1: clock of partition 1: held", "node 1: clock of partition 2: held"),
             ("nodes 1, 2: no TLS: see setup", "nodes 1, 2: calls need no API key"),
         ] {
-            assert_ne!(subject(one), subject(other));
+            assert_ne!(identifying_words(one), identifying_words(other));
         }
     }
 

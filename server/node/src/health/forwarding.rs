@@ -34,7 +34,7 @@ impl NodeIdentity {
 /// Returns the alarms for the reachable members to which this node cannot forward calls.
 pub(super) fn alarms(node: &Node, unreachable: &[u64]) -> Vec<String> {
     let mut failures = node.cluster().warning_reports.lock().forwarding_alarms.clone();
-    failures.retain(|id, _| !unreachable.contains(id) && node.fitness().monitor().has_silent_client_port(*id));
+    failures.retain(|id, _| !unreachable.contains(id) && node.fitness().lock_monitor().is_only_client_port_silent(*id));
     failures.into_values().collect()
 }
 
@@ -43,7 +43,7 @@ pub(crate) async fn probe_client_port(node: Node, member: raft::Member, round: u
     let sent_at = Instant::now();
     match probe(&node, &member, timeout).await {
         Ok(()) => {
-            node.fitness().monitor().record_answer(member.node, Port::Client, round, sent_at.elapsed());
+            node.fitness().lock_monitor().record_answer(member.node, Port::Client, round, sent_at.elapsed());
             node.cluster().warning_reports.lock().forwarding_alarms.remove(&member.node)
         }
         Err(failure) => node
@@ -56,7 +56,7 @@ pub(crate) async fn probe_client_port(node: Node, member: raft::Member, round: u
 }
 
 /// Describes the node that responds at a member's client address, if that is certainly not this member.
-pub async fn describe_wrong_responder(node: &Node, member: &raft::Member) -> Option<String> {
+pub async fn describe_client_address_mismatch(node: &Node, member: &raft::Member) -> Option<String> {
     let failure = probe(node, member, PEER_SILENCE_MAX / 2).await.err()?;
     (failure.code() == Code::NotFound).then(|| failure.message().to_owned())
 }

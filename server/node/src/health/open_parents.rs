@@ -25,7 +25,7 @@ pub async fn find_long_unclosed(node: &Node, namespace: &str, call: CallContext)
     for response in node.query_all_partitions(&query, call).await? {
         parents.extend(response.created_ms_by_id.into_iter().map(|(id, ms)| (Timestamp::from_millis(ms), id)));
     }
-    parents.retain(|(created, _)| now.since(*created) >= LISTED_AFTER);
+    parents.retain(|(created, _)| now.saturating_since(*created) >= LISTED_AFTER);
     parents.sort();
     Ok(parents.into_iter().take(LISTED_MAX).map(|(_, id)| id).collect())
 }

@@ -54,7 +54,7 @@ impl ReplicaProgress {
     pub fn cap_at_durable_indexes(&mut self, survey: &report::Survey) {
         for report in survey.values().flatten() {
             let Some(leader_indexes) = self.indexes_by_node.get(&report.node).cloned() else { continue };
-            let replicas = report.replicas.iter().zip(leader_indexes).enumerate();
+            let replicas = report.replicas_by_partition.iter().zip(leader_indexes).enumerate();
             for (partition, (replica, leader_index)) in replicas.filter(|(_, (replica, _))| replica.has_live_leader) {
                 // Only the report of the partition's leader lists any followers.
                 for (follower, lag) in &replica.entries_behind_by_node {

@@ -17,7 +17,7 @@ pub const LONG_SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// The limit on a report's alarms, and on its snapshot copies. Reports share a connection with heartbeats, so they must
 /// stay small.
-const ALARMS_MAX: usize = 64;
+const REPORT_LIST_ITEMS_MAX: usize = 64;
 
 /// The report of each member, or the reason why there is none.
 pub type Survey = BTreeMap<u64, Result<HealthReport, MissingReport>>;
@@ -47,11 +47,11 @@ impl HealthReport {
             term: group.leadership.term,
             voters: voters(group),
             learners: learners(group),
-            entries_behind: group.entries_behind_if_catching_up,
+            entries_behind_if_catching_up: group.entries_behind_if_catching_up,
         });
         let drained = node.cluster().drained_nodes.contains(own_id);
         let mut alarms = alarms::local_alarms(node, &groups, &unreachable);
-        alarms.truncate(ALARMS_MAX);
+        alarms.truncate(REPORT_LIST_ITEMS_MAX);
         // The numbers that need manual review, by namespace.
         let gifts_in_review = node.cluster().warning_reports.lock().gifts_in_review.clone();
         let orders_in_review = node.cluster().warning_reports.lock().orders_in_review.clone();
@@ -59,7 +59,7 @@ impl HealthReport {
             alarms,
             gifts_in_review,
             orders_in_review,
-            replicas: replicas.collect(),
+            replicas_by_partition: replicas.collect(),
             unreachable_nodes: unreachable,
             drained,
             reason_not_to_lead: reason_not_to_lead(node),
@@ -69,11 +69,11 @@ impl HealthReport {
             replication_factor: node.cluster().layout.versioned_replication_factor(),
             snapshot_copies: outgoing_snapshot_copies(node),
             spare_disk_bytes: Some(node.disk().free_bytes_above_minimum()),
-            replica_bytes: node
+            replica_bytes_by_partition: node
                 .raft()
                 .groups()
                 .iter()
-                .map(|group| group.store().map_or(0, |store| store.disk_bytes()))
+                .map(|group| group.store_if_open().map_or(0, |store| store.disk_bytes()))
                 .collect(),
             halted_partitions: groups
                 .iter()
@@ -84,7 +84,7 @@ impl HealthReport {
     }
 
     pub fn replica(&self, partition: u32) -> Option<&ReplicaReport> {
-        self.replicas.get(partition as usize)
+        self.replicas_by_partition.get(partition as usize)
     }
 
     /// Returns whether the node has no data at all. Every member has partition 0.
@@ -95,10 +95,10 @@ impl HealthReport {
 
 /// Returns why this node hands leadership to others, or an empty text if it does not.
 fn reason_not_to_lead(node: &Node) -> String {
-    let candidacy = node.fitness().monitor().willingness_to_lead();
+    let candidacy = node.fitness().lock_monitor().willingness_to_lead();
     match node.fitness().own_unfit_cause() {
         _ if node.cluster().drained_nodes.contains(node.raft().id()) => "it is drained".into(),
-        _ if node.disk().check_free_space().is_err() => "its disk is nearly full".into(),
+        _ if node.disk().require_free_space().is_err() => "its disk is nearly full".into(),
         // The alarm about the clock is raised a few measurements before the node counts as unfit.
         _ if node.compare_clocks().nodes_with_wrong_clock.contains(&node.raft().id()) => UnfitCause::Clock.to_string(),
         Some(cause) => cause.to_string(),
@@ -121,7 +121,7 @@ fn outgoing_snapshot_copies(node: &Node) -> Vec<proto::admin::v1::ReplicaCopy> {
             failure: copy.failure.unwrap_or_default(),
         })
     };
-    node.raft().groups().iter().flat_map(copies_of_group).take(ALARMS_MAX).collect()
+    node.raft().groups().iter().flat_map(copies_of_group).take(REPORT_LIST_ITEMS_MAX).collect()
 }
 
 /// Returns the ids of the nodes that vote in a group.
@@ -151,7 +151,7 @@ pub fn group_statuses(node: &Node, survey: &Survey) -> Vec<raft::GroupStatus> {
         let Some(best_view) = best_view else { continue };
         let replica = |node: &u64| raft::ReplicaStatus {
             node: *node,
-            endpoint: String::new(),
+            client_endpoint: String::new(),
             peer_endpoint: String::new(),
             is_voter: best_view.voters.contains(node),
             matched_index: None,
@@ -185,7 +185,7 @@ pub async fn survey_all_nodes(node: &Node, timeout: Duration) -> Survey {
     survey.insert(own_id, Ok(HealthReport::collect(node)));
     for (member, report) in &survey {
         if let Ok(report) = report {
-            node.cluster().layout.record_health_report(*member, &report.zone, report.replication_factor);
+            node.cluster().layout.record_zone_and_replication_factor(*member, &report.zone, report.replication_factor);
         }
     }
     survey
@@ -196,7 +196,7 @@ async fn fetch_report(node: &Node, member: &raft::Member, timeout: Duration) -> 
         // Another node has taken over the member's address.
         Ok(report) if report.node != member.node => Err(MissingReport::Unreachable),
         Ok(report) => Ok(report),
-        Err(raft::CallError::Unreachable(_)) => Err(MissingReport::Unreachable),
+        Err(raft::PeerCallError::Unreachable(_)) => Err(MissingReport::Unreachable),
         Err(error) => Err(MissingReport::BadResponse(error.to_string())),
     }
 }
@@ -212,7 +212,7 @@ pub fn unreachable_members(node: &Node, survey: &Survey) -> Vec<u64> {
 pub async fn responds_within(node: &Node, member: u64, timeout: Duration) -> bool {
     let answered = async {
         // Any small request would do as a ping.
-        while let Err(raft::CallError::Unreachable(_)) =
+        while let Err(raft::PeerCallError::Unreachable(_)) =
             protocol::GET_FEATURE_LEVEL.ask(node.raft(), member, &(), timeout).await
         {
             tokio::time::sleep(ASK_AGAIN_AFTER).await;

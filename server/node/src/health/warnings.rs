@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use super::episodes::{EpisodeChanges, EpisodeTracker};
 use super::report::Survey;
 use crate::cluster::format_noun_with_numbers;
-use crate::cluster::protocol::{self, WarningReport};
+use crate::cluster::protocol::{self, WarningAndConfigReport};
 use crate::cluster::reports::{HashMismatch, PeerReport};
 use crate::config::Config;
 use crate::node::Node;
@@ -127,8 +127,8 @@ pub async fn exchange_with_peers(node: Node) {
         let this = node.clone();
         let Ok(ours) = tokio::task::spawn_blocking(move || own_report(&this)).await else { return };
         log_changes(logged.update(&ours.warnings, Instant::now()));
-        node.cluster().warning_reports.lock().own = Some(ours.clone());
-        for (id, theirs) in protocol::GET_WARNINGS.ask_others(node.raft(), &(), EXCHANGE_INTERVAL).await {
+        node.cluster().warning_reports.lock().own_report = Some(ours.clone());
+        for (id, theirs) in protocol::GET_WARNINGS.query_all_other_nodes(node.raft(), &(), EXCHANGE_INTERVAL).await {
             node.cluster().warning_reports.record(id, theirs, &ours, node.clock().monotonic_time());
         }
         let members = node.raft().members();
@@ -139,13 +139,13 @@ pub async fn exchange_with_peers(node: Node) {
     }
 }
 
-fn own_report(node: &Node) -> WarningReport {
-    WarningReport {
+fn own_report(node: &Node) -> WarningAndConfigReport {
+    WarningAndConfigReport {
         api_keys_hash: node.config().api_keys_file.as_deref().and_then(hash_api_keys_file).unwrap_or_default(),
         // The commerce vault comes from `gift.key_file`. A keyed hash of a constant identifies the key without
         // revealing it.
         gift_key_hash: node
-            .commerce_vault()
+            .require_commerce_vault()
             .map(|vault| vault.keyed_hash(&["comparison of nodes"], ""))
             .unwrap_or_default(),
         warnings: local_warnings(node),

@@ -43,7 +43,7 @@ pub async fn run(node: Node) {
         changes.ended.iter().for_each(|text| tracing::info!("an alarm has ended: {text}"));
 
         let layout_warnings =
-            if node.is_member() { placement::warnings(&node, &health_reports_by_node) } else { Vec::new() };
+            if node.is_cluster_member() { placement::warnings(&node, &health_reports_by_node) } else { Vec::new() };
         warnings::log_changes(
             logged_warnings.update(&[layout_warnings, warnings::about_differences_between_nodes(&node)].concat(), now),
         );

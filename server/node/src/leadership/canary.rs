@@ -23,7 +23,7 @@ use tokio::sync::watch;
 pub use crate::replica::canary_topic::{NAMESPACE, TOPIC, is_canary_topic};
 
 use super::dispatch::DispatcherHandle;
-use super::internal_executor::{BuiltInExecutor, succeed_with_command};
+use super::internal_executor::{BuiltInExecutor, succeed_with_business_command};
 use super::leader_clock::LeaderClock;
 use super::proposer::{Proposer, refusal_of};
 use crate::replica::feed::PublishedState;
@@ -86,11 +86,11 @@ impl CanaryAge {
         self.interval?;
         let age = (millis(self.clock.monotonic_time()) - self.last_due_ms.load(Ordering::Relaxed)).max(0);
         let age = Duration::from_millis(age as u64);
-        Some(self.clock.time_since_advance().map_or(age, |since_advance| age.min(since_advance)))
+        Some(self.clock.real_time_since_virtual_advance().map_or(age, |since_advance| age.min(since_advance)))
     }
 
     /// Returns the age above which the canary is overdue. `None` if canaries are off.
-    pub fn age_max(&self) -> Option<Duration> {
+    pub fn overdue_age(&self) -> Option<Duration> {
         self.interval.map(|interval| 3 * interval + OVERDUE_SLACK)
     }
 }
@@ -124,9 +124,9 @@ impl CanaryRunner<'_> {
             in_flight_max: 2 * ID_COUNT as u32,
         };
         // The command is empty, because a canary's completion changes nothing else.
-        let handler = |_, _, _| succeed_with_command(Bytes::new());
-        let complete = executor.serve(self.dispatcher.clone(), &handler, |result| self.record_result(result));
-        tokio::join!(self.schedule_periodically(interval), complete);
+        let handler = |_, _, _| succeed_with_business_command(Bytes::new());
+        let complete_canaries = executor.serve(self.dispatcher.clone(), &handler, |result| self.record_result(result));
+        tokio::join!(self.schedule_periodically(interval), complete_canaries);
     }
 
     /// Stores the settings of the canary topic, unless they are current.
@@ -263,7 +263,7 @@ mod tests {
         let clock = Clock::virtual_starting_at(Timestamp::from_millis(0));
         let canary = CanaryAge::new(Some(10 * SECOND), clock.clone());
         let age = || canary.clock.monotonic_time().as_millis() as i64 - canary.last_due_ms.load(Ordering::Relaxed);
-        clock.advance_if_virtual(Timestamp::from_millis(60_000));
+        clock.advance_to_if_virtual(Timestamp::from_millis(60_000));
         assert_eq!(age(), 60_000);
         canary.record_completion(3 * SECOND);
         assert_eq!(age(), 3_000);
@@ -277,8 +277,8 @@ mod tests {
     fn a_virtual_clock_that_leaps_ages_no_canary() {
         let clock = Clock::virtual_starting_at(Timestamp::from_millis(0));
         let canary = CanaryAge::new(Some(SECOND), clock.clone());
-        clock.advance_if_virtual(Timestamp::from_millis(86_400_000));
-        assert!(canary.age().expect("there are canaries") < canary.age_max().expect("there are canaries"));
+        clock.advance_to_if_virtual(Timestamp::from_millis(86_400_000));
+        assert!(canary.age().expect("there are canaries") < canary.overdue_age().expect("there are canaries"));
         assert_eq!(CanaryAge::new(None, clock).age(), None);
     }
 

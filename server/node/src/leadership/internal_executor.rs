@@ -34,13 +34,13 @@ pub async fn run(
 ) {
     // The payload is the command.
     serve_topic(partition, published_state, dispatcher, domain::triggers::INTERNAL_TOPIC, |_, _, command| {
-        succeed_with_command(command)
+        succeed_with_business_command(command)
     })
     .await;
 }
 
 /// Completes a trigger at once. The encoded `business_command` is applied with the completion, unless it is empty.
-pub(super) async fn succeed_with_command(business_command: Bytes) -> WorkResult {
+pub(super) async fn succeed_with_business_command(business_command: Bytes) -> WorkResult {
     WorkResult::success(business_command)
 }
 
@@ -106,7 +106,7 @@ impl BuiltInExecutor {
         self,
         mut dispatcher: watch::Receiver<Option<DispatcherHandle>>,
         handler: &impl Fn(Arc<str>, String, Bytes) -> F,
-        on_verdict: impl Fn(&OutcomeResult),
+        on_outcome_result: impl Fn(&OutcomeResult),
     ) {
         loop {
             let Ok(handle) = dispatcher.wait_for(Option::is_some).await.map(|handle| handle.clone()) else {
@@ -114,7 +114,7 @@ impl BuiltInExecutor {
                 return std::future::pending().await;
             };
             if let Some(handle) = handle {
-                self.run_session(&handle, handler, &on_verdict).await;
+                self.run_session(&handle, handler, &on_outcome_result).await;
             }
             tokio::time::sleep(REOPEN_DELAY).await;
         }
@@ -124,10 +124,10 @@ impl BuiltInExecutor {
         &self,
         dispatcher: &DispatcherHandle,
         handler: &impl Fn(Arc<str>, String, Bytes) -> F,
-        on_verdict: &impl Fn(&OutcomeResult),
+        on_outcome_result: &impl Fn(&OutcomeResult),
     ) {
         let BuiltInExecutor { partition, topic, in_flight_max, .. } = *self;
-        let (outbound, mut session_messages) = dispatch::outbox();
+        let (outbound, mut session_messages) = dispatch::outbox_channel();
         let (reply, welcome) = oneshot::channel();
         let executor: Arc<str> = topic.into();
         let hello = Hello {
@@ -147,14 +147,14 @@ impl BuiltInExecutor {
             tokio::select! {
                 outbound = session_messages.recv() => match outbound {
                     Some(SessionMessage::Deliveries(deliveries)) => running.extend(deliveries.into_iter().map(|delivery| run_delivery(delivery, handler))),
-                    Some(SessionMessage::OutcomeResults(results)) => results.iter().for_each(on_verdict),
+                    Some(SessionMessage::OutcomeResults(results)) => results.iter().for_each(on_outcome_result),
                     Some(SessionMessage::ShardsAssigned { .. } | SessionMessage::LeasesExtended(_)) => {}
                     Some(SessionMessage::GoAway { .. }) | None => return,
                 },
                 Some(first) = running.next() => {
                     let mut outcomes = vec![first];
                     outcomes.extend(std::iter::from_fn(|| running.next().now_or_never().flatten()));
-                    let credit = DispatchEvent::Credit(welcome.session, outcomes.len() as u32);
+                    let credit = DispatchEvent::AddCredit(welcome.session, outcomes.len() as u32);
                     for event in [DispatchEvent::ReportOutcomes(welcome.session, executor.clone(), outcomes), credit] {
                         if dispatcher.send(partition, event).await.is_err() {
                             return;
@@ -172,7 +172,7 @@ async fn run_delivery<F: Future<Output = WorkResult>>(
 ) -> ReportedOutcome {
     let row = delivery.row;
     let namespace = delivery.topic.namespace.clone();
-    let result = match Trigger::decode(row.value.clone()) {
+    let result = match Trigger::decode(row.encoded_trigger.clone()) {
         Ok(trigger) => handler(namespace.clone(), row.id.to_string(), trigger.payload).await,
         Err(error) => WorkResult::Fail { error: error.to_string() },
     };

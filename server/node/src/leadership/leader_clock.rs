@@ -35,7 +35,7 @@ impl LeaderClock {
     pub fn new(partition: u32, clock: Clock, watermark: Timestamp, voters: Vec<u64>) -> LeaderClock {
         let voter_count = if clock.is_virtual() { 1 } else { voters.len().max(1) };
         // A virtual clock continues from the newest time in the log, if that is later.
-        clock.advance_if_virtual(watermark);
+        clock.advance_to_if_virtual(watermark);
         let rules = TimeRules::new(watermark, voter_count, clock.monotonic_time());
         LeaderClock {
             partition,
@@ -49,8 +49,10 @@ impl LeaderClock {
         let mut state = self.state.lock();
         let entry_time = state.rules.choose_entry_time(self.clock.read_wall_and_monotonic());
         // A gap below one second is not logged: an idle partition may show one after its leader was paused.
-        if let Some(from) = entry_time.jumped_from.filter(|from| entry_time.time.since(*from) >= Delay::from_secs(1)) {
-            let gap = entry_time.time.since(from);
+        if let Some(from) =
+            entry_time.jumped_from.filter(|from| entry_time.time.saturating_since(*from) >= Delay::from_secs(1))
+        {
+            let gap = entry_time.time.saturating_since(from);
             tracing::info!(partition = self.partition, %from, to = %entry_time.time, %gap, "replicated time jumped forward");
         }
         match (&state.alarm, &entry_time.alarm) {
@@ -77,7 +79,7 @@ impl LeaderClock {
     }
 
     /// Sets the nodes whose clocks count, including this node.
-    pub fn set_voters(&self, voters: Vec<u64>) {
+    pub fn set_nodes_whose_clocks_count(&self, voters: Vec<u64>) {
         let mut state = self.state.lock();
         if !self.clock.is_virtual() {
             state.rules.set_voter_count(voters.len().max(1));
@@ -107,7 +109,7 @@ impl LeaderClock {
     /// Waits until the partition's time has reached `at`.
     pub async fn sleep_until(&self, at: Timestamp) {
         loop {
-            let time_left = at.since(self.now());
+            let time_left = at.saturating_since(self.now());
             if time_left == Delay::ZERO {
                 return;
             }

@@ -47,7 +47,7 @@ struct TopicTarget {
 
 impl LatenessTargets {
     /// Records the settings that a topic has from `now` on.
-    pub fn set(&mut self, topic: &Topic, now: Timestamp, default: Duration) {
+    pub fn update_topic(&mut self, topic: &Topic, now: Timestamp, default: Duration) {
         let previously_exempt_until = self.0.get(&topic.id).map_or(Timestamp::MIN, |entry| entry.exempt_until);
         let is_paused_or_limited = topic.is_paused_or_rate_limited() || topic.settings.concurrency_per_partition > 0;
         // When a pause or limit ends, the triggers that became due until now stay exempt.
@@ -60,7 +60,7 @@ impl LatenessTargets {
 
     /// Returns by how much a trigger that still waits at `now` has missed its target.
     pub fn missed_by(&self, topic: TopicId, due: Timestamp, now: Timestamp) -> Delay {
-        self.target(topic, due).map_or(Delay::ZERO, |target| now.since(due.after(target)))
+        self.target(topic, due).map_or(Delay::ZERO, |target| now.saturating_since(due.after(target)))
     }
 
     /// Returns `None` for a trigger that was delayed on purpose.

@@ -30,7 +30,7 @@ impl LatenessHistogram {
         for delivery in
             deliveries.iter().filter(|delivery| is_first_attempt(delivery) && delivery.previous_delivery_time.is_none())
         {
-            let late_ms = now.since(delivery.row.position.due).as_millis();
+            let late_ms = now.saturating_since(delivery.row.position.due).as_millis();
             self.0[bucket(late_ms)] += 1;
         }
     }
@@ -52,7 +52,7 @@ fn bucket(late_ms: u64) -> usize {
 
 /// Returns how long `now` is after `due`, or zero if it is earlier.
 pub fn lateness(now: Timestamp, due: Timestamp) -> Duration {
-    Duration::from_millis(now.since(due).as_millis())
+    Duration::from_millis(now.saturating_since(due).as_millis())
 }
 
 #[cfg(test)]

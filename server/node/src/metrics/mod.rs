@@ -268,7 +268,7 @@ pub fn record_canary_completions(results: &[OutcomeResult]) {
 
 /// Counts the late triggers and expired leases of a dispatcher.
 pub fn record_lateness_events(events: &LatenessEvents) {
-    for (cause, count) in LateCause::ALL.into_iter().zip(events.late_counts).filter(|(_, count)| *count > 0) {
+    for (cause, count) in LateCause::ALL.into_iter().zip(events.late_counts_by_cause).filter(|(_, count)| *count > 0) {
         counter!(LATE_TRIGGERS, "cause" => cause.name()).increment(count);
     }
     counter!(LEASES_EXPIRED).increment(events.leases_expired);
@@ -326,7 +326,7 @@ pub enum RedeemAttempt {
     WrongCode,
     /// The terminal is unknown, or its secret is wrong.
     WrongSecret,
-    Locked,
+    TerminalLocked,
 }
 
 /// Counts a terminal's attempt to redeem a code.
@@ -335,7 +335,7 @@ pub fn record_redeem_attempt(attempt: RedeemAttempt) {
         RedeemAttempt::CorrectOrUndisclosed => "right",
         RedeemAttempt::WrongCode => "wrong_code",
         RedeemAttempt::WrongSecret => "wrong_secret",
-        RedeemAttempt::Locked => "locked",
+        RedeemAttempt::TerminalLocked => "locked",
     };
     counter!(TERMINAL_ATTEMPTS, "result" => result).increment(1);
 }

@@ -54,7 +54,7 @@ impl WeakNode {
 
 struct Shared {
     config: Config,
-    parts: SharedNodeResources,
+    resources: SharedNodeResources,
     raft: raft::Node<PartitionMachine>,
     partitions: Vec<Partition>,
     tls: Arc<Tls>,
@@ -80,19 +80,19 @@ impl Node {
     }
 
     pub fn clock(&self) -> &Clock {
-        &self.0.parts.clock
+        &self.0.resources.clock
     }
 
     /// Returns the current time for clients: the node's clock, or the newest watermark of its replicas if that is
     /// later.
     pub fn current_time(&self) -> Timestamp {
         let watermarks = self.0.partitions.iter().map(Partition::local_watermark);
-        watermarks.fold(self.0.parts.clock.wall_time(), Timestamp::max)
+        watermarks.fold(self.0.resources.clock.wall_time(), Timestamp::max)
     }
 
     /// Returns the time zone data.
     pub fn time_zones(&self) -> &TimeZones {
-        &self.0.parts.time_zones
+        &self.0.resources.time_zones
     }
 
     pub fn raft(&self) -> &raft::Node<PartitionMachine> {
@@ -140,17 +140,17 @@ impl Node {
 
     /// Returns the monitor of the disk's free space.
     pub fn disk(&self) -> &DiskSpaceMonitor {
-        &self.0.parts.disk
+        &self.0.resources.disk
     }
 
     /// Returns the recent late triggers of the partitions that this node has led.
     pub fn late_triggers(&self) -> &LateTriggers {
-        &self.0.parts.late_triggers
+        &self.0.resources.late_triggers
     }
 
     /// Returns the key that encrypts the codes of gifts and vouchers, and the recipients' secret URLs. Fails if
     /// `gift.key_file` is not set.
-    pub fn commerce_vault(&self) -> Result<&Vault, Error> {
+    pub fn require_commerce_vault(&self) -> Result<&Vault, Error> {
         self.0.commerce_vault.as_ref().ok_or(Error::NotConfigured { what: "gift.key_file" })
     }
 
@@ -186,7 +186,7 @@ impl Node {
         self.0.cluster.clock_offsets.compare_members(
             self.0.raft.id(),
             &self.0.raft.members(),
-            self.0.parts.clock.monotonic_time(),
+            self.0.resources.clock.monotonic_time(),
         )
     }
 

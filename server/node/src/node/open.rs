@@ -10,7 +10,7 @@ use crate::cluster::feature_levels::PeerLevels;
 use crate::cluster::layout::Layout;
 use crate::cluster::pins::LeaderPins;
 use crate::leadership::activity::ActivityHistory;
-use crate::leadership::proposer::SharedRounds;
+use crate::leadership::proposer::SharedProposalRounds;
 use crate::ports::PeerTransport;
 use crate::replica::feed::PublishedState;
 use crate::replica::recount::Recounter;
@@ -23,7 +23,7 @@ impl Node {
         listener: TcpListener,
         clock: Clock,
     ) -> anyhow::Result<Node> {
-        let tls = Tls::open(&config)?;
+        let tls = Tls::load_certificates(&config)?;
         let ports = Ports::new(&config)?;
         let cache_mib = config.cache_bytes >> 20;
         let write_buffer_mib = config.write_buffer_bytes >> 20;
@@ -45,15 +45,15 @@ impl Node {
         ports.reserve_descriptors_for_stores(raft.store_open_files_max()).await;
         let disk = DiskSpaceMonitor::new(config.free_space_min_bytes);
         disk.measure(&config.data_dir);
-        raft.set_disk_nearly_full(disk.check_free_space().is_err());
+        raft.set_disk_nearly_full(disk.require_free_space().is_err());
         raft.set_spare_disk_bytes(disk.free_bytes_above_minimum());
-        let parts = SharedNodeResources {
+        let resources = SharedNodeResources {
             node_id: member.node,
             disk,
-            rounds: SharedRounds::start(raft.runtime()),
+            rounds: SharedProposalRounds::start(raft.runtime()),
             late_triggers: LateTriggers::default(),
             // The recent statistics of each topic, by minute.
-            activity: ActivityHistory::new(clock.wall_time()),
+            activity_history: ActivityHistory::new(clock.wall_time()),
             clock,
             payload_keyring,
             time_zones,
@@ -61,7 +61,7 @@ impl Node {
         let groups = raft.groups().iter().cloned();
         let partitions = groups
             .zip(published_states)
-            .map(|(group, published_state)| Partition::new(group, published_state, &config, parts.clone()))
+            .map(|(group, published_state)| Partition::new(group, published_state, &config, resources.clone()))
             .collect();
         let drained_nodes = load_drained_state(&config, &raft);
         let api_keys = ApiKeys::open(config.api_keys_file.as_deref())?;
@@ -85,7 +85,7 @@ impl Node {
             reserved_topics_cache: Default::default(),
         };
         Ok(Node(Arc::new(Shared {
-            parts,
+            resources,
             forwarder: Forwarder::new(api_keys.clone(), tls.clone(), raft.clone()),
             queries: QueryRouter::new(raft.clone(), fitness.clone(), config.election_max),
             tls,

@@ -12,7 +12,7 @@ use crate::replica::machine::PartitionMachine;
 
 impl Node {
     /// Returns false if this node was removed, or is waiting to be added. It then knows nothing about the cluster.
-    pub fn is_member(&self) -> bool {
+    pub fn is_cluster_member(&self) -> bool {
         let has_replica = self.0.raft.groups().iter().any(|group| !group.has_no_replica());
         (has_replica || self.lifecycle().is_bootstrapping()) && !self.0.raft.is_removed()
     }
@@ -24,13 +24,13 @@ impl Node {
     }
 
     /// Returns whether load balancers should send calls here: the node is neither drained nor shutting down.
-    pub fn wants_calls(&self) -> bool {
+    pub fn is_neither_drained_nor_stopping(&self) -> bool {
         !self.lifecycle().is_shutting_down() && !self.cluster().drained_nodes.contains(self.0.raft.id())
     }
 
     /// Returns whether every partition has a leader, and the replicas of this node are open and have caught up.
     pub fn is_ready(&self) -> bool {
-        self.partitions().iter().all(Partition::is_served) && self.has_caught_up()
+        self.partitions().iter().all(Partition::can_be_served_here) && self.has_caught_up()
     }
 
     /// Returns whether no replica on this node is behind its leader. One that is being moved here does not count.
@@ -44,28 +44,33 @@ impl Node {
     /// node stays available as long as it can serve any partition.
     pub fn is_available(&self) -> bool {
         let partitions = self.partitions();
-        let serves_some =
-            || partitions[0].usable_replica().is_some() && partitions.iter().any(Partition::has_confirmed_leader);
+        let serves_some = || {
+            partitions[0].member_replica_with_data().is_some() && partitions.iter().any(Partition::has_confirmed_leader)
+        };
         let serves =
             self.is_ready() || (self.0.raft.not_all_members_vote_everywhere() && serves_some() && self.has_caught_up());
-        if !serves || !self.partitions_awaiting_this_node().is_empty() {
+        if !serves || !self.partitions_awaiting_joining_voter().is_empty() {
             return false;
         }
         self.lifecycle().end_joining();
-        self.wants_calls() && self.fitness().is_fit()
+        self.is_neither_drained_nor_stopping() && self.fitness().is_fit()
     }
 
     /// While this node is joining, returns the partitions that may need it as a voter: those that have too few voters,
     /// and those in which it votes but has not received the data yet. Until there are none, no other node may be
     /// stopped.
-    pub fn partitions_awaiting_this_node(&self) -> Vec<u32> {
+    pub fn partitions_awaiting_joining_voter(&self) -> Vec<u32> {
         if !self.lifecycle().is_joining() {
             return Vec::new();
         }
         let voters_wanted = self.cluster().layout.replicas_per_partition().map_or(usize::MAX, |count| count as usize);
         let is_awaited = |group: &&raft::Group<PartitionMachine>| {
             let voters = group.placement().map(|placement| placement.voters).unwrap_or_default();
-            if voters.contains(&self.0.raft.id()) { !group.has_usable_replica() } else { voters.len() < voters_wanted }
+            if voters.contains(&self.0.raft.id()) {
+                !group.has_member_replica_with_data()
+            } else {
+                voters.len() < voters_wanted
+            }
         };
         self.0.raft.groups().iter().filter(is_awaited).map(raft::Group::partition).collect()
     }

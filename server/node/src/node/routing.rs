@@ -87,8 +87,8 @@ impl Node {
         let is_unknown =
             |leader| leader != self.raft().id() && self.cluster().feature_levels.reported_by(leader).is_none();
         let may_be_older =
-            partition.local_replica_feature_level() < level && partition.leader().is_some_and(is_unknown);
-        if may_be_older || self.cluster().feature_levels.has_build_below(level) {
+            partition.local_replica_feature_level() < level && partition.leader_node_id().is_some_and(is_unknown);
+        if may_be_older || self.cluster().feature_levels.has_peer_below_level(level) {
             return Err(Error::UpgradeUnfinished { partition: partition.number() });
         }
         Ok(())
@@ -105,7 +105,7 @@ impl Node {
             return Ok(None);
         }
         let error = partition.not_leader_error();
-        let Some(leader) = call.forwarding_address(&error) else { return Err(error) };
+        let Some(leader) = call.forwarding_address_after_error(&error) else { return Err(error) };
         let response = self.forward_encoded(&leader, R::CALL.path, message.encode_to_vec().into(), call);
         self.await_encoded(partition, response).await.and_then(decode::<R>).map(Some).map_err(|error| match error {
             Error::Remote(status) if status.code() == tonic::Code::Unimplemented => {

@@ -51,8 +51,8 @@ impl Backlog {
         let mut backlog = Backlog::default();
         for lane in status.lanes.iter().filter(|lane| *lane.namespace != *canary::NAMESPACE) {
             let first = first_waiting(lane, &read_first_waiting);
-            backlog.in_flight += lane.dispatched_unfinished;
-            let overdue_by = |position: Position| now.since(position.due);
+            backlog.in_flight += lane.unfinished_delivery_count;
+            let overdue_by = |position: Position| now.saturating_since(position.due);
             let first = first.map(overdue_by);
             backlog.oldest_overdue_age = backlog.oldest_overdue_age.max(lane.oldest_overdue_age(now)).max(first);
             let Some(cause) = lane.wait_cause else { continue };
@@ -85,7 +85,7 @@ pub fn lateness_beyond_target(
 /// may be unread, calls `read_first_waiting`.
 fn first_waiting(lane: &LaneStatus, read_first_waiting: impl Fn(&LaneStatus) -> Option<Position>) -> Option<Position> {
     match lane.oldest_ready {
-        None if lane.may_have_unread_rows && lane.dispatched_unfinished == 0 => read_first_waiting(lane),
+        None if lane.may_have_unread_rows && lane.unfinished_delivery_count == 0 => read_first_waiting(lane),
         first => first,
     }
 }
@@ -117,8 +117,8 @@ mod tests {
             topic: "mail".into(),
             ready_rows_in_memory: 0,
             may_have_unread_rows: true,
-            dispatched_unfinished: 0,
-            oldest: None,
+            unfinished_delivery_count: 0,
+            oldest_ready_or_dispatched: None,
             oldest_ready: None,
             wait_cause: Some(cause),
             floor: Position::MIN,
@@ -145,8 +145,8 @@ mod tests {
     fn long_jobs_and_held_back_triggers_do_not_count_as_waiting() {
         let works = LaneStatus {
             may_have_unread_rows: false,
-            dispatched_unfinished: 1,
-            oldest: Some(at(1_000)),
+            unfinished_delivery_count: 1,
+            oldest_ready_or_dispatched: Some(at(1_000)),
             wait_cause: None,
             ..lane(WaitCause::Queued)
         };
@@ -154,7 +154,7 @@ mod tests {
             may_have_unread_rows: false,
             ready_rows_in_memory: 3,
             oldest_ready: Some(at(2_000)),
-            oldest: Some(at(2_000)),
+            oldest_ready_or_dispatched: Some(at(2_000)),
             ..lane(WaitCause::RateLimit)
         };
         let found = backlog(vec![works, limited], None);
@@ -166,9 +166,9 @@ mod tests {
     fn canaries_are_left_out() {
         let own = LaneStatus {
             namespace: canary::NAMESPACE.into(),
-            dispatched_unfinished: 2,
+            unfinished_delivery_count: 2,
             ready_rows_in_memory: 2,
-            oldest: Some(at(1)),
+            oldest_ready_or_dispatched: Some(at(1)),
             ..lane(WaitCause::NoCredit)
         };
         assert_eq!(backlog(vec![own], Some(at(1))), Backlog::default());

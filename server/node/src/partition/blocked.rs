@@ -43,6 +43,6 @@ impl Replica {
         // New triggers are not due before the watermark.
         let next_cursor = first.as_ref().map_or(now, |(due, _)| *due).min(watermark);
         scan_cursors.with_cursors(|cursors| cursors.insert(topic, next_cursor));
-        Ok(first.map(|(due, id)| (now.since(due), id)))
+        Ok(first.map(|(due, id)| (now.saturating_since(due), id)))
     }
 }

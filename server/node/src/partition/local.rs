@@ -27,7 +27,7 @@ impl Partition {
     /// Returns the replica on this node, if there is an open one. It may lack rows: see
     /// [`Replica::is_member_with_data`]. To read a partition wherever it is, use `Node::query_partition`.
     pub fn local_replica(&self) -> Option<Replica> {
-        self.0.raft_group.store().map(|_| Replica(self.clone()))
+        self.0.raft_group.store_if_open().map(|_| Replica(self.clone()))
     }
 
     /// Returns the replica on this node, if this node leads the partition.
@@ -42,8 +42,8 @@ impl Partition {
     }
 
     /// Returns the replica on this node, if it is open, has received its group's data, and is still in the group.
-    pub fn usable_replica(&self) -> Option<Replica> {
-        self.local_replica().filter(Replica::is_usable)
+    pub fn member_replica_with_data(&self) -> Option<Replica> {
+        self.local_replica().filter(Replica::is_member_with_data)
     }
 
     /// Returns a namespace's pending triggers in the replica on this node, which may have halted. `None` without one.
@@ -52,7 +52,7 @@ impl Partition {
     }
 
     /// Frees the published state whenever a replica is removed from this node. Runs until the future is dropped.
-    pub async fn free_memory_after_removal(self) {
+    pub async fn free_memory_of_removed_replicas(self) {
         // The count changes when a replica's state machine is opened or dropped.
         let mut state_machine_count = self.0.published_state.watch_state_machine_count();
         let mut leadership = self.0.raft_group.watch_leadership();
@@ -86,7 +86,7 @@ impl Replica {
     ///
     /// It is the time of the newest entry here, unless this node leads and a majority has confirmed that just now.
     pub fn time_for_expiry_checks(&self) -> Timestamp {
-        if self.is_leader() && self.raft_group().has_valid_lease() {
+        if self.is_leader() && self.raft_group().has_valid_leader_lease() {
             self.current_time()
         } else {
             self.published_state().watermark()
@@ -96,12 +96,12 @@ impl Replica {
     /// Fails if the replica has been closed since this handle was made. A task that waits for changes calls this after
     /// each notification, because the removal of a replica sends a last one.
     pub fn check_open(&self) -> Result<(), Error> {
-        self.raft_group().store().map(drop).ok_or_else(|| self.not_open_error())
+        self.raft_group().store_if_open().map(drop).ok_or_else(|| self.not_open_error())
     }
 
     /// Returns false while a new replica is still receiving the group's data, and after it has been removed from its
     /// group.
-    pub fn is_usable(&self) -> bool {
-        self.raft_group().has_usable_replica()
+    pub fn is_member_with_data(&self) -> bool {
+        self.raft_group().has_member_replica_with_data()
     }
 }

@@ -33,7 +33,7 @@ use crate::leadership::common_level::CommonFeatureLevel;
 use crate::leadership::dispatch;
 use crate::leadership::late_triggers::LateTriggers;
 use crate::leadership::leader_clock::LeaderClock;
-use crate::leadership::proposer::{Proposer, SharedRounds};
+use crate::leadership::proposer::{Proposer, SharedProposalRounds};
 use crate::replica::disk::DiskSpaceMonitor;
 use crate::replica::feed::PublishedState;
 use crate::replica::machine::PartitionMachine;
@@ -68,11 +68,11 @@ struct Shared {
     /// The number of partitions in the cluster.
     partition_count: u32,
     /// The delay after which a trigger counts as late.
-    late_bound: Duration,
+    lateness_threshold: Duration,
     /// How long a topic without its own target may wait for its executors.
     default_lateness_target: Duration,
     late_triggers: LateTriggers,
-    activity: ActivityHistory,
+    activity_history: ActivityHistory,
     /// The latest sample of each other node's clock.
     clock_samples: Mutex<BTreeMap<u64, ClockSample>>,
     /// The members of the cluster that respond, including this node. Empty until it has joined.
@@ -89,9 +89,9 @@ pub(crate) struct SharedNodeResources {
     pub node_id: u64,
     /// Rejects writes while the disk is nearly full.
     pub disk: DiskSpaceMonitor,
-    pub rounds: Arc<SharedRounds>,
+    pub rounds: Arc<SharedProposalRounds>,
     pub late_triggers: LateTriggers,
-    pub activity: ActivityHistory,
+    pub activity_history: ActivityHistory,
     pub clock: Clock,
     pub payload_keyring: Keyring,
     pub time_zones: Arc<TimeZones>,
@@ -103,10 +103,18 @@ impl Partition {
         raft_group: raft::Group<PartitionMachine>,
         published_state: Arc<PublishedState>,
         config: &Config,
-        parts: SharedNodeResources,
+        resources: SharedNodeResources,
     ) -> Partition {
-        let SharedNodeResources { node_id, disk, rounds, late_triggers, activity, clock, payload_keyring, time_zones } =
-            parts;
+        let SharedNodeResources {
+            node_id,
+            disk,
+            rounds,
+            late_triggers,
+            activity_history: activity,
+            clock,
+            payload_keyring,
+            time_zones,
+        } = resources;
         let number = raft_group.partition();
         Partition(Arc::new(Shared {
             node_id,
@@ -114,10 +122,10 @@ impl Partition {
             proposer: Proposer::new(number, config.proposer, disk, rounds),
             canary_age: CanaryAge::new(config.canary_interval, clock.clone()),
             partition_count: config.partition_count,
-            late_bound: config.late_bound,
+            lateness_threshold: config.late_bound,
             default_lateness_target: config.default_lateness_target,
             late_triggers,
-            activity,
+            activity_history: activity,
             raft_group,
             published_state,
             clock,
@@ -140,7 +148,7 @@ impl Partition {
 
     /// Returns the recent work of topics in all partitions that this node has led.
     pub fn node_activity_history(&self) -> &ActivityHistory {
-        &self.0.activity
+        &self.0.activity_history
     }
 
     pub fn raft_group(&self) -> &raft::Group<PartitionMachine> {
@@ -154,7 +162,7 @@ impl Partition {
 
     /// Returns the feature level of the newest entry on this node, or 0 if it has no replica.
     pub fn local_replica_feature_level(&self) -> u32 {
-        self.0.published_state.watch_progress().borrow().feature_level
+        self.0.published_state.watch_apply_progress().borrow().feature_level
     }
 
     /// Returns the watchers of business records. They are notified only while this node has a replica.
@@ -209,7 +217,7 @@ impl Partition {
     }
 
     /// Returns the id of the leader, as far as this node knows.
-    pub fn leader(&self) -> Option<u64> {
+    pub fn leader_node_id(&self) -> Option<u64> {
         self.0.raft_group.watch_leadership().borrow().leader.as_ref().map(|leader| leader.node)
     }
 
@@ -235,18 +243,18 @@ impl Partition {
 
     /// Returns whether this node can serve the partition: it has a leader, and if it is partition 0, this node's
     /// replica is a member that has received the group's data. A replica that has halted knows no leader.
-    pub fn is_served(&self) -> bool {
-        self.has_confirmed_leader() && (self.0.number != 0 || self.usable_replica().is_some())
+    pub fn can_be_served_here(&self) -> bool {
+        self.has_confirmed_leader() && (self.0.number != 0 || self.member_replica_with_data().is_some())
     }
 
-    /// Waits until [`is_served`](Self::is_served). Returns false if the node stops first.
+    /// Waits until [`can_be_served_here`](Self::can_be_served_here). Returns false if the node stops first.
     pub async fn wait_until_served(&self) -> bool {
         let mut leadership = self.0.leadership.subscribe();
         if leadership.wait_for(|current| has_elected_leader(self.0.node_id, current)).await.is_err() {
             return false;
         }
         // After a restart the node remembers the previous leader, so wait for actual contact with one.
-        while !self.is_served() {
+        while !self.can_be_served_here() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         true
@@ -298,18 +306,18 @@ impl Partition {
         let is_member_without_replica =
             || self.0.raft_group.has_no_replica() && !self.0.responding_members.lock().is_empty();
         let receives_reports =
-            !self.0.clock.is_virtual() && (self.0.raft_group.store().is_some() || is_member_without_replica());
+            !self.0.clock.is_virtual() && (self.0.raft_group.store_if_open().is_some() || is_member_without_replica());
         if receives_reports || self.is_leader() { self.0.canary_age.age() } else { None }
     }
 
     /// Returns the canary's age if it is so high that triggers may not be firing.
     pub fn canary_age_if_overdue(&self) -> Option<Duration> {
-        self.canary_age().filter(|age| self.0.canary_age.age_max().is_some_and(|age_max| *age > age_max))
+        self.canary_age().filter(|age| self.0.canary_age.overdue_age().is_some_and(|age_max| *age > age_max))
     }
 
     /// Returns the age above which the canary is overdue. `None` if canaries are off.
-    pub fn canary_age_max(&self) -> Option<Duration> {
-        self.0.canary_age.age_max()
+    pub fn canary_overdue_age(&self) -> Option<Duration> {
+        self.0.canary_age.overdue_age()
     }
 
     /// Records the canary age that the leader reported at the monotonic time `at`.
@@ -352,7 +360,7 @@ impl Partition {
         // Keep it for the next term too, which checks its clock against the latest samples when it starts.
         self.0.clock_samples.lock().insert(node, sample);
         if let Some(clock) = self.leader_clock() {
-            clock.set_voters(self.nodes_whose_clocks_count());
+            clock.set_nodes_whose_clocks_count(self.nodes_whose_clocks_count());
             clock.record_sample(node, sample);
             // The partition's time may be held, for example after a clock jump. Reading the clock decides that again,
             // with the new sample.
@@ -369,7 +377,10 @@ impl Partition {
     /// Returns the feature level of an entry that is proposed now. It is at least that of the previous release.
     pub fn feature_level_for_writes(&self) -> u32 {
         let term = self.0.raft_group.watch_leadership().borrow().term;
-        self.0.common_feature_level.in_term(term).max(self.0.published_state.watch_progress().borrow().feature_level)
+        self.0
+            .common_feature_level
+            .in_term(term)
+            .max(self.0.published_state.watch_apply_progress().borrow().feature_level)
     }
 
     /// See [`Replica::current_time`].

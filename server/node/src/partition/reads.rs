@@ -25,12 +25,12 @@ impl Partition {
     }
 
     /// Like [`Self::read_linearizable`], for a few rows with known keys. See [`Replica::read_few_rows_local`].
-    pub async fn small_read_linearizable<T>(
+    pub async fn read_few_rows_linearizable<T>(
         &self,
         read: impl Fn(&dyn Read) -> Result<T, StoreError>,
     ) -> Result<T, Error> {
         self.read_barrier().await?;
-        self.require_local_replica()?.small_read_local(read)
+        self.require_local_replica()?.read_few_rows_local(read)
     }
 
     /// Waits until every write acknowledged so far is readable on this node. Fails unless this node leads.
@@ -65,7 +65,7 @@ impl Replica {
     ///
     /// Most rows are in memory, and reading them costs less than moving this thread's tasks to another thread. So
     /// `read` first runs on memory only, and runs again as a blocking read if a row was not there.
-    pub fn small_read_local<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
+    pub fn read_few_rows_local<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
         let rows = self.snapshot()?;
         let in_memory = rows.memory_only_view();
         let result = read(&StoreReadAdapter(&in_memory));
@@ -74,7 +74,7 @@ impl Replica {
     }
 
     fn snapshot(&self) -> Result<raft::Snapshot, Error> {
-        Ok(self.raft_group().store().ok_or_else(|| self.not_open_error())?.snapshot())
+        Ok(self.raft_group().store_if_open().ok_or_else(|| self.not_open_error())?.snapshot())
     }
 
     /// Halts the replica, so that a retry reaches one with readable rows.
@@ -100,10 +100,10 @@ impl Replica {
         &self,
         read: impl Fn(&scheduler::wheel::Wheel) -> T,
     ) -> Result<(T, Arc<Vec<Topic>>, raft::Snapshot), Error> {
-        let mut progress = self.published_state().watch_progress();
+        let mut progress = self.published_state().watch_apply_progress();
         loop {
             progress.mark_unchanged();
-            let store = self.raft_group().store().ok_or_else(|| self.not_open_error())?;
+            let store = self.raft_group().store_if_open().ok_or_else(|| self.not_open_error())?;
             if let Some(result) = self.published_state().read_wheel_with_snapshot(&store, &read) {
                 return Ok(result);
             }

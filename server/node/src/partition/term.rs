@@ -214,10 +214,10 @@ impl Partition {
             published_state: self.0.published_state.clone(),
             clock: clock.clone(),
             proposer: self.0.proposer.clone(),
-            late_bound: self.0.late_bound,
+            lateness_threshold: self.0.lateness_threshold,
             default_lateness_target: self.0.default_lateness_target,
             late_triggers: self.0.late_triggers.clone(),
-            activity: self.0.activity.clone(),
+            activity: self.0.activity_history.clone(),
             keyring: self.0.payload_keyring.clone(),
         };
         match dispatch::DispatcherThread::start(context) {

@@ -21,7 +21,7 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
     let content = view.content.unwrap_or_default();
     // A snooze is a postponement by the handler.
     let (snoozes, expired_leases) =
-        content.attempt_history.as_ref().map_or((0, 0), |progress| (progress.snoozes, progress.expired_leases));
+        content.attempt_history.as_ref().map_or((0, 0), |history| (history.snoozes, history.expired_leases));
     let mut unreadable = false;
     let mut decrypt = |stored| {
         partition
@@ -36,8 +36,8 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
     let mut dependencies: Vec<_> = links.dependencies.into_iter().map(dependency_to_proto).collect();
     dependencies.iter_mut().for_each(|dependency| dependency.output = decrypt(std::mem::take(&mut dependency.output)));
     let retry = content.retry.map(retry_policy_to_proto);
-    let late =
-        nonzero_duration(content.skip_when_later_ms).map(|later| v1::LatePolicy { skip_when_later_than: Some(later) });
+    let late = nonzero_duration(content.dead_letter_lateness_ms)
+        .map(|later| v1::LatePolicy { skip_when_later_than: Some(later) });
     let fired = view.receipt.fired.is_some() || !matches!(view.state, TriggerStatus::Scheduled);
     v1::Trigger {
         namespace: view.namespace,
@@ -57,20 +57,20 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
         attempt: view.failed_attempts,
         local_time: content.local_time.map(local_time_to_proto),
         delivered: false,
-        created: Some(timestamp_to_proto(view.created)),
+        created: Some(timestamp_to_proto(view.first_scheduled_at)),
         receipt: fired.then(|| receipt_to_proto(partition.number(), &view.receipt)),
         last_error: view.last_error,
         retry_at: view.retry_at.map(timestamp_to_proto),
         traceparent: content.traceparent,
         depends_on: dependencies.iter().map(|dependency| dependency.id.clone()).collect(),
         ignore_failed_dependencies: links.ignore_failed_dependencies,
-        parent: links.parent,
+        parent: links.parent_id,
         // `former_parent` is the parent of a child that has ended.
         former_parent: Some(view.former_parent).filter(|id| !id.is_empty()),
         // Unlike its current generation, a parent's first one stays the same until it ends.
-        first_generation: links.parent_options.is_some().then_some(links.first_generation),
+        first_generation: links.options_as_parent.is_some().then_some(links.first_generation),
         children: links
-            .parent_options
+            .options_as_parent
             .map(|children| v1::Children { wait_for_dead_letters: children.wait_for_dead_letters }),
         concurrency: links.concurrency.map(|rule| v1::Concurrency {
             key: rule.key,
@@ -82,7 +82,7 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
         blocked: view.blocked_by.map(|blocked| v1::Blocked {
             dependencies: blocked.dependencies,
             children: blocked.waits_for_children,
-            key_holders: blocked.slot_holder_ids,
+            key_holders: blocked.concurrency_slot_holder_ids,
         }),
         child_counts: view.child_counts.map(child_counts_to_proto),
         dependencies,
@@ -123,10 +123,10 @@ impl Partition {
             |view: &TriggerView| matches!(view.state, TriggerStatus::Fired | TriggerStatus::Retrying);
         let rows: Vec<_> =
             views.iter().filter(|view| may_be_in_flight(view)).map(|view| (view.lane, view.position)).collect();
-        let fired: Vec<bool> = views.iter().map(may_be_in_flight).collect();
+        let may_be_in_flight_flags: Vec<bool> = views.iter().map(may_be_in_flight).collect();
         let mut deliveries = self.delivery_states(rows).await.into_iter();
         let triggers = views.into_iter().map(|view| trigger_to_proto(self, view));
-        let with_delivery = triggers.zip(fired).map(|(trigger, fired)| {
+        let with_delivery = triggers.zip(may_be_in_flight_flags).map(|(trigger, fired)| {
             let delivery = fired.then(|| deliveries.next()).flatten().unwrap_or_default();
             v1::Trigger { delivered: delivery.is_in_flight, progress: delivery.progress, ..trigger }
         });

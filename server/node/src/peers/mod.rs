@@ -75,21 +75,23 @@ impl raft::CallHandler for PeerRequestHandler {
                     .answer_if_matches(request, |body| propose_settings(node, body, SettingsChange::Namespace))
             })
             .or_else(|| {
-                protocol::QUOTA_USE
+                protocol::REPORT_QUOTA_USE
                     .receive_if_matches(request, |body| quotas.apply_peer_report(body, node.clock().monotonic_time()))
             })
             // A pin is an operator's choice of a partition's leader.
             .or_else(|| {
-                protocol::LEADER_PINS
+                protocol::ANNOUNCE_LEADER_PINS
                     .receive_if_matches(request, |body| node.cluster().leader_pins.merge_from_peer(node.raft(), body))
             })
             .or_else(|| {
-                protocol::REPLICA_COUNT
+                protocol::ANNOUNCE_REPLICA_COUNT
                     .receive_if_matches(request, |body| node.cluster().layout.merge_replica_count(body))
             })
-            .or_else(|| protocol::SHARE_REPORTS.answer_if_matches(request, |body| shares::receive_reports(node, body)))
             .or_else(|| {
-                protocol::SHARE_ASSIGNMENTS
+                protocol::SEND_SHARE_REPORTS.answer_if_matches(request, |body| shares::receive_reports(node, body))
+            })
+            .or_else(|| {
+                protocol::SEND_SHARE_ASSIGNMENTS
                     .receive_if_matches(request, |body| shares::accept_assignments(node, body.assignments))
             })
             .unwrap_or_else(|| Err(format!("unknown question of {} bytes", request.len())))

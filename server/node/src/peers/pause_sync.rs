@@ -37,7 +37,7 @@ pub(crate) fn register_queries(node: &Node) {
 }
 
 /// Keeps this node and the partitions that it leads up to date, until dropped.
-pub(crate) async fn run(node: Node) {
+pub(crate) async fn keep_in_sync(node: Node) {
     loop {
         learn_newest_from_peers(&node, QUERY_TIMEOUT).await;
         // Without the timeout, a leader that has lost its majority would wait for its proposal until its term ends.
@@ -145,15 +145,15 @@ async fn store_known_pauses(node: &Node, replica: &Replica) {
 
 /// Returns whether a pause or resume is for a namespace, or for a topic that exists in the partition.
 fn pause_target_exists(replica: &Replica, SetPause { namespace, topic, .. }: &SetPause) -> bool {
-    let find = || replica.small_read_local(|rows| read::find_topic(rows, namespace, topic)).ok().flatten();
+    let find = || replica.read_few_rows_local(|rows| read::topic_by_name(rows, namespace, topic)).ok().flatten();
     topic.is_empty() || find().is_some_and(|stored_topic| !stored_topic.deleted)
 }
 
 /// Returns the version of the settings that a pause or resume belongs to. It is 0 if the replica cannot be read.
 fn settings_version_in(replica: &Replica, SetPause { namespace, topic, .. }: &SetPause) -> u64 {
-    let version = replica.small_read_local(|rows| match topic.as_str() {
+    let version = replica.read_few_rows_local(|rows| match topic.as_str() {
         "" => Ok(read::namespace(rows, namespace)?.version),
-        _ => Ok(read::find_topic(rows, namespace, topic)?.map_or(0, |stored_topic| stored_topic.settings_version)),
+        _ => Ok(read::topic_by_name(rows, namespace, topic)?.map_or(0, |stored_topic| stored_topic.settings_version)),
     });
     version.unwrap_or(0)
 }
@@ -177,14 +177,14 @@ pub fn newest_pause_or_resume(node: &Node, namespace: &str, topic: &str) -> Resu
     // This is the local replica of partition 0.
     let settings_replica = node.settings_replica()?;
     if topic.is_empty() {
-        let mut row = settings_replica.small_read_local(|rows| read::namespace(rows, namespace))?;
+        let mut row = settings_replica.read_few_rows_local(|rows| read::namespace(rows, namespace))?;
         node.cluster().known_pauses.apply_newer_to_namespace(&mut row);
         return Ok(row.to_pause_command());
     }
-    let stored = settings_replica.small_read_local(|rows| read::find_topic(rows, namespace, topic))?;
+    let stored = settings_replica.read_few_rows_local(|rows| read::topic_by_name(rows, namespace, topic))?;
     let mut settings = stored.map_or_else(default_topic_settings, |stored| stored.settings);
     node.cluster().known_pauses.apply_newer_to_topic(namespace, topic, &mut settings);
-    Ok(SetPause::of_topic(namespace, topic, &settings))
+    Ok(SetPause::from_topic_settings(namespace, topic, &settings))
 }
 
 fn pause_command(replica: &Replica, pause: SetPause) -> Result<CommandKind, Error> {
@@ -201,13 +201,13 @@ fn command_for_next_settings_version(settings_replica: &Replica, pause: &SetPaus
     let namespace = pause.namespace.clone();
     let topic = pause.topic.clone();
     if topic.is_empty() {
-        let mut row = settings_replica.small_read_local(|rows| read::namespace(rows, &namespace))?;
+        let mut row = settings_replica.read_few_rows_local(|rows| read::namespace(rows, &namespace))?;
         row.apply_pause_if_newer(pause);
         row.version += 1;
         return Ok(CommandKind::SetNamespace(row));
     }
-    let (version, stored) = settings_replica.small_read_local(|rows| {
-        let stored = read::find_topic(rows, &namespace, &topic)?;
+    let (version, stored) = settings_replica.read_few_rows_local(|rows| {
+        let stored = read::topic_by_name(rows, &namespace, &topic)?;
         Ok((read::next_topic_version(rows, stored.as_ref())?, stored))
     })?;
     let mut settings = stored.map_or_else(default_topic_settings, |stored| stored.settings);

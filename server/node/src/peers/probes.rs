@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use raft::CallError;
-use raft::fitness::{LocalState, PROBE_TIMEOUT_ROUNDS_MAX, Port, Report};
+use raft::PeerCallError;
+use raft::fitness::{FitnessReport, LocalState, PROBE_TIMEOUT_ROUNDS_MAX, Port};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -31,7 +31,7 @@ async fn run_rounds(node: Node, handler_runtime: Handle) {
     loop {
         let members = raft.members();
         let latest_delay = *task_delay.borrow();
-        let next_round = node.fitness().end_probe_round(&LocalState {
+        let next_round_number = node.fitness().end_probe_round(&LocalState {
             members: members.iter().map(|member| member.node).collect(),
             write_latency: raft.log_write_latency(),
             task_delay: latest_delay,
@@ -40,12 +40,15 @@ async fn run_rounds(node: Node, handler_runtime: Handle) {
             can_serve_in_minority: raft.not_all_members_vote_everywhere()
                 && raft.groups().iter().any(raft::Group::has_live_leader),
         });
-        raft.set_willingness_to_lead(node.fitness().monitor().willingness_to_lead());
+        raft.set_willingness_to_lead(node.fitness().lock_monitor().willingness_to_lead());
         // To save work, a node that has nothing to report probes only in every second round.
-        let skips_probes = node.fitness().monitor().skips_probes_this_round();
+        let skips_probes = node.fitness().lock_monitor().skips_probes_this_round();
         for member in members.into_iter().filter(|member| member.node != raft.id() && !skips_probes) {
-            probes.spawn(probe_peer_port(node.clone(), member.node, next_round, timeout));
-            probes.spawn_on(forwarding::probe_client_port(node.clone(), member, next_round, timeout), &handler_runtime);
+            probes.spawn(probe_peer_port(node.clone(), member.node, next_round_number, timeout));
+            probes.spawn_on(
+                forwarding::probe_client_port(node.clone(), member, next_round_number, timeout),
+                &handler_runtime,
+            );
         }
         let round_end = Instant::now() + interval;
         tokio::time::sleep_until(round_end).await;
@@ -62,23 +65,23 @@ async fn measure_task_delay(task_delay: watch::Sender<Duration>, due: Instant) {
 }
 
 async fn probe_peer_port(node: Node, peer: u64, round: u64, timeout: Duration) {
-    let own_report = node.fitness().monitor().own_report().clone();
+    let own_report = node.fitness().lock_monitor().own_report().clone();
     let sent_at = Instant::now();
     let response = protocol::FITNESS_PROBE.ask(node.raft(), peer, &own_report, timeout).await;
-    let mut monitor = node.fitness().monitor();
+    let mut monitor = node.fitness().lock_monitor();
     match response {
         Ok(report) => monitor.record_report(peer, report),
         // A node that is starting, or that runs release 0.4.0, has no report. Its rejection still shows that the
         // connection works.
-        Err(CallError::Refused(_)) => {}
+        Err(PeerCallError::Refused(_)) => {}
         Err(_) => return,
     }
     monitor.record_answer(peer, Port::Peer, round, sent_at.elapsed());
 }
 
 /// Answers a probe. Reports travel both ways, so a node that cannot open connections still learns of its fault.
-pub(super) fn answer_probe(node: &Node, from: u64, report: Report) -> Report {
-    let mut monitor = node.fitness().monitor();
+pub(super) fn answer_probe(node: &Node, from: u64, report: FitnessReport) -> FitnessReport {
+    let mut monitor = node.fitness().lock_monitor();
     monitor.record_report(from, report);
     monitor.own_report().clone()
 }

@@ -25,9 +25,12 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 /// If a leader does not respond in time, its partitions are read in their local state. So lists work without a
 /// majority.
 pub async fn wait_for_acknowledged_writes(node: &Node, call: CallContext) {
-    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::usable_replica).collect();
-    let remote_leaders: BTreeSet<u64> =
-        replicas.iter().filter_map(|replica| replica.leader()).filter(|leader| *leader != node.raft().id()).collect();
+    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::member_replica_with_data).collect();
+    let remote_leaders: BTreeSet<u64> = replicas
+        .iter()
+        .filter_map(|replica| replica.leader_node_id())
+        .filter(|leader| *leader != node.raft().id())
+        .collect();
     let as_follower = join_all(remote_leaders.into_iter().map(|leader| catch_up_with(node, leader, &replicas)));
     // A new leader may not have applied the end of the last term yet.
     let as_leader = join_all(node.partitions().iter().map(Partition::wait_until_leader_ready));

@@ -85,7 +85,8 @@ impl SettingsChange {
 
     /// Waits until a partition has applied the change.
     async fn wait_until_applied(&self, node: &Node, partition: &Partition) {
-        let mut progress = partition.usable_replica().map(|replica| replica.published_state().watch_progress());
+        let mut progress =
+            partition.member_replica_with_data().map(|replica| replica.published_state().watch_apply_progress());
         while !self.is_applied(node, partition).await {
             match &mut progress {
                 // This cannot fail, because the sender lives as long as the partition.
@@ -112,7 +113,7 @@ impl SettingsChange {
             }
             return;
         }
-        let Some(leader) = partition.leader() else { return };
+        let Some(leader) = partition.leader_node_id() else { return };
         let raft = node.raft();
         let number = partition.number();
         // These two are requests between nodes with opcodes of their own. A deletion is a typed query.
@@ -228,7 +229,7 @@ impl Query for SettingsVersionsQuery {
         }
         match &self.namespace {
             Some(name) => {
-                let stored = replica.small_read_local(|rows| read::namespace(rows, name))?;
+                let stored = replica.read_few_rows_local(|rows| read::namespace(rows, name))?;
                 versions.namespaces.insert(name.clone(), stored.version);
             }
             None => {

@@ -25,7 +25,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 const BATCH_ITEMS_MAX: usize = 128;
 
 /// Sends the reports of the partitions that this node leads, and coordinates while it leads partition 0.
-pub(crate) async fn run(node: Node) {
+pub(crate) async fn report_and_coordinate(node: Node) {
     let reporters = FuturesUnordered::new();
     for partition in node.partitions() {
         reporters.push(report_each_term(&node, partition));
@@ -87,7 +87,7 @@ async fn send_reports(node: &Node, leader: u64, term: u64, reports: Vec<ShareRep
     }
     for reports in reports.chunks(BATCH_ITEMS_MAX) {
         let batch = ShareReportBatch { reports: reports.to_vec(), term };
-        if let Err(error) = protocol::SHARE_REPORTS.ask(node.raft(), leader, &batch, REQUEST_TIMEOUT).await {
+        if let Err(error) = protocol::SEND_SHARE_REPORTS.ask(node.raft(), leader, &batch, REQUEST_TIMEOUT).await {
             tracing::debug!(leader, %error, "the coordinator did not accept reports on shares");
             return false;
         }
@@ -147,13 +147,14 @@ fn send_assignments(node: &Node, resend_unconfirmed: bool) -> Option<Coordinator
     let (assignments, status) =
         node.cluster().share_coordination.with_coordinator_if_leader(node.partitions(), |coordinator| {
             let new_assignments = coordinator.plan(now);
-            let assignments = if resend_unconfirmed { coordinator.unconfirmed().collect() } else { new_assignments };
-            let has_unconfirmed_assignments = coordinator.unconfirmed().next().is_some();
+            let assignments =
+                if resend_unconfirmed { coordinator.unconfirmed_assignments().collect() } else { new_assignments };
+            let has_unconfirmed_assignments = coordinator.unconfirmed_assignments().next().is_some();
             (assignments, CoordinatorStatus { has_unconfirmed_assignments, next_wake_at: coordinator.next_wake() })
         })?;
     let mut by_leader: BTreeMap<u64, Vec<ShareAssignment>> = BTreeMap::new();
     for assignment in assignments {
-        if let Some(leader) = node.partitions()[assignment.partition as usize].leader() {
+        if let Some(leader) = node.partitions()[assignment.partition as usize].leader_node_id() {
             by_leader.entry(leader).or_default().push(assignment);
         }
     }
@@ -166,7 +167,9 @@ fn send_assignments(node: &Node, resend_unconfirmed: bool) -> Option<Coordinator
             let raft = node.raft().clone();
             let batch = ShareAssignmentBatch { assignments: assignments.to_vec() };
             // Only a report confirms an assignment, so the response does not matter.
-            tokio::spawn(async move { protocol::SHARE_ASSIGNMENTS.ask(&raft, leader, &batch, REQUEST_TIMEOUT).await });
+            tokio::spawn(
+                async move { protocol::SEND_SHARE_ASSIGNMENTS.ask(&raft, leader, &batch, REQUEST_TIMEOUT).await },
+            );
         }
     }
     Some(status)
@@ -184,7 +187,7 @@ pub(super) fn accept_assignments(node: &Node, mut assignments: Vec<ShareAssignme
 
 /// For a virtual clock: brings the coordinator up to date with the `leaders` of all partitions, which run in this
 /// process. Returns `None` while shares are moving, and otherwise the times at which they may move next.
-pub async fn sync_and_get_move_times(node: &Node, leaders: &[Replica]) -> Option<Vec<Timestamp>> {
+pub async fn sync_and_get_rebalance_times(node: &Node, leaders: &[Replica]) -> Option<Vec<Timestamp>> {
     let mut partition_reports = Vec::new();
     for partition in leaders {
         // Advancing the clock takes many steps, and most clusters have no limits.
@@ -206,7 +209,7 @@ pub async fn sync_and_get_move_times(node: &Node, leaders: &[Replica]) -> Option
     );
     let wall = node.clock().wall_time();
     let now = uptime(node);
-    Some(wakes.into_iter().map(|at| wall.after(at.since(now))).collect())
+    Some(wakes.into_iter().map(|at| wall.after(at.saturating_since(now))).collect())
 }
 
 fn uptime(node: &Node) -> Uptime {

@@ -100,7 +100,7 @@ impl TopicUsage {
     /// Counts the topics of a key, in the partitions that respond.
     pub async fn count(node: &Node, scope: KeyScope) -> TopicUsage {
         let mut key_topics = ApiKeyTopics::default();
-        key_topics.apply_survey(Instant::now(), survey(node, &scope.into()).await);
+        key_topics.apply_survey(Instant::now(), survey_matching_topics(node, &scope.into()).await);
         let mut count_by_namespace = BTreeMap::<&str, usize>::new();
         for (name, _) in key_topics.states.iter().filter(|(_, state)| **state != TopicState::Exempt) {
             *count_by_namespace.entry(name.split('/').next().unwrap_or_default()).or_default() += 1;
@@ -142,7 +142,7 @@ async fn send_claim(
     // A node query always names a partition, which this one ignores.
     let partition_zero = node.partition(0)?;
     let own_id = node.raft().id();
-    let leader = partition_zero.leader();
+    let leader = partition_zero.leader_node_id();
     if let Some(leader) = leader.filter(|leader| *leader != own_id) {
         let leader_response = tokio::time::timeout(
             CLAIM_TIMEOUT.min(call.time_left() / 2),
@@ -156,7 +156,7 @@ async fn send_claim(
 }
 
 /// Returns the matching topics of each partition, or `None` for one that does not respond.
-async fn survey(node: &Node, patterns: &TopicPatternsQuery) -> Vec<Option<MatchingTopics>> {
+async fn survey_matching_topics(node: &Node, patterns: &TopicPatternsQuery) -> Vec<Option<MatchingTopics>> {
     let mut requests = Vec::new();
     for partition in node.partitions() {
         requests.push(async move {
@@ -344,7 +344,7 @@ impl NodeQuery for TopicClaim {
         let key_topics = by_patterns.entry(self.patterns.clone()).or_default();
         if !key_topics.is_survey_fresh_for(&self.names, arrived_at) {
             let started_at = Instant::now();
-            key_topics.apply_survey(started_at, survey(&node, &self.patterns).await);
+            key_topics.apply_survey(started_at, survey_matching_topics(&node, &self.patterns).await);
         }
         Ok(key_topics.grant(self.names, Instant::now() + node.config().call_timeout))
     }

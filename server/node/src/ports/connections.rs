@@ -30,7 +30,7 @@ pub struct Port {
     connections_max: AtomicUsize,
     /// The memory for request bodies, which `limits.body_budget` sets.
     pub(super) body_budget: Arc<BodyBudget>,
-    anonymous_max: usize,
+    anonymous_connections_max: usize,
     /// One permit, or *slot*, for each connection that may be open.
     slots: Arc<Semaphore>,
     /// The number of slots, free or taken. It is above `connections_max` only while that is being lowered.
@@ -91,7 +91,7 @@ impl Port {
             limits,
             connections_max: AtomicUsize::new(connections_max),
             body_budget,
-            anonymous_max,
+            anonymous_connections_max: anonymous_max,
             slots: Arc::new(Semaphore::new(connections_max)),
             slot_count: AtomicUsize::new(connections_max),
             table: Mutex::default(),
@@ -113,7 +113,7 @@ impl Port {
             requests_ended: AtomicU64::new(0),
         });
         let mut table = self.table.lock();
-        if table.anonymous.len() >= self.anonymous_max {
+        if table.anonymous.len() >= self.anonymous_connections_max {
             self.evict_oldest(&mut table, PortLimit::AnonymousConnections);
         }
         table.append_anonymous(connection.clone());
@@ -125,7 +125,7 @@ impl Port {
         self.connections_max.store(connections_max, Relaxed);
         {
             let mut table = self.table.lock();
-            // At most 7/8 of the connections may be protected, as in `protect_from_eviction`.
+            // At most 7/8 of the connections may be protected, as in `try_protect_from_eviction`.
             while table.protected.len() > connections_max * 7 / 8
                 && let Some((_, connection)) = table.protected.pop_first()
             {
@@ -188,7 +188,7 @@ impl Port {
         }
     }
 
-    fn evict_largest(&self) {
+    fn evict_largest_memory_holder(&self) {
         let mut table = self.table.lock();
         let charges =
             table.anonymous.iter().map(|(position, connection)| (connection.charged_bytes.load(Relaxed), *position));
@@ -230,7 +230,7 @@ impl Connection {
     /// Exempts the connection from eviction, unless too many are protected already: 6/8 of the port's limit for a
     /// caller with an API key, or 7/8 for an essential one. The last eighth is never protected, so a new caller can
     /// always get in.
-    pub(super) fn protect_from_eviction(&self, trust: CallerTrust) {
+    pub(super) fn try_protect_from_eviction(&self, trust: CallerTrust) {
         let eighths = match trust {
             _ if self.is_protected_from_eviction() => return,
             CallerTrust::Anonymous => return,
@@ -267,7 +267,7 @@ impl Connection {
     }
 
     /// Marks the connection as busy for the rest of its life. A WebSocket has no further requests.
-    pub fn mark_upgraded(&self) {
+    pub fn mark_upgraded_to_websocket(&self) {
         self.requests_begun.fetch_add(1, Relaxed);
     }
 
@@ -301,7 +301,7 @@ impl MemoryCharge {
         self.bytes += bytes;
         self.connection.charged_bytes.fetch_add(bytes, Relaxed);
         if port.anonymous_budget_used_bytes.fetch_add(bytes, Relaxed) + bytes > port.limits.anonymous_budget_bytes {
-            port.evict_largest();
+            port.evict_largest_memory_holder();
         }
     }
 }
@@ -355,12 +355,12 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn keys_cannot_take_the_share_of_operators_or_the_way_in() {
+    async fn api_key_callers_leave_room_for_essential_and_new_callers() {
         let port = port(16, 16);
         let slots = admit(&port, 16).await;
         for (trust, expected) in [(CallerTrust::Anonymous, 0), (CallerTrust::ApiKey, 12), (CallerTrust::Essential, 14)]
         {
-            slots.iter().for_each(|slot| slot.connection.protect_from_eviction(trust));
+            slots.iter().for_each(|slot| slot.connection.try_protect_from_eviction(trust));
             assert_eq!(slots.iter().filter(|slot| slot.connection.is_protected_from_eviction()).count(), expected);
         }
         assert!(futures::poll!(std::pin::pin!(port.acquire_connection_slot())).is_pending());
@@ -373,8 +373,8 @@ pub(super) mod tests {
     async fn a_lower_limit_closes_anonymous_connections_first_and_those_of_operators_last() {
         let port = port(32, 32);
         let slots = admit(&port, 24).await;
-        slots[..4].iter().for_each(|slot| slot.connection.protect_from_eviction(CallerTrust::Essential));
-        slots[4..20].iter().for_each(|slot| slot.connection.protect_from_eviction(CallerTrust::ApiKey));
+        slots[..4].iter().for_each(|slot| slot.connection.try_protect_from_eviction(CallerTrust::Essential));
+        slots[4..20].iter().for_each(|slot| slot.connection.try_protect_from_eviction(CallerTrust::ApiKey));
         let evicted: Vec<_> = slots.iter().map(|slot| slot.connection.evicted.clone()).collect();
         for slot in slots {
             tokio::spawn(async move {
@@ -415,7 +415,7 @@ pub(super) mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_an_anonymous_connection_without_requests_is_idle() {
         let slots = admit(&port(16, 16), 3).await;
-        slots[0].connection.protect_from_eviction(CallerTrust::ApiKey);
+        slots[0].connection.try_protect_from_eviction(CallerTrust::ApiKey);
         let _watch = slots[1].connection.begin_request(&http::Request::new(()));
         for (slot, expected) in slots.iter().zip([false, false, true]) {
             let idle =

@@ -1,9 +1,9 @@
 //! Splits the body of a gRPC request into messages, and admits each one before any decoder sees it.
 //!
-//! The option `limits.body_budget` limits the memory of all request bodies, and each request's [`BodyMeter`] charges
-//! it. A message counts in full as soon as its length prefix arrives. Otherwise two half-received messages could fill
-//! the budget, and neither could finish. A complete message is decompressed, and the lengths of its lists (repeated
-//! fields) are checked.
+//! The option `limits.body_budget` limits the memory of all request bodies, and each request's [`BodyMemoryMeter`]
+//! charges it. A message counts in full as soon as its length prefix arrives. Otherwise two half-received messages
+//! could fill the budget, and neither could finish. A complete message is decompressed, and the lengths of its lists
+//! (repeated fields) are checked.
 
 use std::io::{self, Read};
 
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use proto::limits::{self, Exceeded, Method};
 use tonic::Status;
 
-use super::BodyMeter;
+use super::BodyMemoryMeter;
 use crate::error::Error;
 
 /// The method of the stream on which a node forwards calls. It is not a part of the public API.
@@ -91,12 +91,12 @@ impl MessageSplitter {
     }
 
     /// Takes more bytes, after [`next`](Self::next) has returned `None`.
-    pub fn receive(&mut self, data: Bytes) {
+    pub fn feed_bytes(&mut self, data: Bytes) {
         self.unread = data;
     }
 
     /// Returns the next message, uncompressed and with its prefix, or `None` if more bytes are needed.
-    pub fn next(&mut self, meter: &BodyMeter) -> Result<Option<Bytes>, Status> {
+    pub fn next(&mut self, meter: &BodyMemoryMeter) -> Result<Option<Bytes>, Status> {
         let size = match self.announced_size {
             Some(size) => size,
             None => {
@@ -158,7 +158,7 @@ impl MessageSplitter {
     fn check_size(
         &self,
         size: usize,
-        meter: &BodyMeter,
+        meter: &BodyMemoryMeter,
         too_large: impl FnOnce(usize) -> Status,
     ) -> Result<(), Status> {
         // A caller without an API key has a lower limit. Above it, leave the rejection to the meter, whose error names
@@ -179,7 +179,7 @@ impl MessageSplitter {
 
     /// Returns a decompressed message with its prefix. gzip data ends with its original size, so a message that is too
     /// large is rejected before it costs memory or time.
-    fn decompress(&self, compressed: &[u8], meter: &BodyMeter) -> Result<Bytes, Status> {
+    fn decompress(&self, compressed: &[u8], meter: &BodyMemoryMeter) -> Result<Bytes, Status> {
         let Some(trailer) = compressed.last_chunk().filter(|_| compressed.starts_with(&GZIP_MAGIC)) else {
             return Err(Status::internal("expected gzip data in a message with the compression flag"));
         };
@@ -255,12 +255,12 @@ pub(super) mod tests {
         part_bytes: usize,
     ) -> Result<(Vec<Bytes>, usize), Status> {
         let slot = port(16, 16).acquire_connection_slot().await;
-        let meter = BodyMeter::new(slot.connection.clone());
+        let meter = BodyMemoryMeter::new(slot.connection.clone());
         meter.set_trust(trust);
         let mut messages = MessageSplitter::for_path(path, 8 * MIB).expect("gRPC");
         let mut found = Vec::new();
         for part in body.chunks(part_bytes) {
-            messages.receive(Bytes::copy_from_slice(part));
+            messages.feed_bytes(Bytes::copy_from_slice(part));
             while let Some(message) = messages.next(&meter)? {
                 found.push(message);
             }

@@ -59,7 +59,7 @@ impl BodyBudget {
 
     /// Returns the memory of unanswered messages at which a stream stops reading. It shrinks when the budget is half
     /// full, so that streams slow down instead of filling it.
-    fn stream_window(&self) -> usize {
+    fn unanswered_stream_bytes_max(&self) -> usize {
         if self.used_bytes() < self.total_bytes / 2 { self.total_bytes / 24 } else { self.total_bytes / 1_024 }
     }
 
@@ -89,7 +89,7 @@ pub enum BodyRejection {
 
 /// Counts the body of one request until its last clone is dropped. Every request has one in its extensions.
 #[derive(Clone)]
-pub struct BodyMeter(Arc<SharedMeter>);
+pub struct BodyMemoryMeter(Arc<SharedMeter>);
 
 struct SharedMeter {
     connection: Arc<Connection>,
@@ -113,12 +113,12 @@ struct MeterState {
 
 /// A message of a stream that counts against the budget until this is dropped.
 pub struct MessageBudgetCharge {
-    meter: BodyMeter,
+    meter: BodyMemoryMeter,
     bytes: usize,
 }
 
-impl BodyMeter {
-    pub fn new(connection: Arc<Connection>) -> BodyMeter {
+impl BodyMemoryMeter {
+    pub fn new(connection: Arc<Connection>) -> BodyMemoryMeter {
         let state = MeterState {
             trust: CallerTrust::Anonymous,
             body_bytes: 0,
@@ -128,13 +128,13 @@ impl BodyMeter {
             reader_waker: None,
             rejection: None,
         };
-        BodyMeter(Arc::new(SharedMeter { connection, state: Mutex::new(state) }))
+        BodyMemoryMeter(Arc::new(SharedMeter { connection, state: Mutex::new(state) }))
     }
 
     /// Records the result of authentication, for the request and its connection. Until then the caller is anonymous.
     pub fn set_trust(&self, trust: CallerTrust) {
         self.0.state.lock().trust = trust;
-        self.0.connection.protect_from_eviction(trust);
+        self.0.connection.try_protect_from_eviction(trust);
     }
 
     /// Counts more bytes of the body: received, announced or decompressed.
@@ -157,7 +157,7 @@ impl BodyMeter {
     }
 
     /// Keeps the newest message of a stream counted while its handler reads further ones.
-    pub fn retain_message(&self) -> MessageBudgetCharge {
+    pub fn keep_newest_message_counted(&self) -> MessageBudgetCharge {
         let mut state = self.0.state.lock();
         let bytes = std::mem::take(&mut state.budgeted_bytes);
         state.retained_bytes += bytes;
@@ -165,11 +165,11 @@ impl BodyMeter {
     }
 
     /// Moves the newest message of a stream to a meter of its own, and adds the memory of its decoded form. Unlike a
-    /// [retained](Self::retain_message) message, it does not hold up the stream.
-    pub fn move_message_to_own_meter(&self, decoded_bytes: usize) -> Result<BodyMeter, BodyRejection> {
+    /// [retained](Self::keep_newest_message_counted) message, it does not hold up the stream.
+    pub fn move_message_to_own_meter(&self, decoded_bytes: usize) -> Result<BodyMemoryMeter, BodyRejection> {
         self.charge_decoded_bytes(decoded_bytes)?;
         let bytes: usize = std::mem::take(&mut self.0.state.lock().budgeted_bytes);
-        let detached: BodyMeter = BodyMeter::new(self.0.connection.clone());
+        let detached: BodyMemoryMeter = BodyMemoryMeter::new(self.0.connection.clone());
         detached.0.state.lock().budgeted_bytes = bytes;
         Ok(detached)
     }
@@ -198,7 +198,7 @@ impl BodyMeter {
             budget.used_bytes.fetch_sub(std::mem::take(&mut state.budgeted_bytes), Relaxed);
             state.body_bytes = 0;
         }
-        if state.retained_bytes < budget.stream_window() {
+        if state.retained_bytes < budget.unanswered_stream_bytes_max() {
             return Poll::Ready(());
         }
         state.reader_waker = Some(cx.waker().clone());
@@ -302,7 +302,7 @@ mod tests {
             (CallerTrust::Essential, 64, true),
             (CallerTrust::Essential, 1, false),
         ] {
-            let meter = BodyMeter::new(slot.connection.clone());
+            let meter = BodyMemoryMeter::new(slot.connection.clone());
             meter.set_trust(trust);
             assert_eq!(meter.charge_body_bytes(kib << 10).is_ok(), is_taken, "{trust:?} {kib}");
             meters.push(meter);

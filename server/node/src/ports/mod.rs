@@ -27,7 +27,7 @@ use std::sync::Arc;
 pub use connections::ConnectionSlot;
 pub(crate) use connections::Port;
 pub use messages::{FORWARD_PATH, GRPC_PREFIX_BYTES, check_repeated_field_limits, list_limit_error};
-pub use meter::{BodyMeter, MessageBudgetCharge};
+pub use meter::{BodyMemoryMeter, MessageBudgetCharge};
 pub(crate) use peers::PeerTransport;
 pub use request::MeteredBody;
 pub use stream::GuardedStream;
@@ -92,7 +92,7 @@ pub struct Ports {
     pub admin: Arc<Port>,
     body_budget: Arc<BodyBudget>,
     /// The process's limit of open files.
-    open_files: usize,
+    open_files_limit: usize,
     /// The limit of the client port while the stores need no more than their quarter of the files.
     client_connections_wanted: usize,
 }
@@ -119,7 +119,7 @@ impl Ports {
             peers: port(quotas.peers, PEER_HANDSHAKES_MAX),
             admin: port(quotas.admin, quotas.admin),
             body_budget,
-            open_files,
+            open_files_limit: open_files,
             client_connections_wanted: client,
         })
     }
@@ -130,7 +130,7 @@ impl Ports {
         self.client
             .set_connection_limit(
                 self.client_connections_wanted
-                    .min(ConnectionQuotas::from_open_files(self.open_files, store_files).client),
+                    .min(ConnectionQuotas::from_open_files(self.open_files_limit, store_files).client),
             )
             .await;
     }

@@ -1,4 +1,4 @@
-//! A request body with a deadline, whose bytes are counted by a [`BodyMeter`].
+//! A request body with a deadline, whose bytes are counted by a [`BodyMemoryMeter`].
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -10,7 +10,7 @@ use tokio::time::Sleep;
 use tonic::Status;
 use tower::BoxError;
 
-use super::BodyMeter;
+use super::BodyMemoryMeter;
 use super::messages::MessageSplitter;
 use super::meter::BodyRejection;
 
@@ -23,9 +23,9 @@ const BYTES_PER_EXTRA_SECOND: usize = 64 << 10;
 /// within their limits.
 pub struct MeteredBody<B> {
     body: B,
-    meter: BodyMeter,
+    meter: BodyMemoryMeter,
     /// `None`: the request is not for a gRPC method.
-    messages: Option<MessageSplitter>,
+    grpc_splitter: Option<MessageSplitter>,
     /// Set when the handler first has to wait.
     deadline: Option<Pin<Box<Sleep>>>,
     /// Received bytes that have not yet extended the deadline.
@@ -33,23 +33,23 @@ pub struct MeteredBody<B> {
 }
 
 impl<B> MeteredBody<B> {
-    pub fn new(body: B, path: &str, meter: BodyMeter, message_bytes_max: usize) -> MeteredBody<B> {
+    pub fn new(body: B, path: &str, meter: BodyMemoryMeter, message_bytes_max: usize) -> MeteredBody<B> {
         MeteredBody {
             body,
             meter,
-            messages: MessageSplitter::for_path(path, message_bytes_max),
+            grpc_splitter: MessageSplitter::for_path(path, message_bytes_max),
             deadline: None,
             bytes_since_extension: 0,
         }
     }
 
     fn is_between_messages_of_stream(&self) -> bool {
-        self.messages.as_ref().is_some_and(|messages| messages.is_stream() && !messages.has_partial_message())
+        self.grpc_splitter.as_ref().is_some_and(|messages| messages.is_stream() && !messages.has_partial_message())
     }
 
     /// Returns the next gRPC message among the received bytes.
     fn next_message(&mut self) -> Result<Option<Bytes>, Status> {
-        let Some(messages) = &mut self.messages else { return Ok(None) };
+        let Some(messages) = &mut self.grpc_splitter else { return Ok(None) };
         let message = messages.next(&self.meter)?;
         if message.is_some() && messages.is_stream() {
             self.deadline = None;
@@ -81,8 +81,8 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for MeteredBody<
         let this = self.get_mut();
         let failed = |status: Status| Poll::Ready(Some(Err(status.into())));
         // A handler asks for the next message only when it has dealt with the previous one, or has kept it counted with
-        // `BodyMeter::retain_message`. So the meter can release that message now. It holds up the stream while the
-        // retained messages take too much memory.
+        // `BodyMemoryMeter::keep_newest_message_counted`. So the meter can release that message now. It holds up the
+        // stream while the retained messages take too much memory.
         if this.is_between_messages_of_stream() {
             ready!(this.meter.poll_ready_for_next_message(cx));
         }
@@ -96,28 +96,28 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for MeteredBody<
             };
             let data = match frame.transpose().map_err(Into::<BoxError>::into)?.map(Frame::into_data) {
                 Some(Ok(data)) => data,
-                _ if this.messages.as_ref().is_some_and(MessageSplitter::has_partial_message) => {
+                _ if this.grpc_splitter.as_ref().is_some_and(MessageSplitter::has_partial_message) => {
                     return failed(Status::internal("expected a complete message before the end of the request"));
                 }
                 Some(Err(trailers)) => return Poll::Ready(Some(Ok(trailers))),
                 None => return Poll::Ready(None),
             };
             this.bytes_since_extension += data.len();
-            let Some(messages) = &mut this.messages else {
+            let Some(messages) = &mut this.grpc_splitter else {
                 this.meter.charge_body_bytes(data.len()).map_err(Status::from)?;
                 return Poll::Ready(Some(Ok(Frame::data(data))));
             };
-            messages.receive(data);
+            messages.feed_bytes(data);
         }
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream() && self.messages.as_ref().is_none_or(MessageSplitter::is_empty)
+        self.body.is_end_stream() && self.grpc_splitter.as_ref().is_none_or(MessageSplitter::is_empty)
     }
 
     fn size_hint(&self) -> SizeHint {
         // Decompression changes the size.
-        if self.messages.is_some() { SizeHint::default() } else { self.body.size_hint() }
+        if self.grpc_splitter.is_some() { SizeHint::default() } else { self.body.size_hint() }
     }
 }
 
@@ -149,7 +149,7 @@ mod tests {
         async fn new(path: &str, trust: CallerTrust) -> Upload {
             let slot = port(16, 16).acquire_connection_slot().await;
             let (sender, receiver) = mpsc::unbounded();
-            let meter = BodyMeter::new(slot.connection.clone());
+            let meter = BodyMemoryMeter::new(slot.connection.clone());
             meter.set_trust(trust);
             Upload { sender, body: MeteredBody::new(StreamBody::new(receiver), path, meter, 4 << 20), slot }
         }
@@ -197,7 +197,7 @@ mod tests {
         upload.send(&framed(0, &padding(30_000)).repeat(3));
         let mut retained = Vec::new();
         while upload.next().await.is_some() {
-            retained.push(upload.body.meter.retain_message());
+            retained.push(upload.body.meter.keep_newest_message_counted());
         }
         assert_eq!((retained.len(), upload.wait(HOUR).await, upload.budgeted_bytes() / 30_000), (2, None, 2));
         let (third, ()) = tokio::join!(biased; upload.body.frame(), async { retained.clear() });

@@ -21,7 +21,7 @@ const BLOCKED_WRITE_BYTES: usize = 768 << 10;
 pub struct GuardedStream {
     stream: Box<dyn raft::Connection>,
     slot: ConnectionSlot,
-    first_bytes: Option<FirstBytes>,
+    first_bytes: Option<AwaitedFirstBytes>,
     evicted: Pin<Box<WaitForCancellationFutureOwned>>,
     /// The memory of the write buffers, charged while an anonymous caller does not read. The node then reads no further
     /// requests from it.
@@ -30,7 +30,7 @@ pub struct GuardedStream {
 }
 
 /// The first bytes, which must arrive in time.
-struct FirstBytes {
+struct AwaitedFirstBytes {
     missing_bytes: usize,
     deadline: Pin<Box<Sleep>>,
     earned_trust: CallerTrust,
@@ -52,7 +52,7 @@ impl GuardedStream {
     ) -> GuardedStream {
         GuardedStream {
             stream,
-            first_bytes: Some(FirstBytes {
+            first_bytes: Some(AwaitedFirstBytes {
                 missing_bytes: bytes,
                 deadline: Box::pin(tokio::time::sleep_until(deadline)),
                 earned_trust,
@@ -68,7 +68,7 @@ impl GuardedStream {
         let Some(first_bytes) = &mut self.first_bytes else { return };
         first_bytes.missing_bytes = first_bytes.missing_bytes.saturating_sub(bytes);
         if first_bytes.missing_bytes == 0 {
-            self.slot.connection.protect_from_eviction(first_bytes.earned_trust);
+            self.slot.connection.try_protect_from_eviction(first_bytes.earned_trust);
             self.first_bytes = None;
         }
     }

@@ -2,7 +2,7 @@
 
 use scheduler::record::Topic;
 
-pub const NAMESPACE: &str = crate::validate::RESERVED_NAMESPACE;
+pub const NAMESPACE: &str = crate::validate::SERVER_INTERNAL_NAMESPACE;
 
 pub const TOPIC: &str = "bosingak.canary";
 

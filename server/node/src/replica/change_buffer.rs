@@ -23,9 +23,9 @@ pub struct BufferedChange {
 #[derive(Clone, Debug)]
 pub enum ChangeKind {
     /// A command changed the state of a trigger.
-    Trigger { namespace: Arc<str>, id: String },
+    TriggerChanged { namespace: Arc<str>, id: String },
     /// Overdue triggers fired because their topic was resumed or its rate limit let them pass.
-    Released {
+    OverdueTriggersFired {
         lane: LaneId,
         /// The triggers are after this position.
         after: Position,
@@ -84,7 +84,7 @@ impl ChangeBuffer {
     }
 
     /// Returns the changes after `index`, or `None` if some of them were dropped.
-    pub fn after(&self, index: u64) -> Option<impl Iterator<Item = &BufferedChange>> {
+    pub fn changes_after(&self, index: u64) -> Option<impl Iterator<Item = &BufferedChange>> {
         (index >= self.dropped_up_to)
             .then(|| self.changes.range(self.changes.partition_point(|change| change.index <= index)..))
     }
@@ -101,10 +101,10 @@ mod tests {
         for index in 1..=KEPT_CHANGES_MAX as u64 + 2 {
             changes.push(BufferedChange {
                 index,
-                kind: ChangeKind::Released { lane: LaneId::default(), after: Position::MIN },
+                kind: ChangeKind::OverdueTriggersFired { lane: LaneId::default(), after: Position::MIN },
             });
             changes.drop_oldest_unneeded();
-            assert_eq!(changes.after(0).is_some(), index <= KEPT_CHANGES_MAX as u64);
+            assert_eq!(changes.changes_after(0).is_some(), index <= KEPT_CHANGES_MAX as u64);
         }
         assert_eq!(changes.changes.len(), KEPT_CHANGES_MIN);
     }

@@ -44,7 +44,7 @@ impl DiskSpaceMonitor {
     }
 
     /// Fails with [`Error::DiskLow`] if the free space is below the minimum.
-    pub fn check_free_space(&self) -> Result<(), Error> {
+    pub fn require_free_space(&self) -> Result<(), Error> {
         let free_bytes = self.free_bytes();
         if free_bytes < self.min_bytes { Err(Error::DiskLow { free_bytes, min_bytes: self.min_bytes }) } else { Ok(()) }
     }
@@ -72,17 +72,17 @@ mod tests {
     #[test]
     fn below_the_mark_writes_are_refused_until_there_is_room() {
         let guard = DiskSpaceMonitor::new(1_000);
-        assert!(guard.check_free_space().is_ok());
+        assert!(guard.require_free_space().is_ok());
         guard.set_free_bytes(999);
-        assert!(matches!(guard.check_free_space(), Err(Error::DiskLow { free_bytes: 999, min_bytes: 1_000 })));
+        assert!(matches!(guard.require_free_space(), Err(Error::DiskLow { free_bytes: 999, min_bytes: 1_000 })));
         guard.set_free_bytes(1_000);
-        assert!(guard.check_free_space().is_ok());
+        assert!(guard.require_free_space().is_ok());
     }
 
     #[test]
     fn a_directory_that_exists_has_some_room() {
         let guard = DiskSpaceMonitor::new(1);
         guard.measure(Path::new("/"));
-        assert!(guard.free_bytes() < u64::MAX && guard.check_free_space().is_ok());
+        assert!(guard.free_bytes() < u64::MAX && guard.require_free_space().is_ok());
     }
 }

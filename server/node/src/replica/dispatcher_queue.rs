@@ -68,7 +68,7 @@ mod tests {
     /// Returns an entry with the time 1,000 that inserts a row.
     fn inserting(class: Class, due_ms: u64) -> AppliedEntry {
         let position = Position { due: Timestamp::from_millis(due_ms), ..Position::default() };
-        let effects = vec![Effect::Inserted { lane: LaneId::new(TopicId(0), class), position }];
+        let effects = vec![Effect::RowInserted { lane: LaneId::new(TopicId(0), class), position }];
         AppliedEntry { index: 1, watermark: Timestamp::from_millis(1_000), newly_due_lanes: Vec::new(), effects }
     }
 

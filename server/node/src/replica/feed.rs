@@ -88,7 +88,7 @@ impl PublishedState {
 
     /// Subscribes to the replica's progress. Subscribers are also notified, with an unchanged value, when the result of
     /// [`PublishedState::next_entry_needed`] may have changed.
-    pub fn watch_progress(&self) -> watch::Receiver<ApplyProgress> {
+    pub fn watch_apply_progress(&self) -> watch::Receiver<ApplyProgress> {
         self.progress.subscribe()
     }
 
@@ -138,12 +138,12 @@ impl PublishedState {
         let mut state = self.lock();
         state.is_applying = false;
         let mut released_lanes = Vec::new();
-        // A `Topic` includes the marks of its lanes. `LaneChanged` reports a change of those, or of its settings or
-        // share.
-        let changes_topics = topics.len() != state.topics.len()
+        // A `Topic` includes the marks of its lanes. `LaneOrTopicChanged` reports a change of those, or of its settings
+        // or share.
+        let changes_topics = topics.len_including_deleted() != state.topics.len()
             || applied
                 .iter()
-                .any(|entry| entry.effects.iter().any(|effect| matches!(effect, Effect::LaneChanged { .. })));
+                .any(|entry| entry.effects.iter().any(|effect| matches!(effect, Effect::LaneOrTopicChanged { .. })));
         if changes_topics {
             let topics: Vec<Topic> = topics.iter().cloned().collect();
             released_lanes = newly_released_lanes(&state.topics, &topics, previous_watermark);
@@ -154,7 +154,9 @@ impl PublishedState {
         self.notify_watchers(applied);
         let entries: Vec<AppliedEntry> = applied.drain(..).map(|entry| state.record_entry(entry)).collect();
         for (lane, after) in released_lanes {
-            state.changes.push(BufferedChange { index: progress.index, kind: ChangeKind::Released { lane, after } });
+            state
+                .changes
+                .push(BufferedChange { index: progress.index, kind: ChangeKind::OverdueTriggersFired { lane, after } });
         }
         state.changes.drop_oldest_unneeded();
         self.begin_splits(&mut state, store);
@@ -210,12 +212,12 @@ impl PublishedState {
         Ok(())
     }
 
-    /// Counts a state machine that publishes here, until [`detach_machine`](Self::detach_machine).
-    pub(super) fn attach_machine(&self) {
+    /// Counts a state machine that publishes here, until [`decrement_machine_count`](Self::decrement_machine_count).
+    pub(super) fn increment_machine_count(&self) {
         self.machine_count.send_modify(|count| *count += 1);
     }
 
-    pub(super) fn detach_machine(&self) {
+    pub(super) fn decrement_machine_count(&self) {
         self.machine_count.send_modify(|count| *count -= 1);
     }
 
@@ -264,10 +266,10 @@ impl PublishedState {
     pub fn future_trigger_count(&self) -> u64 {
         let state = self.lock();
         let canary_topic = state.canary_topic();
-        let lanes = state.due_tracker.wheel().pending_by_lane();
+        let lanes = state.due_tracker.wheel().not_yet_due_by_lane();
         let canaries: u64 =
             lanes.iter().filter(|(lane, _)| Some(lane.topic()) == canary_topic).map(|(_, count)| count).sum();
-        state.due_tracker.wheel().pending().saturating_sub(canaries)
+        state.due_tracker.wheel().not_yet_due_count().saturating_sub(canaries)
     }
 
     /// Returns the number of triggers due in each of the 24 hours from `now`, without canaries. It is cheap, because it
@@ -299,14 +301,14 @@ impl PublishedState {
     }
 
     /// Returns whether all changes after `index` are still buffered.
-    pub fn has_changes_after(&self, index: u64) -> bool {
-        self.lock().changes.after(index).is_some()
+    pub fn buffers_all_changes_after(&self, index: u64) -> bool {
+        self.lock().changes.changes_after(index).is_some()
     }
 
     /// Returns the wanted changes after `index` in order, or `None` if some changes were dropped.
     pub fn changes_after(&self, index: u64, is_wanted: impl Fn(&ChangeKind) -> bool) -> Option<Vec<BufferedChange>> {
         let state = self.lock();
-        Some(state.changes.after(index)?.filter(|change| is_wanted(&change.kind)).cloned().collect())
+        Some(state.changes.changes_after(index)?.filter(|change| is_wanted(&change.kind)).cloned().collect())
     }
 
     /// Keeps the changes after `index` for a watch.
@@ -361,7 +363,7 @@ impl LockedState {
         self.due_tracker.handle_entry(applied, |namespace, id| {
             // Ids with a space belong to business records, which have their own watchers.
             if !id.contains(' ') {
-                self.changes.push(BufferedChange { index, kind: ChangeKind::Trigger { namespace, id } });
+                self.changes.push(BufferedChange { index, kind: ChangeKind::TriggerChanged { namespace, id } });
             }
         })
     }

@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use domain::Domains;
+use domain::AllBusinesses;
 use parking_lot::RwLock;
 use raft::{Batch, CommittedEntry, CompactionFilter, Halt};
 use scheduler::machine::{ApplyOutput, Machine};
@@ -34,7 +34,7 @@ pub struct EntryReplies {
 
 /// One partition's state machine.
 pub struct PartitionMachine {
-    machine: Machine<Domains>,
+    machine: Machine<AllBusinesses>,
     published_state: Arc<PublishedState>,
     /// For each lane, the position before which all triggers are past their retention, as of the last flush. The
     /// compaction filter uses it to drop rows.
@@ -46,9 +46,9 @@ pub struct PartitionMachine {
 impl PartitionMachine {
     /// Creates a state machine that publishes its applied entries to `published_state`.
     pub fn new(published_state: Arc<PublishedState>) -> PartitionMachine {
-        published_state.attach_machine();
+        published_state.increment_machine_count();
         PartitionMachine {
-            machine: Machine::new(Domains),
+            machine: Machine::new(AllBusinesses),
             published_state,
             retention_marks: Arc::new(RwLock::new(RetentionMarks::default())),
             unpublished: Vec::new(),
@@ -58,7 +58,7 @@ impl PartitionMachine {
 
 impl Drop for PartitionMachine {
     fn drop(&mut self) {
-        self.published_state.detach_machine();
+        self.published_state.decrement_machine_count();
     }
 }
 
@@ -153,7 +153,7 @@ impl<R: raft::ReadRows> Read for StoreReadAdapter<'_, R> {
         self.0.get(key).map_err(store_error)
     }
 
-    fn get_many(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, StoreError> {
+    fn get_batch_if_cheaper(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, StoreError> {
         let keys: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
         self.0.multi_get(&keys).map(Some).map_err(store_error)
     }

@@ -20,7 +20,7 @@ pub struct NamespaceView {
     /// Most namespaces have no settings.
     settings: Mutex<BTreeMap<String, Arc<NamespaceSettings>>>,
     /// The latest pause or resume of each namespace that has one with a stamp.
-    latest_pauses: Mutex<BTreeMap<String, SetPause>>,
+    latest_pauses_and_resumes: Mutex<BTreeMap<String, SetPause>>,
     counts: Mutex<TriggerCounts>,
 }
 
@@ -47,8 +47,8 @@ impl NamespaceView {
     }
 
     /// Returns the latest pause or resume of each namespace, if it has a stamp.
-    pub fn latest_pauses(&self) -> Vec<SetPause> {
-        self.latest_pauses.lock().values().cloned().collect()
+    pub fn latest_pauses_and_resumes(&self) -> Vec<SetPause> {
+        self.latest_pauses_and_resumes.lock().values().cloned().collect()
     }
 
     /// Returns the number of a namespace's triggers that have not ended, without dead letters. Returns `None` if this
@@ -69,7 +69,7 @@ impl NamespaceView {
 
     pub(super) fn clear(&self) {
         self.settings.lock().clear();
-        self.latest_pauses.lock().clear();
+        self.latest_pauses_and_resumes.lock().clear();
         *self.counts.lock() = TriggerCounts::default();
     }
 
@@ -83,7 +83,8 @@ impl NamespaceView {
         }
         let stored = read::namespaces(rows)?;
         let stamped = stored.iter().filter(|row| row.pause_stamp > 0);
-        *self.latest_pauses.lock() = stamped.map(|row| (row.namespace.clone(), row.to_pause_command())).collect();
+        *self.latest_pauses_and_resumes.lock() =
+            stamped.map(|row| (row.namespace.clone(), row.to_pause_command())).collect();
         let stored = stored.into_iter();
         *self.settings.lock() = stored.filter_map(|row| Some((row.namespace, Arc::new(row.settings?)))).collect();
         *self.counts.lock() =
@@ -99,9 +100,11 @@ impl NamespaceView {
         counts.by_namespace.clear();
         for effect in applied.iter().flat_map(|entry| &entry.effects) {
             match effect {
-                Effect::Inserted { lane, .. } => counts.add(*lane, 1),
-                // A row leaves its lane before it fires (`Removed`) or afterwards (`Ended`).
-                Effect::Removed { lane, .. } | Effect::Ended { lane, .. } => counts.add(*lane, -1),
+                Effect::RowInserted { lane, .. } => counts.add(*lane, 1),
+                // A row leaves its lane before it fires (`UnfiredRowRemoved`) or afterwards (`FiredRowEndedOrMoved`).
+                Effect::UnfiredRowRemoved { lane, .. } | Effect::FiredRowEndedOrMoved { lane, .. } => {
+                    counts.add(*lane, -1)
+                }
                 Effect::NamespaceChanged(row) => self.update_from_row(row),
                 _ => {}
             }
@@ -110,7 +113,7 @@ impl NamespaceView {
 
     fn update_from_row(&self, row: &Namespace) {
         if row.pause_stamp > 0 {
-            self.latest_pauses.lock().insert(row.namespace.clone(), row.to_pause_command());
+            self.latest_pauses_and_resumes.lock().insert(row.namespace.clone(), row.to_pause_command());
         }
         let mut by_namespace = self.settings.lock();
         match &row.settings {

@@ -31,7 +31,7 @@ impl Recounter {
             for RecountRequest { published_state, split_task, snapshot, store } in receiver {
 let started = std::time::Instant::now();
 let split = split_task.slot;
-                match split_task.count_due_triggers(&StoreReadAdapter(&snapshot)) {
+                match split_task.count_triggers_in_slot(&StoreReadAdapter(&snapshot)) {
                     Ok(counts) => {
                         crate::metrics::record_recount(started.elapsed());
                         drop(snapshot);

@@ -9,7 +9,7 @@ use crate::config::{Config, Error};
 /// Checks that the key and certificate files are usable, without changing anything.
 pub fn check_key_and_certificate_files(config: &Config) -> Result<(), Error> {
     let unusable = |error: anyhow::Error| Error::Unusable(format!("{error:#}"));
-    Tls::open(config)?;
+    Tls::load_certificates(config)?;
     ApiKeys::open(config.api_keys_file.as_deref()).map_err(unusable)?;
     Keyring::from_directory(config.payload_key_directory.as_deref()).map_err(unusable)?;
     if let Some(path) = &config.gift_key_file {
@@ -29,7 +29,7 @@ pub(crate) fn may_create_gift_key(config: &Config) -> bool {
 
 /// Rejects the bootstrap of a cluster that would be open to the network by accident. The error names the missing
 /// options. Nodes of existing clusters pass, so that an upgrade does not stop them.
-pub fn reject_accidentally_open_bootstrap(config: &Config) -> Result<(), Error> {
+pub fn reject_accidentally_insecure_bootstrap(config: &Config) -> Result<(), Error> {
     let mut missing = String::new();
     if exposes_client_or_peer_port(config) && !config.tls_mode_is_set {
         missing += "\n  tls.mode = \"on\" with certificates, or \"off\" in a network that you trust";

@@ -33,7 +33,7 @@ pub struct Vault(Arc<DerivedKeys>);
 struct DerivedKeys {
     cipher: XChaCha20Poly1305,
     lookup_mac: Hmac<Sha256>,
-    token_mac: Hmac<Sha256>,
+    signature_mac: Hmac<Sha256>,
     derivation_mac: Hmac<Sha256>,
 }
 
@@ -70,7 +70,7 @@ impl Vault {
         Vault(Arc::new(DerivedKeys {
             cipher: XChaCha20Poly1305::new(&Key::from(derived("seal"))),
             lookup_mac: new_hmac(&derived("find")),
-            token_mac: new_hmac(&derived("nonce")),
+            signature_mac: new_hmac(&derived("nonce")),
             derivation_mac: new_hmac(&derived("draw")),
         }))
     }
@@ -124,7 +124,7 @@ impl Vault {
 
     /// Returns a signature of these names that only this cluster can generate.
     pub fn signature_of(&self, names: &[&str]) -> String {
-        hex::encode(&mac(&self.0.token_mac, &[&join_names(names)])[..HASH_BYTES])
+        hex::encode(&mac(&self.0.signature_mac, &[&join_names(names)])[..HASH_BYTES])
     }
 
     /// Returns whether `given` is the [`signature_of`](Self::signature_of) of these names. The comparison takes

@@ -122,18 +122,18 @@ impl Clock {
     }
 
     /// Returns the real time since a virtual clock was last advanced, or `None` for a real clock.
-    pub fn time_since_advance(&self) -> Option<Duration> {
+    pub fn real_time_since_virtual_advance(&self) -> Option<Duration> {
         let ClockSource::Virtual(clock) = &self.0 else { return None };
         Some(clock.advanced_at.lock().elapsed())
     }
 
     /// Advances a virtual clock to `to`, and wakes sleepers. A time in the past changes nothing. Returns false for a
     /// real clock.
-    pub fn advance_if_virtual(&self, to: Timestamp) -> bool {
+    pub fn advance_to_if_virtual(&self, to: Timestamp) -> bool {
         let ClockSource::Virtual(clock) = &self.0 else { return false };
         {
             let mut now = clock.now.lock();
-            let amount = to.since(now.wall);
+            let amount = to.saturating_since(now.wall);
             *now = ClockReading {
                 wall: now.wall.after(amount),
                 monotonic: now.monotonic + Duration::from_millis(amount.as_millis()),
@@ -152,7 +152,7 @@ impl Clock {
             ClockSource::Real(clock) => {
                 let mut advanced = clock.advanced.subscribe();
                 loop {
-                    let time_left = at.since(clock.wall_time());
+                    let time_left = at.saturating_since(clock.wall_time());
                     if time_left == Delay::ZERO {
                         return;
                     }
@@ -222,14 +222,14 @@ mod tests {
     #[tokio::test]
     async fn a_virtual_clock_moves_both_sides_and_only_forward() {
         let clock = Clock::virtual_starting_at(Timestamp::from_millis(1_000));
-        assert!(clock.advance_if_virtual(Timestamp::from_millis(5_000)));
+        assert!(clock.advance_to_if_virtual(Timestamp::from_millis(5_000)));
         assert_eq!(
             clock.read_wall_and_monotonic(),
             ClockReading { wall: Timestamp::from_millis(5_000), monotonic: Duration::from_secs(4) }
         );
-        clock.advance_if_virtual(Timestamp::from_millis(2_000));
+        clock.advance_to_if_virtual(Timestamp::from_millis(2_000));
         assert_eq!(clock.wall_time().as_millis(), 5_000);
-        assert!(!Clock::real().advance_if_virtual(Timestamp::MAX));
+        assert!(!Clock::real().advance_to_if_virtual(Timestamp::MAX));
     }
 
     #[tokio::test]
@@ -237,7 +237,7 @@ mod tests {
         let hour = Delay::from_secs(3_600);
         let clock = Clock::lagging_by(hour);
         let before = clock.read_wall_and_monotonic();
-        assert!(Clock::real().wall_time().since(before.wall) >= hour && !clock.is_virtual());
+        assert!(Clock::real().wall_time().saturating_since(before.wall) >= hour && !clock.is_virtual());
         let sleeper = tokio::spawn({
             let clock = clock.clone();
             let at = before.wall.after(hour);
@@ -263,8 +263,8 @@ mod tests {
                 clock.wall_time()
             }
         });
-        clock.advance_if_virtual(Timestamp::from_millis(500));
-        clock.advance_if_virtual(Timestamp::from_millis(800));
+        clock.advance_to_if_virtual(Timestamp::from_millis(500));
+        clock.advance_to_if_virtual(Timestamp::from_millis(800));
         assert_eq!(sleeper.await.expect("no panic").as_millis(), 800);
     }
 }

@@ -120,7 +120,7 @@ pub enum Error {
 
 impl Error {
     /// Returns the invalid field of `LocalTime`.
-    pub fn field(&self) -> &'static str {
+    pub fn invalid_field_name(&self) -> &'static str {
         match self {
             Error::InvalidDateTime { .. }
             | Error::Lunar(_)
@@ -337,7 +337,7 @@ mod tests {
             assert!(error.contains(&format!("did you mean {near}?")), "{error}");
         }
         let error = resolve("2027-02-14T00:00", "Mars/Olympus_Mons", Policy::Compatible).expect_err("refused");
-        assert_eq!(error.field(), "time_zone");
+        assert_eq!(error.invalid_field_name(), "time_zone");
         assert!(!error.to_string().contains("did you mean"), "{error}");
     }
 
@@ -383,7 +383,7 @@ mod tests {
             "2027-02-14T00:00[Asia/Seoul]",
         ] {
             let error = resolve(text, "Asia/Seoul", Policy::Compatible).expect_err(text);
-            assert_eq!(error.field(), "date_time", "{text}");
+            assert_eq!(error.invalid_field_name(), "date_time", "{text}");
         }
         assert!(resolve("2027-02-14T00:00:30.5", "Asia/Seoul", Policy::Compatible).is_ok());
         assert_eq!(TimeZones::bundled().resolve("2027-02-14T00:00", "UTC", 9), Err(Error::UnknownPolicy { given: 9 }));

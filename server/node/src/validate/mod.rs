@@ -38,7 +38,7 @@ pub const INTERNAL_NAME_PREFIX: &str = "bosingak.";
 /// The prefixes of the ids that the server generates for callers' work: occurrences of series, and debounced calls.
 const GENERATED_ID_PREFIXES: [&str; 2] = [domain::series::WORK_ID_PREFIX, "bosingak.debounce."];
 /// The namespace of the server's own triggers.
-pub const RESERVED_NAMESPACE: &str = "bosingak";
+pub const SERVER_INTERNAL_NAMESPACE: &str = "bosingak";
 
 /// The namespace of a request that names none.
 pub const DEFAULT_NAMESPACE: &str = "default";
@@ -133,8 +133,8 @@ impl Violations {
 
     /// Rejects the server's own namespace. Triggers in it would be missing from the counts that users see.
     pub fn reject_reserved_namespace(&mut self, field: &str, namespace: &str) {
-        self.require(namespace != RESERVED_NAMESPACE, field, || {
-            format!("expected a namespace other than {RESERVED_NAMESPACE}, which is reserved")
+        self.require(namespace != SERVER_INTERNAL_NAMESPACE, field, || {
+            format!("expected a namespace other than {SERVER_INTERNAL_NAMESPACE}, which is reserved")
         });
     }
 
@@ -163,7 +163,12 @@ impl Violations {
 
     /// Checks the length of a single-line text, such as a name, and returns the normalized form that is stored. Returns
     /// an empty string if it is invalid.
-    pub fn check_and_normalize_name(&mut self, field: &str, given: &str, chars: RangeInclusive<usize>) -> String {
+    pub fn check_and_normalize_single_line(
+        &mut self,
+        field: &str,
+        given: &str,
+        chars: RangeInclusive<usize>,
+    ) -> String {
         self.check_and_normalize(field, given, chars, input::text::normalize_single_line)
     }
 

@@ -37,8 +37,9 @@ pub fn local_time_from_proto(
     zones: &TimeZones,
 ) -> Option<(u64, LocalTime)> {
     let resolved = zones.resolve(&given.date_time, &given.time_zone, given.policy);
-    let resolved =
-        resolved.map_err(|error| violations.push(&format!("{field}.{}", error.field()), error.to_string())).ok()?;
+    let resolved = resolved
+        .map_err(|error| violations.push(&format!("{field}.{}", error.invalid_field_name()), error.to_string()))
+        .ok()?;
     let local = LocalTime {
         date_time: resolved.date_time,
         zone: resolved.zone,

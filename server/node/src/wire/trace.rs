@@ -14,8 +14,8 @@ pub const TRACEPARENT_HEADER: &str = "traceparent";
 /// A trace id, and the span that made a call. It is always formatted as version 00.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TraceParent {
-    trace: [u8; 16],
-    span: [u8; 8],
+    trace_id: [u8; 16],
+    span_id: [u8; 8],
     flags: u8,
 }
 
@@ -28,7 +28,11 @@ impl TraceParent {
         let span = <[u8; 8]>::from_hex(parts.next()?).ok()?;
         let [flags] = <[u8; 1]>::from_hex(parts.next()?).ok()?;
         let is_well_formed = version != 0xff && (version != 0 || parts.next().is_none());
-        (is_well_formed && trace != [0; 16] && span != [0; 8]).then_some(TraceParent { trace, span, flags })
+        (is_well_formed && trace != [0; 16] && span != [0; 8]).then_some(TraceParent {
+            trace_id: trace,
+            span_id: span,
+            flags,
+        })
     }
 
     /// Returns the trace context of a call. A malformed header is ignored, because libraries and proxies add it without
@@ -40,15 +44,15 @@ impl TraceParent {
 
 impl fmt::Display for TraceParent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let trace = u128::from_be_bytes(self.trace);
-        let span = u64::from_be_bytes(self.span);
+        let trace = u128::from_be_bytes(self.trace_id);
+        let span = u64::from_be_bytes(self.span_id);
         write!(f, "00-{trace:032x}-{span:016x}-{:02x}", self.flags)
     }
 }
 
 impl Violations {
     /// Checks the field `traceparent` of a request, and returns the form that is stored. Empty means none.
-    pub fn check_traceparent(&mut self, text: &str) -> String {
+    pub fn parse_traceparent(&mut self, text: &str) -> String {
         if text.is_empty() {
             return String::new();
         }
@@ -60,9 +64,9 @@ impl Violations {
     }
 }
 
-/// Does the same as [`Violations::check_traceparent`], for a request whose other fields are checked elsewhere.
-pub fn check_traceparent(text: &str) -> Result<String, Error> {
-    Violations::run_checks(|violations| violations.check_traceparent(text))
+/// Does the same as [`Violations::parse_traceparent`], for a request whose other fields are checked elsewhere.
+pub fn parse_traceparent(text: &str) -> Result<String, Error> {
+    Violations::run_checks(|violations| violations.parse_traceparent(text))
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ pub fn receipt_to_proto(partition: u32, receipt: &Receipt) -> v1::Receipt {
         decided: Some(timestamp_to_proto(receipt.decided_at)),
         executor: receipt.executor.clone(),
         attempt: receipt.attempt,
-        token: receipt.token.map(fencing_token_to_proto),
+        token: receipt.fencing_token.map(fencing_token_to_proto),
         // An abort records attempt 0 only if the work was certainly never delivered.
         execution: match (receipt.outcome, receipt.attempt) {
             (TriggerStatus::Aborted, 0) => v1::Execution::NeverDelivered,
@@ -67,7 +67,7 @@ pub fn late_trigger_to_proto(node: u64, partition: u32, late: &LateTrigger) -> a
         id: late.id.to_string(),
         due: Some(timestamp_to_proto(late.due)),
         until: Some(timestamp_to_proto(late.lateness_ended_at)),
-        late: Some(delay_to_proto(late.lateness_ended_at.since(late.due))),
+        late: Some(delay_to_proto(late.lateness_ended_at.saturating_since(late.due))),
         cause: cause as i32,
         detail: late.detail.into(),
     }

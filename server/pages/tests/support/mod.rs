@@ -136,7 +136,7 @@ async fn show(Visit { house, token, language }: Visit) -> Response {
         _ => ErrorPageKind::NotFound,
     };
     let Some(gift) = rooms.gifts.get(token.as_str()) else {
-        return respond(pages::render_failure("달빛 상점", language, failure));
+        return respond(pages::render_error_page("달빛 상점", language, failure));
     };
     respond(pages::render_gift(&GiftView { language, nonce, ..gift.clone() }).unwrap())
 }
@@ -146,7 +146,7 @@ async fn accept(Visit { house, token, language }: Visit, body: Bytes) -> Respons
     let fresh = rooms.spend(&fields(&body));
     let nonce = rooms.nonce();
     let Some(gift) = rooms.gifts.get_mut(token.as_str()) else {
-        return respond(pages::render_failure("달빛 상점", language, ErrorPageKind::NotFound));
+        return respond(pages::render_error_page("달빛 상점", language, ErrorPageKind::NotFound));
     };
     if !fresh {
         let notice = Some(pages::NoChangeNotice::StaleForm);
@@ -175,7 +175,7 @@ fn write(
 ) -> Page {
     let nonce = rooms.nonce();
     let Some(gift) = rooms.gifts.get(token) else {
-        return pages::render_failure("달빛 상점", language, ErrorPageKind::NotFound);
+        return pages::render_error_page("달빛 상점", language, ErrorPageKind::NotFound);
     };
     let text = |name: &str| typed.get(name).cloned().unwrap_or_default();
     let view = TransferView {
@@ -197,7 +197,7 @@ async fn look(Visit { house, token, language }: Visit, body: Bytes) -> Response 
     let typed = fields(&body);
     let mut rooms = house.rooms();
     let Some(gift) = rooms.gifts.get(token.as_str()) else {
-        return respond(pages::render_failure("달빛 상점", language, ErrorPageKind::NotFound));
+        return respond(pages::render_error_page("달빛 상점", language, ErrorPageKind::NotFound));
     };
     let product = gift.product.clone();
     if typed.contains_key(paths::EDIT_FIELD) {
@@ -212,7 +212,7 @@ async fn look(Visit { house, token, language }: Visit, body: Bytes) -> Response 
     if contact.is_empty() {
         errors.push(FieldError { field: TransferField::Contact, problem: FieldProblem::Missing });
     } else if !contact.contains('@') && contact.bytes().filter(u8::is_ascii_digit).count() < 9 {
-        errors.push(FieldError { field: TransferField::Contact, problem: FieldProblem::NotAContact });
+        errors.push(FieldError { field: TransferField::Contact, problem: FieldProblem::NeitherPhoneNorEmail });
     }
     if !errors.is_empty() {
         return respond(write(&mut rooms, &token, language, &typed, errors));

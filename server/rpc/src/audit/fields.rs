@@ -1,7 +1,7 @@
 //! Decides what an audit entry shows of each field. Entries outlive the erasure of personal data, so a string is shown
 //! only if its field is known to hold an id or a setting.
 
-use input::text::truncate;
+use input::text::truncate_to_code_points;
 use protojson::prost_reflect::{FieldDescriptor, Value};
 
 pub(super) const TEXT_CHARS_MAX: usize = 256;
@@ -40,7 +40,7 @@ pub(super) fn scalar_text_unless_hidden(field: &FieldDescriptor, value: &Value) 
 
 /// Shortens a text, and quotes it if it could be mistaken for several items in an entry's list of fields.
 pub(super) fn quote_if_needed(text: &str) -> String {
-    let text = truncate(text, TEXT_CHARS_MAX);
+    let text = truncate_to_code_points(text, TEXT_CHARS_MAX);
     let is_plain = !text.is_empty() && !text.chars().any(|c| c.is_whitespace() || c.is_control() || "\",".contains(c));
     if is_plain { text.to_owned() } else { format!("{text:?}") }
 }

@@ -31,7 +31,7 @@ impl AuditLog {
             return;
         };
         let call = CallContext::with_timeout(LOOKUP_TIMEOUT.min(call.time_left() / 4));
-        if let Some(id) = self.commerce.find_user_id(&namespace, &user, call).await {
+        if let Some(id) = self.commerce_lookups.find_user_id(&namespace, &user, call).await {
             format!("{} user={id}", entry.subject).trim_start().clone_into(&mut entry.subject);
         }
     }
@@ -45,12 +45,12 @@ impl AuditLog {
     ) {
         let Some((namespace, code)) = namespace_and_field(request, "bosingak.sale.", &["code"]) else { return };
         let (Ok(parsed_code), Ok(voucher_hash)) =
-            (crate::codes::parse_code_field(&code), self.commerce.voucher_code_hash(&namespace, &code))
+            (crate::codes::parse_code_field(&code), self.commerce_lookups.voucher_code_hash(&namespace, &code))
         else {
             return;
         };
         let partition = self.node.partition_of_hash_slot(parsed_code.hash_slot);
-        let Ok(gift_hash) = self.commerce.gift_code_hash(&namespace, &code) else { return };
+        let Ok(gift_hash) = self.commerce_lookups.gift_code_hash(&namespace, &code) else { return };
         let query = CodeLookupQuery { namespace, voucher_hash, gift_hash };
         let find = || {
             self.node.query_partition(
@@ -92,11 +92,11 @@ impl Query for CodeLookupQuery {
 
     async fn run(&self, replica: &Replica) -> Result<String, Error> {
         if let Some(gift) =
-            replica.small_read_local(|rows| gift::get_by_code_hash(rows, &self.namespace, &self.gift_hash))?
+            replica.read_few_rows_local(|rows| gift::get_by_code_hash(rows, &self.namespace, &self.gift_hash))?
         {
             return Ok(format!("gift_id={}", gift.id));
         }
-        let found = replica.small_read_local(|rows| {
+        let found = replica.read_few_rows_local(|rows| {
             match sale::voucher_by_code_hash(rows, &self.namespace, &self.voucher_hash)? {
                 // The voucher may have been reissued with a new code since this one was used.
                 None => sale::VoucherWithOrder::find_by_replaced_code(rows, &self.namespace, &self.voucher_hash),

@@ -36,9 +36,9 @@ use scheduler::time::Timestamp;
 use tokio::sync::Notify;
 use tonic::Status;
 
-pub use pending::copy_pending_entries;
+pub use pending::copy_pending_between_data_dirs;
 pub use request_audit::{AuditedStreamTotals, RequestAudit};
-pub(crate) use undeclared::{FailureReason, undeclared_method_to_audit};
+pub(crate) use undeclared::{HttpErrorReason, undeclared_method_to_audit};
 
 use crate::auth::caller::Caller;
 use crate::auth::commerce_lookups::CommerceLookups;
@@ -60,7 +60,7 @@ const OUTCOME_OK: &str = "OK";
 #[derive(Clone)]
 pub(crate) struct AuditLog {
     pub node: Node,
-    pub commerce: Arc<dyn CommerceLookups>,
+    pub commerce_lookups: Arc<dyn CommerceLookups>,
     retry_queue: Arc<RetryQueue>,
     /// Limits the entries that a shop can add with `ReturnVoucher` calls that undo nothing.
     shop_return_limits: Arc<ShopReturnLimits>,
@@ -108,7 +108,7 @@ impl AuditLog {
         node.queries().register::<id_lookups::CodeLookupQuery>();
         let pending = Mutex::new(PendingEntries::open(&node.config().data_dir, PENDING_ENTRIES_MAX));
         let retry_queue = Arc::new(RetryQueue { pending, entry_added: Notify::new(), next_time_ms: AtomicU64::new(0) });
-        let log = AuditLog { node, commerce, retry_queue, shop_return_limits: Arc::default() };
+        let log = AuditLog { node, commerce_lookups: commerce, retry_queue, shop_return_limits: Arc::default() };
         let sender = log.clone();
         tokio::spawn(async move {
             tokio::select! {
@@ -135,7 +135,7 @@ impl AuditLog {
 
     /// Returns an entry with the subject of a declared call, and its request's fields `reason` and `operator`. They are
     /// empty if the request cannot be decoded.
-    pub(crate) async fn describe_request(
+    pub(crate) async fn build_entry_for_request(
         &self,
         handler: &CallHandler,
         request: Bytes,

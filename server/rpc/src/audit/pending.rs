@@ -84,7 +84,7 @@ impl PendingEntries {
 ///
 /// An entry with a number only adds the outcome to one that partition 0 has stored under that number. It is left out,
 /// because the other directory may not have that stored entry.
-pub fn copy_pending_entries(from: &Path, to: &Path) -> io::Result<()> {
+pub fn copy_pending_between_data_dirs(from: &Path, to: &Path) -> io::Result<()> {
     // The limit does not matter, because nothing is added to the source.
     let source = PendingEntries::open(from, 0);
     let mut target = PendingEntries::open(to, usize::MAX);

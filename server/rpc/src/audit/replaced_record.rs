@@ -16,7 +16,7 @@ use proto::series::v1::{
 use proto::v1::{LocalTimePolicy, Priority};
 use protojson::prost_reflect::{DynamicMessage, ReflectMessage};
 
-use super::subject::Replacement;
+use super::subject::RecordBeforeAndAfter;
 use super::{AuditLog, to_dynamic_message};
 use crate::calls::CallHandler;
 
@@ -30,11 +30,11 @@ impl AuditLog {
         request: &DynamicMessage,
         handlers: &[Arc<CallHandler>],
         call: CallContext,
-    ) -> Option<Replacement> {
+    ) -> Option<RecordBeforeAndAfter> {
         match request.descriptor().name() {
             "PutSaleRequest" => {
                 let mut put: PutSaleRequest = request.transcode_to().ok()?;
-                let after = self.commerce.normalized_sale_settings(put.sale.take()?)?;
+                let after = self.commerce_lookups.normalized_sale_settings(put.sale.take()?)?;
                 let get = GetSaleRequest {
                     namespace: put.namespace.clone(),
                     sale_id: after.id.clone(),
@@ -43,22 +43,25 @@ impl AuditLog {
                 let before = read_stored(handlers, get, call)
                     .await?
                     .sale
-                    .and_then(|sale| self.commerce.normalized_sale_settings(sale));
-                Replacement::from_records(before, after, |sale| PutSaleRequest { sale: Some(sale), ..put.clone() })
+                    .and_then(|sale| self.commerce_lookups.normalized_sale_settings(sale));
+                RecordBeforeAndAfter::from_records(before, after, |sale| PutSaleRequest {
+                    sale: Some(sale),
+                    ..put.clone()
+                })
             }
             "PutProductRequest" => {
                 let mut put: PutProductRequest = request.transcode_to().ok()?;
-                let after = self.commerce.normalized_product_settings(put.product.take()?);
+                let after = self.commerce_lookups.normalized_product_settings(put.product.take()?);
                 let get = GetProductRequest { namespace: put.namespace.clone(), id: after.id.clone() };
-                Replacement::from_records(read_stored(handlers, get, call).await?.product, after, |product| {
+                RecordBeforeAndAfter::from_records(read_stored(handlers, get, call).await?.product, after, |product| {
                     PutProductRequest { product: Some(Product { version: 0, ..product }), ..put.clone() }
                 })
             }
             "PutSeriesRequest" => {
                 let mut put: PutSeriesRequest = request.transcode_to().ok()?;
-                let after = with_defaults(put.series.take()?);
+                let after = series_with_defaults(put.series.take()?);
                 let get = GetSeriesRequest { namespace: put.namespace.clone(), id: after.id.clone() };
-                Replacement::from_records(read_stored(handlers, get, call).await?.series, after, |series| {
+                RecordBeforeAndAfter::from_records(read_stored(handlers, get, call).await?.series, after, |series| {
                     PutSeriesRequest { series: Some(Series { status: None, ..series }), ..put.clone() }
                 })
             }
@@ -69,23 +72,27 @@ impl AuditLog {
                 let get = GetCalendarRequest { namespace: put.namespace.clone(), id: put.id.clone(), year: 0 };
                 let before = read_stored(handlers, get, call).await?.calendar;
                 let before = before.map(|calendar| calendar.days.into_iter().filter(|day| !day.built_in).collect());
-                Replacement::from_records(before, after, |days| PutCalendarRequest { days, ..put.clone() })
+                RecordBeforeAndAfter::from_records(before, after, |days| PutCalendarRequest { days, ..put.clone() })
             }
             _ => None,
         }
     }
 }
 
-impl Replacement {
+impl RecordBeforeAndAfter {
     /// Wraps both versions of a record in the same kind of request, so that they can be compared field by field.
-    fn from_records<T, R: Name>(before: Option<T>, after: T, to_request: impl Fn(T) -> R) -> Option<Replacement> {
+    fn from_records<T, R: Name>(
+        before: Option<T>,
+        after: T,
+        to_request: impl Fn(T) -> R,
+    ) -> Option<RecordBeforeAndAfter> {
         let before = before.and_then(|before| to_dynamic_message(&to_request(before)));
-        Some(Replacement { before, after: to_dynamic_message(&to_request(after))? })
+        Some(RecordBeforeAndAfter { before, after: to_dynamic_message(&to_request(after))? })
     }
 }
 
 /// Fills in the defaults that `series.proto` states. A stored series has them, so an omitted field is not a change.
-fn with_defaults(mut series: Series) -> Series {
+fn series_with_defaults(mut series: Series) -> Series {
     let or_default = |given: i32, default: i32| if given == 0 { default } else { given };
     series.clock_change = or_default(series.clock_change, LocalTimePolicy::Compatible.into());
     series.missed = or_default(series.missed, Missed::Latest.into());

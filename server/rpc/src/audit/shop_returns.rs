@@ -49,7 +49,7 @@ impl AuditLog {
     /// Like [`run_audited`](Self::run_audited), for a `ReturnVoucher` call with a shop's API key. Beyond the key's
     /// limit, the entry is stored after the call, and only if that has undone a use. The node's text log still has
     /// every call.
-    pub(crate) async fn run_audited_shop_return(
+    pub(crate) async fn run_audited_shop_voucher_return(
         &self,
         entry: AuditEntry,
         call: CallContext,

@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use input::text::truncate;
+use input::text::truncate_to_code_points;
 use proto::admin::v1::AuditEntry;
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Value};
 
@@ -26,7 +26,7 @@ const DISTINCT_VALUES_MAX: usize = 5;
 type SubjectPart = (String, String);
 
 /// A record before and after the request that replaces it. Both have the type of the request.
-pub(super) struct Replacement {
+pub(super) struct RecordBeforeAndAfter {
     /// `None` if the record is new.
     pub before: Option<DynamicMessage>,
     pub after: DynamicMessage,
@@ -44,8 +44,10 @@ enum ListStyle {
 }
 
 /// Returns an entry with the subject, reason and operator of a request.
-pub(super) fn entry_for_request(request: &DynamicMessage, replacement: Option<&Replacement>) -> AuditEntry {
-    let text = |name: &str| Some(truncate(request.get_field_by_name(name)?.as_str()?, TEXT_CHARS_MAX).to_owned());
+pub(super) fn entry_for_request(request: &DynamicMessage, replacement: Option<&RecordBeforeAndAfter>) -> AuditEntry {
+    let text = |name: &str| {
+        Some(truncate_to_code_points(request.get_field_by_name(name)?.as_str()?, TEXT_CHARS_MAX).to_owned())
+    };
     let parts = match replacement {
         Some(replacement) => changes_of(replacement),
         None => parts_of(request, ListStyle::Summarized),
@@ -93,7 +95,7 @@ fn join_within_limit(parts: &[SubjectPart]) -> String {
 }
 
 /// Returns the fields of a replacement, and the items that it changes. A changed field has its earlier value.
-fn changes_of(replacement: &Replacement) -> Vec<SubjectPart> {
+fn changes_of(replacement: &RecordBeforeAndAfter) -> Vec<SubjectPart> {
     let mut parts = parts_of(&replacement.after, ListStyle::CountOnly);
     let after = parts_of(&replacement.after, ListStyle::Itemized);
     let before = replacement.before.as_ref().map(|record| parts_of(record, ListStyle::Itemized)).unwrap_or_default();
@@ -280,7 +282,7 @@ mod tests {
         let after = request(1..200, |n| [0, 0, 123].get(n as usize).copied().unwrap_or(500));
         let subject = entry_for_request(
             &after,
-            Some(&Replacement { before: Some(request(0..30, |_| 500)), after: after.clone() }),
+            Some(&RecordBeforeAndAfter { before: Some(request(0..30, |_| 500)), after: after.clone() }),
         )
         .subject;
         let start = "sale.id=tour sale.items=(199) (was (30)) sale.items[i2].price_won=123 (was 500) \

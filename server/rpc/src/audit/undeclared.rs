@@ -21,7 +21,7 @@ use crate::auth::caller::Caller;
 
 /// The reason of an HTTP error, as an extension of its response.
 #[derive(Clone, Copy)]
-pub(crate) struct FailureReason(pub &'static str);
+pub(crate) struct HttpErrorReason(pub &'static str);
 
 /// Returns the method with this path, if it is not a declared call and must be audited. That is the case if an operator
 /// or a staff member calls a method that readers and executors may not call.
@@ -54,7 +54,7 @@ impl AuditLog {
         let is_http = head.uri.path().starts_with("/v1/");
         let mut details = AuditEntry::default();
         if is_http {
-            details.subject = format!("path={}", input::text::truncate(head.uri.path(), TEXT_CHARS_MAX));
+            details.subject = format!("path={}", input::text::truncate_to_code_points(head.uri.path(), TEXT_CHARS_MAX));
         } else if !method.is_client_streaming() {
             // The client port has already checked the message's size, and decompressed it.
             let framed_message =
@@ -85,8 +85,8 @@ impl AuditLog {
         let entry = audit.write_entry_unless_written(&[]).await.unwrap_or_default();
         let outcome = match (Status::from_header_map(response.headers()), response.status().as_u16()) {
             (Some(status), _) => outcome_of_status(&status),
-            (None, status @ 400..) => match response.extensions().get::<FailureReason>() {
-                Some(FailureReason(reason)) => (*reason).to_owned(),
+            (None, status @ 400..) => match response.extensions().get::<HttpErrorReason>() {
+                Some(HttpErrorReason(reason)) => (*reason).to_owned(),
                 None => format!("HTTP_{status}"),
             },
             (None, _) => OUTCOME_OK.to_owned(),

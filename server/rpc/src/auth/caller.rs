@@ -68,7 +68,7 @@ impl Caller {
     }
 
     /// Returns the namespace and topic restrictions of the caller's key, if it has any.
-    pub fn key_scope(&self) -> Option<&KeyScope> {
+    pub fn api_key_scope(&self) -> Option<&KeyScope> {
         let Caller::ApiKey(key) = self else { return None };
         Some(&key.scope).filter(|scope| **scope != KeyScope::default())
     }
@@ -97,8 +97,8 @@ impl Caller {
     }
 
     /// Rejects the call unless the key allows one of these topics.
-    pub fn check_allows_any_topic(&self, topics: &[&str]) -> Result<(), Error> {
-        match self.key_scope() {
+    pub fn check_allows_one_of_topics(&self, topics: &[&str]) -> Result<(), Error> {
+        match self.api_key_scope() {
             Some(scope) if !topics.iter().any(|topic| scope.allows_topic(topic)) => {
                 Err(Error::TopicDenied { why: self.log_and_describe_denial("topics", &scope.topics) })
             }
@@ -109,7 +109,7 @@ impl Caller {
     /// Rejects an executor that asks for a namespace or topic that its key does not allow.
     pub fn check_subscription_access(&self, namespace: &str, topics: &[String]) -> Result<(), Error> {
         self.check_namespace_access(namespace)?;
-        topics.iter().try_for_each(|topic| self.check_allows_any_topic(&[topic]))
+        topics.iter().try_for_each(|topic| self.check_allows_one_of_topics(&[topic]))
     }
 
     /// Logs a denial, and returns its text for the caller.

@@ -15,7 +15,7 @@ use super::session_token::SessionToken;
 #[tonic::async_trait]
 pub trait CommerceLookups: Send + Sync {
     /// Fails if the session of a token has ended.
-    async fn check_session(&self, token: &SessionToken) -> Result<(), Error>;
+    async fn require_live_session(&self, token: &SessionToken) -> Result<(), Error>;
 
     /// Fails if the session's user already has too many open streams on this node.
     fn check_stream_limit(&self, token: &SessionToken) -> Result<(), Error>;

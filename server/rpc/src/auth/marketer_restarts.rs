@@ -26,7 +26,7 @@ pub(crate) fn without_restart(request: ScheduleRequest) -> ScheduleRequest {
 /// cancelled or aborted, the request runs with the default `if_exists`: a retry gets its first response, and nothing is
 /// replaced or sent again.
 pub(crate) async fn schedule_as_marketer(
-    calls: &[Arc<CallHandler>],
+    handlers: &[Arc<CallHandler>],
     caller: &Caller,
     mut message: Bytes,
     call: CallContext,
@@ -34,7 +34,7 @@ pub(crate) async fn schedule_as_marketer(
     let request: ScheduleRequest = decode_request(message.clone())?;
     if request.if_exists() == IfExists::Restart {
         let get_request = GetRequest { namespace: request.namespace.clone(), id: request.id.clone() };
-        let response = CallHandler::find::<GetRequest>(calls)
+        let response = CallHandler::find::<GetRequest>(handlers)
             .answer_without_caller_check(get_request.encode_to_vec().into(), call)
             .await?;
         let response = GetResponse::decode(response).map_err(|error| Error::Internal(error.to_string()))?;
@@ -44,5 +44,5 @@ pub(crate) async fn schedule_as_marketer(
             message = without_restart(request).encode_to_vec().into();
         }
     }
-    CallHandler::find::<ScheduleRequest>(calls).answer_without_caller_check(message, call).await
+    CallHandler::find::<ScheduleRequest>(handlers).answer_without_caller_check(message, call).await
 }

@@ -20,29 +20,29 @@ const RULES: &[(&str, &[&str], MaskRule)] = &[
     ("gift.v1.Party", &["id", "name", "kakao"], mask::name),
     ("gift.v1.Party", &["phone"], mask::phone),
     ("gift.v1.Party", &["email"], mask::email),
-    ("gift.v1.Party", &["push_token"], replace_with_placeholder),
+    ("gift.v1.Party", &["push_token"], placeholder_unless_empty),
     ("gift.v1.Party", &["time_zone", "language"], show_all),
     ("gift.v1.Gift", &["id", "shop"], show_all),
     // The errors of providers may quote an address.
-    ("gift.v1.Gift", &["message", "trouble"], replace_with_placeholder),
+    ("gift.v1.Gift", &["message", "trouble"], placeholder_unless_empty),
     ("gift.v1.GiftEvent", &["what"], hide_note),
     ("gift.v1.SearchGiftsResponse", &["next_page_token"], show_all),
     ("gift.v1.ListGiftsResponse", &["next_page_token"], show_all),
     ("gift.v1.FindGiftsResponse", &["next_page_token"], show_all),
     // `to` and `address` are stored masked. A `Way` is a channel with its address.
     ("notification.v1.Notification", &["id", "gift_id", "to", "provider_id"], show_all),
-    ("notification.v1.Notification", &["last_error"], replace_with_placeholder),
+    ("notification.v1.Notification", &["last_error"], placeholder_unless_empty),
     ("notification.v1.Way", &["address"], show_all),
     ("payment.v1.Payment", &["id", "provider", "order_id", "method"], show_all),
-    ("payment.v1.Payment", &["payment_key", "error"], replace_with_placeholder),
+    ("payment.v1.Payment", &["payment_key", "error"], placeholder_unless_empty),
     ("product.v1.Product", &["id", "name", "brand", "image_url", "topic"], show_all),
     ("sale.v1.Order", &["id", "sale_id", "item_id", "payment_order_id", "seats"], show_all),
     // A user's id is often an e-mail address or a phone number.
     ("sale.v1.Order", &["user_id", "given_by"], mask::name),
-    ("sale.v1.Order", &["rejection"], replace_with_placeholder),
+    ("sale.v1.Order", &["rejection"], placeholder_unless_empty),
     ("sale.v1.OrderEvent", &["what"], hide_note),
     ("sale.v1.Voucher", &["shop", "seat"], show_all),
-    ("sale.v1.Voucher", &["code"], replace_with_placeholder),
+    ("sale.v1.Voucher", &["code"], placeholder_unless_empty),
     ("sale.v1.Voucher", &["holder_id"], mask::name),
     ("sale.v1.GetVoucherResponse", &["sale_id", "item_id", "item_name", "order_id"], show_all),
     ("sale.v1.UserVoucher", &["sale_id", "sale_title", "item_id", "item_name", "order_id"], show_all),
@@ -55,7 +55,7 @@ fn show_all(text: &str) -> String {
     text.to_owned()
 }
 
-pub(super) fn replace_with_placeholder(text: &str) -> String {
+pub(super) fn placeholder_unless_empty(text: &str) -> String {
     if text.is_empty() { String::new() } else { HIDDEN.to_owned() }
 }
 
@@ -91,7 +91,7 @@ fn mask_message(message: &mut DynamicMessage) {
     for field in set_fields {
         match rule_of(&field) {
             None if has_text(&field) => message.clear_field(&field),
-            rule => mask_value(message.get_field_mut(&field), rule.unwrap_or(replace_with_placeholder)),
+            rule => mask_value(message.get_field_mut(&field), rule.unwrap_or(placeholder_unless_empty)),
         }
     }
 }

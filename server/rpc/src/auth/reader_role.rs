@@ -9,7 +9,7 @@ use proto::v1::{
     ListBacklogResponse, SummarizeDeadLettersRequest, SummarizeDeadLettersResponse,
 };
 
-use super::personal_data::replace_with_placeholder;
+use super::personal_data::placeholder_unless_empty;
 use super::staff::edit_response;
 use crate::calls::decode_request;
 
@@ -28,7 +28,7 @@ pub(crate) fn check_request(method: &str, request: &Bytes) -> Result<(), Error> 
 
 /// Hides the error texts of jobs in a response.
 pub(crate) fn restrict_response(method: &str, response: Bytes) -> Result<Bytes, Error> {
-    let hide = |error: &mut String| *error = replace_with_placeholder(error);
+    let hide = |error: &mut String| *error = placeholder_unless_empty(error);
     match method {
         ListBacklogRequest::METHOD => edit_response(response, |message: &mut ListBacklogResponse| {
             message.topics.iter_mut().for_each(|topic| hide(&mut topic.last_error))
@@ -43,7 +43,7 @@ pub(crate) fn restrict_response(method: &str, response: Bytes) -> Result<Bytes, 
             // `doubts` are findings about what may go wrong. The text of any finding may end with a copy of its error.
             for finding in message.problems.iter_mut().chain(&mut message.doubts) {
                 if let Some(start) = finding.text.strip_suffix(finding.error.as_str()) {
-                    finding.text = format!("{start}{}", replace_with_placeholder(&finding.error));
+                    finding.text = format!("{start}{}", placeholder_unless_empty(&finding.error));
                 }
                 hide(&mut finding.error);
             }

@@ -62,7 +62,7 @@ pub(crate) async fn put_sale_as_marketer(
 fn check_change(caller: &Caller, (verb, (item, field, topic)): TopicChange<'_>) -> Result<(), Error> {
     caller.check_marketer_topic(topic).map_err(|denial| {
         // The request has not been validated yet.
-        let [item, topic] = [item, topic].map(|name| input::text::truncate(name, 64));
+        let [item, topic] = [item, topic].map(|name| input::text::truncate_to_code_points(name, 64));
         let sale_or_item = if item.is_empty() { "the sale".to_owned() } else { format!("the item {item:?}") };
         Error::TopicDenied {
             why: format!("the request would {verb} the {field} {topic:?} of {sale_or_item}, but {denial}"),

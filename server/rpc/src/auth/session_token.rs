@@ -60,12 +60,12 @@ impl std::fmt::Debug for SessionToken {
 }
 
 /// Returns the hash slot that stores a user: the first 12 bits of the keyed hash of the user's login name.
-pub fn hash_slot_of_login(hash: &[u8]) -> u16 {
+pub fn hash_slot_of_login_hash(hash: &[u8]) -> u16 {
     u16::from_be_bytes([hash[0], hash[1]]) >> 4
 }
 
 /// Returns the hash slot of a user id, or `None` if the text is no user id. The digits of an id begin with the same 12
 /// bits as the hash of the user's login name.
 pub fn hash_slot_of_user_id(id: &str) -> Option<u16> {
-    Some(hash_slot_of_login(&<[u8; 16]>::from_hex(id.strip_prefix("u_")?).ok()?))
+    Some(hash_slot_of_login_hash(&<[u8; 16]>::from_hex(id.strip_prefix("u_")?).ok()?))
 }

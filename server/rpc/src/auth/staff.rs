@@ -81,7 +81,7 @@ impl Caller {
             Caller::ApiKey(key) if key.role == Role::Marketer && key.scope.topics.is_empty() => {
                 Err(Error::TopicDenied { why: format!("the key {} has no topics", key.id) })
             }
-            Caller::ApiKey(key) if key.role == Role::Marketer => self.check_allows_any_topic(&[topic]),
+            Caller::ApiKey(key) if key.role == Role::Marketer => self.check_allows_one_of_topics(&[topic]),
             _ => Ok(()),
         }
     }
@@ -111,7 +111,7 @@ fn check_topics(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Err
         }
         // Without a topic, the handler lists the campaigns of the key's topics.
         TopicRule::Campaigns => match decode_request::<ListCampaignsRequest>(request.clone())?.topic.as_str() {
-            "" if caller.key_scope().is_some_and(|scope| !scope.topics.is_empty()) => Ok(()),
+            "" if caller.api_key_scope().is_some_and(|scope| !scope.topics.is_empty()) => Ok(()),
             topic => caller.check_marketer_topic(topic),
         },
         TopicRule::Bulk => {
@@ -143,7 +143,7 @@ pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Byte
     match policy.topics() {
         // The handler filters by the key's topics too, but finds no restriction if the key has just been removed.
         TopicRule::Campaigns => edit_response(response, |message: &mut ListCampaignsResponse| {
-            let is_allowed = |topic: &str| caller.key_scope().is_none_or(|scope| scope.allows_topic(topic));
+            let is_allowed = |topic: &str| caller.api_key_scope().is_none_or(|scope| scope.allows_topic(topic));
             message.campaigns.retain(|campaign| is_allowed(&campaign.topic));
             message.topics.retain(|topic| is_allowed(&topic.name));
         }),

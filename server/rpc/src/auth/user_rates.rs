@@ -91,13 +91,14 @@ impl UserRateLimits {
 impl CountedPurchase<'_> {
     /// Removes the purchase from the count if the response shows that it was a duplicate, or was rejected without work.
     pub fn uncount_if_no_effect(self, answer: &Result<Bytes, Error>) {
-        const NOT_TRIED: [Reason; 4] = [Reason::NotLeader, Reason::NoQuorum, Reason::Overloaded, Reason::QuotaExceeded];
+        const REJECTED_BEFORE_EXECUTION: [Reason; 4] =
+            [Reason::NotLeader, Reason::NoQuorum, Reason::Overloaded, Reason::QuotaExceeded];
         let had_no_effect = match answer {
             Ok(response) => self.is_response_to_duplicate(response.clone()),
             Err(Error::Internal(_)) => false,
             // Buyers retry until a sale opens or a seat is free. The leader rejects those tries without a log entry.
             Err(error) if self.kind == PurchaseKind::Order => !Reason::OutcomeUnknown.matches(error),
-            Err(error) => NOT_TRIED.iter().any(|reason| reason.matches(error)),
+            Err(error) => REJECTED_BEFORE_EXECUTION.iter().any(|reason| reason.matches(error)),
         };
         if had_no_effect {
             self.limit.undo_acquire(limit_key(self.token));

@@ -19,7 +19,7 @@ use axum::routing::Route;
 use futures::FutureExt;
 use node::cluster::forward;
 use node::error::Error;
-use node::ports::{BodyMeter, CallerTrust};
+use node::ports::{BodyMemoryMeter, CallerTrust};
 use node::security::api_keys::{CallerIdentity, Role, intern_key_id, roles};
 use tonic::Status;
 use tower::Service;
@@ -36,7 +36,7 @@ use crate::{audit, http};
 const HEALTH_SERVICE: &str = "/grpc.health.v1.Health/";
 
 /// Adds the middleware to every route.
-pub fn authenticate(router: Router, gateway: Arc<Gateway>) -> Router {
+pub fn with_authentication(router: Router, gateway: Arc<Gateway>) -> Router {
     let config = gateway.node.config();
     let public_namespaces = config.public_namespaces.clone().into();
     // Public calls have the same limit per address as the gift pages.
@@ -71,7 +71,7 @@ impl Authenticator {
         self.gateway.node.api_keys().has_keys_file()
             || session_token(request.headers()).is_some()
             || self.has_disallowed_host(request)
-            || !self.gateway.node.is_member()
+            || !self.gateway.node.is_cluster_member()
     }
 
     fn has_disallowed_host(&self, request: &Request) -> bool {
@@ -98,7 +98,7 @@ impl Authenticator {
         };
         self.set_caller_trust(&request, &caller);
         let method = mapped_method.unwrap_or(request.uri().path());
-        if requires_cluster_member(method) && !self.gateway.node.is_member() {
+        if requires_cluster_member(method) && !self.gateway.node.is_cluster_member() {
             return Ok(rejection_response(&request, Error::NotMember));
         }
         let is_long_lived = streams::is_long_lived(method);
@@ -117,8 +117,8 @@ impl Authenticator {
     }
 
     /// Selects which limits of the client port apply to the request and its connection, and records that in the
-    /// request's [`BodyMeter`], which counts its body. A part of each limit is reserved for `Essential` callers. Where
-    /// this returns early, the caller keeps the limits of an anonymous one.
+    /// request's [`BodyMemoryMeter`], which counts its body. A part of each limit is reserved for `Essential` callers.
+    /// Where this returns early, the caller keeps the limits of an anonymous one.
     fn set_caller_trust(&self, request: &Request, caller: &Caller) {
         let node = &self.gateway.node;
         let path = request.uri().path();
@@ -142,7 +142,7 @@ impl Authenticator {
             // This node requires no key, so the caller gets the limits of one that has a key.
             Caller::NoKeyRequired => CallerTrust::ApiKey,
         };
-        if let Some(meter) = request.extensions().get::<BodyMeter>() {
+        if let Some(meter) = request.extensions().get::<BodyMemoryMeter>() {
             meter.set_trust(trust);
         }
     }
@@ -212,7 +212,7 @@ impl Authenticator {
             CallerIdentity::Key(key) => Caller::ApiKey(key),
             CallerIdentity::Anonymous => Caller::NoKeyRequired,
         };
-        if caller.key_scope().is_some() && !roles::allows_namespace_limited_key(method) {
+        if caller.api_key_scope().is_some() && !roles::allows_namespace_limited_key(method) {
             caller.check_allows_all_namespaces()?;
         }
         check_path_namespace(caller, path)
@@ -220,13 +220,13 @@ impl Authenticator {
 
     async fn identify_user(&self, token: &str, method: &str, path: &str) -> Result<Caller, Error> {
         let token = SessionToken::parse(token)?;
-        self.gateway.commerce.check_session(&token).await?;
+        self.gateway.commerce_lookups.require_live_session(&token).await?;
         if !roles::allows_session_token(method) {
             return Err(Error::RoleDenied { role: "user", method: method.trim_start_matches('/').into() });
         }
         self.gateway.user_rate_limits.count_or_reject_call(&token, method)?;
         if streams::is_long_lived(method) {
-            self.gateway.commerce.check_stream_limit(&token)?;
+            self.gateway.commerce_lookups.check_stream_limit(&token)?;
         }
         check_path_namespace(Caller::User(Arc::new(token)), path)
     }

@@ -70,7 +70,7 @@ pub(super) async fn serve_until_revoked(
 }
 
 /// Yields the items of a stream until `last` resolves, and then its result as the last item.
-pub fn interrupt_with<T>(items: impl Stream<Item = T>, last: impl Future<Output = T>) -> impl Stream<Item = T> {
+pub fn end_early_with_item<T>(items: impl Stream<Item = T>, last: impl Future<Output = T>) -> impl Stream<Item = T> {
     let mut open = Some((Box::pin(items), Box::pin(last)));
     stream::poll_fn(move |cx| {
         let Some((items, last)) = &mut open else { return Poll::Ready(None) };
@@ -85,7 +85,7 @@ fn interrupt_body_with(response: Response, last: impl Future<Output = Frame<Byte
     if response.status() != http::StatusCode::OK || response.headers().contains_key("grpc-status") {
         return response;
     }
-    response.map(|body| Body::new(StreamBody::new(interrupt_with(BodyStream::new(body), last.map(Ok)))))
+    response.map(|body| Body::new(StreamBody::new(end_early_with_item(BodyStream::new(body), last.map(Ok)))))
 }
 
 fn error_trailers(error: Error) -> Frame<Bytes> {

@@ -9,7 +9,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 
 use super::problem::Problem;
-use crate::audit::FailureReason;
+use crate::audit::HttpErrorReason;
 
 /// The header that identifies a request in responses and logs.
 pub const REQUEST_ID_HEADER: HeaderName = HeaderName::from_static("x-request-id");
@@ -48,7 +48,7 @@ pub(super) fn add_request_id_and_problem(mut response: Response, what: &str, pat
         let reason = problem.reason();
         response = problem.to_response();
         // The audit log reads the reason from this extension.
-        response.extensions_mut().insert(FailureReason(reason));
+        response.extensions_mut().insert(HttpErrorReason(reason));
         if let Some(allow) = allow {
             response.headers_mut().insert("allow", allow);
         }

@@ -11,7 +11,7 @@ use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use node::ports::BodyMeter;
+use node::ports::BodyMemoryMeter;
 use prost::Name;
 use serde::de::DeserializeOwned;
 
@@ -69,9 +69,9 @@ impl<S: Send + Sync> FromRequest<S> for JsonBody {
         };
         let decompressed_bytes_max = is_gzip(request.headers())?.then(|| decompression_limit(&request));
         // The meter counts the body's bytes against the limits of the port.
-        let meter = request.extensions().get::<BodyMeter>().cloned();
+        let meter = request.extensions().get::<BodyMemoryMeter>().cloned();
         let body = Bytes::from_request(request, state).await.map_err(|rejection| {
-            if let Some(meter_rejection) = meter.as_ref().and_then(BodyMeter::rejection) {
+            if let Some(meter_rejection) = meter.as_ref().and_then(BodyMemoryMeter::rejection) {
                 // The read failed because the meter rejected the body.
                 return meter_rejection.into();
             }

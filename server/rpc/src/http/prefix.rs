@@ -16,14 +16,14 @@ const PREFIX_BYTES_MAX: usize = 256;
 /// Middleware that adds the prefix to the `Location` header, and sets it as the server URL in the OpenAPI document.
 pub(super) async fn add_to_response_urls(request: Request, next: Next) -> Response {
     let Some(prefix) = forwarded_prefix(request.headers()).map(str::to_owned) else { return next.run(request).await };
-    let is_document = request.uri().path() == "/openapi.json";
+    let is_openapi_document = request.uri().path() == "/openapi.json";
     let mut response = next.run(request).await;
     let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
     let location = location.filter(|path| path.starts_with('/')).map(|path| format!("{prefix}{path}"));
     if let Some(location) = location.and_then(|path| HeaderValue::try_from(path).ok()) {
         response.headers_mut().insert(LOCATION, location);
     }
-    if is_document && response.status() == StatusCode::OK {
+    if is_openapi_document && response.status() == StatusCode::OK {
         with_openapi_server_url(response, &prefix).await
     } else {
         response

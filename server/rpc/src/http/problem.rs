@@ -116,7 +116,7 @@ impl Problem {
             // Rebuild the text, so that it also uses the HTTP names of the fields.
             let fields = self.errors.iter().map(|error| (error.field.as_str(), error.expected.as_str()));
             // An error lists only a limited number of invalid fields, and counts the others.
-            let omitted = self.metadata_value(status::OMITTED_FIELDS_KEY).and_then(|count| count.parse().ok());
+            let omitted = self.metadata_value(status::OMITTED_FIELD_COUNT_KEY).and_then(|count| count.parse().ok());
             self.detail = describe_fields(fields, omitted.unwrap_or(0));
         }
         let instance = error_limits::truncate_middle(instance, error_limits::MESSAGE_BYTES_MAX).into();
@@ -131,7 +131,7 @@ impl Problem {
         self.reason
     }
 
-    pub fn errors(&self) -> &[FieldError] {
+    pub fn field_errors(&self) -> &[FieldError] {
         &self.errors
     }
 
@@ -180,7 +180,7 @@ impl From<Error> for Problem {
 /// Converts the error of one item in a batch.
 impl From<pb::Status> for Problem {
     fn from(status: pb::Status) -> Problem {
-        Problem::from(status::from_status_message(status))
+        Problem::from(status::from_status_proto(status))
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::{HttpState, Problem, WATCHES_MAX};
 
 /// The first state of a record, and its later changes.
-pub type StartedWatch<T> = (Option<T>, BoxStream<'static, Result<T, Error>>);
+pub type FirstStateAndChanges<T> = (Option<T>, BoxStream<'static, Result<T, Error>>);
 
 /// The right to keep one of the node's [`WATCHES_MAX`] watches open.
 pub struct WatchPermit(OwnedSemaphorePermit);
@@ -31,7 +31,7 @@ impl WatchPermit {
     pub async fn await_first_item<T>(
         self,
         items: impl Stream<Item = Result<T, Error>> + Send + 'static,
-    ) -> Result<StartedWatch<T>, Problem> {
+    ) -> Result<FirstStateAndChanges<T>, Problem> {
         let mut items = self.attach_to(items);
         Ok((items.next().await.transpose()?, items))
     }

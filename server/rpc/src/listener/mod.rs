@@ -15,7 +15,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use node::Node;
 use node::error::Error;
-use node::ports::{BodyMeter, ConnectionSlot, FORWARD_PATH, GuardedStream, MeteredBody, PortLimit};
+use node::ports::{BodyMemoryMeter, ConnectionSlot, FORWARD_PATH, GuardedStream, MeteredBody, PortLimit};
 use node::security::tls::ClientTransport;
 use node::time::clock::sleep_until_or_forever;
 use tokio::net::{TcpListener, TcpStream};
@@ -141,7 +141,7 @@ async fn serve_connection(
             let in_flight = connection.begin_request(&request);
             // The meter counts the request's memory. It lives until the response, because the handler keeps the decoded
             // body until then.
-            let meter = BodyMeter::new(connection.clone());
+            let meter = BodyMemoryMeter::new(connection.clone());
             let (mut head, body) = request.into_parts();
             head.extensions.insert(meter.clone());
             let (body, body_progress) = unread_body::track(body, head.version);
@@ -150,7 +150,7 @@ async fn serve_connection(
             let mut response = response::keep_in_flight_until_sent(answer.await?, in_flight);
             body_progress.announce_close_if_unread(&mut response);
             if response.status() == http::StatusCode::SWITCHING_PROTOCOLS {
-                connection.mark_upgraded();
+                connection.mark_upgraded_to_websocket();
             }
             // Callers put this time into their request ids, so that the ids do not depend on their own clocks.
             response.headers_mut().insert(TIME_HEADER, node.current_time().as_millis().into());
@@ -178,7 +178,7 @@ async fn serve_connection(
         _ = closing.run_until_cancelled(expired) => {
             serving.as_mut().graceful_shutdown();
             // Cancelling this token announces that the shutdown has begun.
-            drain.begun.cancel();
+            drain.shutdown_begun.cancel();
             tokio::select! {
                 result = tokio::time::timeout(grace, serving) => result.unwrap_or(Ok(())),
                 () = last_responses_timed_out(&closing, &drain.running_calls) => Ok(()),

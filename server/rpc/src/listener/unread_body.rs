@@ -15,9 +15,9 @@ use hyper::body::{Body, Frame, Incoming, SizeHint};
 
 /// Records whether a request's body has been read to its end. It holds `None` for HTTP/2, and without a body.
 #[derive(Clone)]
-pub(super) struct BodyProgress(Option<Arc<AtomicBool>>);
+pub(super) struct BodyReadProgress(Option<Arc<AtomicBool>>);
 
-impl BodyProgress {
+impl BodyReadProgress {
     /// Adds `Connection: close` to an error response, if some of the body is unread.
     pub(super) fn announce_close_if_unread(&self, response: &mut Response) {
         let is_error = response.status().is_client_error() || response.status().is_server_error();
@@ -30,11 +30,11 @@ impl BodyProgress {
 /// A request body that reports its end to a [`BodyReadProgress`].
 pub(super) struct TrackedBody {
     body: Incoming,
-    progress: BodyProgress,
+    progress: BodyReadProgress,
 }
 
-pub(super) fn track(body: Incoming, version: Version) -> (TrackedBody, BodyProgress) {
-    let progress = BodyProgress((version <= Version::HTTP_11 && !body.is_end_stream()).then(Arc::default));
+pub(super) fn track(body: Incoming, version: Version) -> (TrackedBody, BodyReadProgress) {
+    let progress = BodyReadProgress((version <= Version::HTTP_11 && !body.is_end_stream()).then(Arc::default));
     (TrackedBody { body, progress: progress.clone() }, progress)
 }
 

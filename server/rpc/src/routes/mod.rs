@@ -76,7 +76,7 @@ pub const COMPLETE_WORK: Route = route(
     "/v1/namespaces/{namespace}/work/complete",
     "/bosingak.v1.ExecutorService/Complete",
 );
-pub const EXTEND_WORK: Route = route(
+pub const EXTEND_LEASES: Route = route(
     RequestInBody,
     "extend_work",
     "/v1/namespaces/{namespace}/work/extend",
@@ -119,7 +119,7 @@ pub(crate) const ROUTES: &[Route] = &[
     ADVANCE_CLOCK,
     POLL_WORK,
     COMPLETE_WORK,
-    EXTEND_WORK,
+    EXTEND_LEASES,
     WATCH_GIFT,
     WATCH_ORDER,
     WATCH_PLACE_IN_LINE,

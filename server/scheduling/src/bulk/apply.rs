@@ -91,7 +91,7 @@ impl BulkHandler {
             return Ok(response);
         }
         let partition = &partition.require_local_replica()?;
-        let _permit = self.acquire_page_permit()?;
+        let _permit = self.try_acquire_page_permit()?;
         if message.page_token.is_empty() {
             // If the change is a shift of due times, record its start (`false`).
             shifts::record_start_or_end(partition, plan, message, false).await?;
@@ -106,12 +106,14 @@ impl BulkHandler {
             tally.add_recounted(
                 page.items.iter().filter(|view| total::looks_changed(plan, view, &preview_position)).count() as u64,
             );
-            (v1::ApplyBulkResponse::default(), page.next.map(encode_cursor))
+            (v1::ApplyBulkResponse::default(), page.next_cursor.map(encode_cursor))
         } else {
             let is_first_page = progress.pass() == BulkPass::Only && progress.encoded_cursor.is_empty();
             let has_blocked_triggers = || partition.read_local(|rows| needs_several_passes(rows, plan));
             if is_first_page && has_blocked_triggers()? {
-                progress.set_pass(partition.read_linearizable(|rows| BulkPass::initial_with_links(rows, plan)).await?);
+                progress.set_pass(
+                    partition.read_linearizable(|rows| BulkPass::initial_for_linked_triggers(rows, plan)).await?,
+                );
             }
             let (response, cursor) = self.change_page(plan, partition, &mut progress).await?;
             progress.has_pass_changed_any |= response.changed > 0;
@@ -123,7 +125,7 @@ impl BulkHandler {
             (response, cursor)
         };
         if let Some(tally) = &mut tally {
-            tally.add_page(response.changed, response.fired + response.outstanding);
+            tally.add_changed_and_unchanged(response.changed, response.fired + response.outstanding);
             if cursor.is_none() && next_pass.is_none() {
                 tally.finish_partition_or_recount(preview_position.trigger_count());
             }
@@ -168,7 +170,10 @@ impl BulkHandler {
             match plan.effect_on(&view, preview_position) {
                 BulkEffect::Change if pass.includes(plan, &view) => views.push(view),
                 BulkEffect::FiredAfterPreview => response.fired += u64::from(pass.counts_fired()),
-                BulkEffect::Change | BulkEffect::Protected | BulkEffect::WillStillRun | BulkEffect::Ignore => {}
+                BulkEffect::Change
+                | BulkEffect::ExemptFromBulkChange
+                | BulkEffect::WillStillRun
+                | BulkEffect::Ignore => {}
             }
         }
         if plan.ends_triggers() && pass == BulkPass::First {
@@ -178,7 +183,7 @@ impl BulkHandler {
                 partition.read_local(|rows| retain_without_selected_waiters(rows, plan, preview_position, views))?;
         }
         if plan.action == BulkAction::SkipToDeadLetters {
-            let held = self.await_stop_and_find_held(partition, plan, &views).await?;
+            let held = self.await_pause_and_find_delivered(partition, plan, &views).await?;
             response.outstanding = held.iter().filter(|held| **held).count() as u64;
             views = views.into_iter().zip(held).filter_map(|(view, held)| (!held).then_some(view)).collect();
         }
@@ -206,7 +211,7 @@ impl BulkHandler {
     }
 
     /// Waits until the dispatcher has stopped delivering these triggers. Returns for each whether an executor holds it.
-    async fn await_stop_and_find_held(
+    async fn await_pause_and_find_delivered(
         &self,
         partition: &Replica,
         plan: &BulkPlan,
@@ -214,19 +219,19 @@ impl BulkHandler {
     ) -> Result<Vec<bool>, Error> {
         let dispatcher = partition.wait_for_dispatcher().await?;
         loop {
-            views.iter().try_for_each(|view| plan.require_paused_for_skip(partition, view))?;
+            views.iter().try_for_each(|view| plan.require_paused_if_dead_lettering(partition, view))?;
             let (reply, dispatch_state) = oneshot::channel();
             dispatcher.send(partition.number(), DispatchEvent::Status(reply)).await?;
             let dispatch_state = dispatch_state.await.map_err(|_| partition.not_leader_error())?;
             let is_stopped = |view: &TriggerView| {
                 dispatch_state
-                    .dispatcher
+                    .dispatcher_snapshot
                     .lanes
                     .iter()
                     .any(|lane| lane.lane == view.lane && lane.wait_cause == Some(WaitCause::Paused))
             };
             // A new leader knows what executors hold only after the grace period in which they report their leases.
-            if crate::topics::backlog::has_lease_grace_ended(&self.node, &dispatch_state)
+            if crate::topics::backlog::has_failover_grace_ended(&self.node, &dispatch_state)
                 && views.iter().all(is_stopped)
             {
                 break;
@@ -254,8 +259,8 @@ async fn propose(
         // An entry unblocks triggers only after all its commands, so none of these triggers can fire because another
         // was changed first.
         let mut commands = EncodedCommands::default();
-        views.into_iter().for_each(|view| commands.append(EncodedCommands::of(plan.command_for(view))));
-        return partition.proposer().propose_bulk(commands)?.wait().await;
+        views.into_iter().for_each(|view| commands.append(EncodedCommands::from_command(plan.command_for(view))));
+        return partition.proposer().propose_in_one_entry(commands)?.wait().await;
     }
     // Queue all commands before awaiting any, so that they share log entries and keep their order.
     let proposed: Result<Vec<_>, _> =
@@ -271,7 +276,7 @@ async fn propose(
 async fn abort(partition: &Replica, view: TriggerView) -> Result<Reply, Error> {
     let TriggerView { namespace, id, generation, .. } = view;
     let command = Abort { namespace, id, expected_generation: generation.number(), ..Abort::default() };
-    match crate::triggers::abort_and_retry::abort(partition, command, generation).await {
+    match crate::triggers::abort_and_retry::abort_through_dispatcher(partition, command, generation).await {
         // The flag is whether this command stopped the trigger.
         Ok((receipt, true)) => Ok(Reply::OutcomeDecided(receipt)),
         Ok((receipt, false)) => Ok(Reply::AlreadyDecided(receipt)),

@@ -35,12 +35,14 @@ pub(super) fn read_page(
         if row.namespace != *namespace {
             continue;
         }
-        // `member` is the trigger that waits in the queue.
-        let Some(job) = read::get_trigger(rows, namespace, &row.member.id)?.filter(|job| plan.matches(job)) else {
+        // `trigger` is the trigger that waits in the queue.
+        let Some(job) = read::get_trigger(rows, namespace, &row.trigger.id)?.filter(|job| plan.matches(job)) else {
             continue;
         };
-        if let Some(obstacles) = job.blocked_by.as_ref().filter(|obstacles| obstacles.slot_holder_ids != last_holders) {
-            last_holders.clone_from(&obstacles.slot_holder_ids);
+        if let Some(obstacles) =
+            job.blocked_by.as_ref().filter(|obstacles| obstacles.concurrency_slot_holder_ids != last_holders)
+        {
+            last_holders.clone_from(&obstacles.concurrency_slot_holder_ids);
             for id in &last_holders {
                 views.extend(read::get_trigger(rows, namespace, id)?.filter(|holder| plan.matches(holder)));
             }

@@ -52,7 +52,7 @@ impl BulkHandler {
         BulkHandler { node, page_permits: Arc::new(Semaphore::new(CONCURRENT_PAGES_MAX)) }
     }
 
-    fn acquire_page_permit(&self) -> Result<SemaphorePermit<'_>, Error> {
+    fn try_acquire_page_permit(&self) -> Result<SemaphorePermit<'_>, Error> {
         let overloaded =
             |_| Error::Overloaded { what: "the list of bulk calls", retry_after: Duration::from_millis(200) };
         self.page_permits.try_acquire().map_err(overloaded)

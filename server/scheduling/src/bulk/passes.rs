@@ -50,7 +50,7 @@ pub(super) enum BulkPass {
 impl BulkPass {
     /// Returns the pass that begins a change of linked triggers. One page is sorted as a whole, so only a larger shift
     /// has to read the queues.
-    pub fn initial_with_links(rows: &dyn Read, plan: &BulkPlan) -> Result<BulkPass, StoreError> {
+    pub fn initial_for_linked_triggers(rows: &dyn Read, plan: &BulkPlan) -> Result<BulkPass, StoreError> {
         let is_large_shift = matches!(plan.action, BulkAction::Shift(_))
             && read::list_by_time(rows, &plan.trigger_filter, None, PAGE_ROWS_MAX)?.next.is_some();
         Ok(if is_large_shift { BulkPass::Queues } else { BulkPass::First })
@@ -81,7 +81,7 @@ impl BulkPass {
             ..plan.trigger_filter.clone()
         };
         if self == BulkPass::Only && plan.action != BulkAction::Requeue {
-            return read::list(rows, &query, after).map(|page| (page.items, page.next.map(encode_cursor)));
+            return read::list(rows, &query, after).map(|page| (page.items, page.next_cursor.map(encode_cursor)));
         }
         // A cursor in time order has the default lane. One from a node of release 0.4.0 is in the order of lanes
         // instead, so the pass begins again.
@@ -118,23 +118,25 @@ impl BulkPass {
 pub(super) fn retain_without_selected_waiters(
     rows: &dyn Read,
     plan: &BulkPlan,
-    mark: &PreviewLogPosition,
+    preview_position: &PreviewLogPosition,
     mut views: Vec<TriggerView>,
 ) -> Result<Vec<TriggerView>, StoreError> {
-    let is_selected = |view: &TriggerView| plan.matches(view) && plan.effect_on(view, mark) == BulkEffect::Change;
+    let is_selected =
+        |view: &TriggerView| plan.matches(view) && plan.effect_on(view, preview_position) == BulkEffect::Change;
     // The obstacles of the selected triggers that were read, and for each of them the triggers that it waits for.
     let mut obstacles: BTreeMap<&str, _> = views.iter().map(|view| (&view.id[..], view.blocked_by.clone())).collect();
     let mut awaited: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for view in &views {
         let Some(links) = view.content.as_ref().and_then(|content| content.links.as_ref()) else { continue };
-        let waiter_ids = links.dependents.iter().map(|dependent| &dependent.id[..]).chain([&links.parent[..]]);
+        let waiter_ids = links.dependents.iter().map(|dependent| &dependent.id[..]).chain([&links.parent_id[..]]);
         for waiter_id in waiter_ids.filter(|waiter_id| !waiter_id.is_empty()) {
             if !obstacles.contains_key(waiter_id) {
                 let waiter = read::get_trigger(rows, &view.namespace, waiter_id)?;
                 obstacles.insert(waiter_id, waiter.filter(is_selected).and_then(|waiter| waiter.blocked_by));
             }
             let waits_for_view = |blocked_by: &Obstacles| {
-                blocked_by.dependencies.contains(&view.id) || blocked_by.waits_for_children && waiter_id == links.parent
+                blocked_by.dependencies.contains(&view.id)
+                    || blocked_by.waits_for_children && waiter_id == links.parent_id
             };
             if obstacles[waiter_id].as_ref().is_some_and(waits_for_view) {
                 awaited.entry(waiter_id).or_default().push(&view.id);

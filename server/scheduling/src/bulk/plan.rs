@@ -9,7 +9,7 @@ use node::validate::{INTERNAL_NAME_PREFIX, Violations};
 use node::wire::{DurationBoundsMs, delay_from_proto};
 use prost::Message;
 use proto::v1;
-use scheduler::command::{self, Abort, Cancel, CommandKind, Requeue, Reschedule, Skip, When};
+use scheduler::command::{self, Abort, Cancel, CommandKind, Requeue, Reschedule, SkipToDeadLetters, When};
 use scheduler::lane::Class;
 use scheduler::machine::SCHEDULING_HORIZON;
 use scheduler::read::{ListQuery, TriggerView};
@@ -45,7 +45,7 @@ pub(super) enum BulkEffect {
     Change,
     /// It is not changed, because it belongs to a gift, an order or another record, is debounced, or is the timer of a
     /// series. A skip also leaves blocked triggers alone.
-    Protected,
+    ExemptFromBulkChange,
     /// It fired after the preview.
     FiredAfterPreview,
     /// It will still run, because the action does not apply to its state. An abort would stop it.
@@ -140,14 +140,15 @@ impl BulkPlan {
 
     /// Returns whether a trigger of the namespace matches the filter.
     pub fn matches(&self, view: &TriggerView) -> bool {
-        self.trigger_filter.topic.as_ref().is_none_or(|topic| *topic == view.topic) && self.trigger_filter.matches(view)
+        self.trigger_filter.topic.as_ref().is_none_or(|topic| *topic == view.topic)
+            && self.trigger_filter.matches_except_namespace_and_topic(view)
     }
 
     /// Returns the effect of the change on a trigger that matches the filter.
     pub fn effect_on(&self, view: &TriggerView, preview: &PreviewLogPosition) -> BulkEffect {
         let is_unfinished =
             matches!(view.state, TriggerStatus::Scheduled | TriggerStatus::Fired | TriggerStatus::Retrying);
-        let belongs_to_record =
+        let belongs_to_business_record =
             view.id.starts_with(INTERNAL_NAME_PREFIX) && !view.id.starts_with(domain::series::WORK_ID_PREFIX);
         match self.action {
             _ if view.generation.log_index() > preview.applied_index => BulkEffect::Ignore,
@@ -159,19 +160,21 @@ impl BulkPlan {
                     && !view.topic.starts_with(INTERNAL_NAME_PREFIX) =>
             {
                 if view.lane.class() == Class::Blocked {
-                    BulkEffect::Protected
+                    BulkEffect::ExemptFromBulkChange
                 } else {
                     BulkEffect::Change
                 }
             }
-            BulkAction::SkipToDeadLetters if is_unfinished && !belongs_to_record => BulkEffect::WillStillRun,
+            BulkAction::SkipToDeadLetters if is_unfinished && !belongs_to_business_record => BulkEffect::WillStillRun,
             BulkAction::SkipToDeadLetters => BulkEffect::Ignore,
             _ if view.id.starts_with(DEBOUNCE_TIMER_PREFIX) => BulkEffect::Ignore,
-            _ if is_unfinished && belongs_to_record => BulkEffect::Protected,
+            _ if is_unfinished && belongs_to_business_record => BulkEffect::ExemptFromBulkChange,
             BulkAction::Abort if is_unfinished => BulkEffect::Change,
             BulkAction::Abort => BulkEffect::Ignore,
             _ if view.state == TriggerStatus::Scheduled => BulkEffect::Change,
-            _ if !belongs_to_record && view.receipt.fired.is_some_and(|fired| fired.index > preview.applied_index) => {
+            _ if !belongs_to_business_record
+                && view.receipt.fired.is_some_and(|fired| fired.index > preview.applied_index) =>
+            {
                 BulkEffect::FiredAfterPreview
             }
             _ if is_unfinished => BulkEffect::WillStillRun,
@@ -193,11 +196,11 @@ impl BulkPlan {
         } else {
             convert::drop_dead_letter_command(v1::DropDeadLetterRequest { id, ..Default::default() }).is_ok()
         };
-        if is_allowed { BulkEffect::Change } else { BulkEffect::Protected }
+        if is_allowed { BulkEffect::Change } else { BulkEffect::ExemptFromBulkChange }
     }
 
     /// Rejects a skip if the trigger's topic is not paused.
-    pub fn require_paused_for_skip(&self, partition: &Replica, view: &TriggerView) -> Result<(), Error> {
+    pub fn require_paused_if_dead_lettering(&self, partition: &Replica, view: &TriggerView) -> Result<(), Error> {
         let is_paused = || {
             partition.published_state().topics().get(view.topic_id.0 as usize).is_some_and(|topic| topic.is_paused())
         };
@@ -233,7 +236,9 @@ impl BulkPlan {
                     ..Default::default()
                 })
             }
-            BulkAction::SkipToDeadLetters => CommandKind::Skip(Skip { namespace, id, generation: expected_generation }),
+            BulkAction::SkipToDeadLetters => {
+                CommandKind::Skip(SkipToDeadLetters { namespace, id, generation: expected_generation })
+            }
             BulkAction::Requeue => {
                 CommandKind::Requeue(Requeue { namespace, id, expected_generation, ..Requeue::default() })
             }

@@ -41,9 +41,14 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
                 let next_page_token = page.next_page_token;
                 // Only the last page has these two: the token that ApplyBulk requires, and the past bulk shifts of due
                 // times that may have moved the same triggers.
-                let token = page.token;
-                let earlier_shifts = page.earlier_shifts;
-                return Ok(v1::PreviewBulkResponse { next_page_token, token, earlier_shifts, ..sum });
+                let apply_token = page.token;
+                let past_overlapping_shifts = page.earlier_shifts;
+                return Ok(v1::PreviewBulkResponse {
+                    next_page_token,
+                    token: apply_token,
+                    earlier_shifts: past_overlapping_shifts,
+                    ..sum
+                });
             }
             message.page_token = page.next_page_token;
         }
@@ -63,7 +68,7 @@ impl BulkHandler {
             return Ok(response);
         }
         let partition = &partition.require_local_replica()?;
-        let _permit = self.acquire_page_permit()?;
+        let _permit = self.try_acquire_page_permit()?;
         let query = ListQuery { states: plan.previewed_states(), ..plan.trigger_filter.clone() };
         let (meta, page) = partition
             .read_linearizable(|rows| Ok((read::meta(rows)?, read::list(rows, &query, progress.cursor())?)))
@@ -84,9 +89,9 @@ impl BulkHandler {
                     if may_be_counted_already(&view, preview_position) => {}
                 // A trigger that fired during the preview is counted, because the change will count it as fired.
                 BulkEffect::Change | BulkEffect::FiredAfterPreview => {
-                    plan.require_paused_for_skip(partition, &view)?;
+                    plan.require_paused_if_dead_lettering(partition, &view)?;
                     progress.oldest_created_ms =
-                        Some(progress.oldest_created_ms.unwrap_or(u64::MAX).min(view.created.as_millis()));
+                        Some(progress.oldest_created_ms.unwrap_or(u64::MAX).min(view.first_scheduled_at.as_millis()));
                     *response.topics.entry(view.topic.clone()).or_default() += 1;
                     response.first.push(v1::BulkSample {
                         id: view.id,
@@ -94,7 +99,7 @@ impl BulkHandler {
                         due: Some(wire::timestamp_to_proto(view.due)),
                     });
                 }
-                BulkEffect::Protected => {
+                BulkEffect::ExemptFromBulkChange => {
                     response.kept += 1;
                     if matches!(plan.action, BulkAction::Cancel | BulkAction::Abort | BulkAction::Shift(_)) {
                         response.kept_debounced += u64::from(view.id.starts_with(domain::debounce::TRIGGER_ID_PREFIX));
@@ -110,7 +115,7 @@ impl BulkHandler {
             *counted = counted.saturating_add(response.first.len() as u64);
         }
         response.next_page_token =
-            progress.next_page_token(page.next.map(encode_cursor), self.node.config().partition_count);
+            progress.next_page_token(page.next_cursor.map(encode_cursor), self.node.config().partition_count);
         if response.next_page_token.is_empty() {
             response.token = BulkToken {
                 change_hash: progress.change_hash,
@@ -119,7 +124,7 @@ impl BulkHandler {
             }
             .to_text();
             response.earlier_shifts =
-                shifts::earlier_shifts(&self.node, partition, plan, progress.oldest_created_ms, call).await?;
+                shifts::past_overlapping_shifts(&self.node, partition, plan, progress.oldest_created_ms, call).await?;
         }
         Ok(response)
     }

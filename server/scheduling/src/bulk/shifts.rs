@@ -3,7 +3,7 @@
 //! A shift is a bulk change that moves due times. Repeating one moves the triggers twice, so a preview lists the recent
 //! shifts.
 
-use domain::shifts::{self, Command, Shift, ShiftBusiness};
+use domain::shifts::{self, BulkShiftBusiness, Command, Shift};
 use node::Node;
 use node::call::CallContext;
 use node::cluster::queries::Query;
@@ -39,7 +39,7 @@ pub(super) async fn record_start_or_end(
         .to_text();
         let change = message.change.as_ref().map(Message::encode_to_vec).unwrap_or_default().into();
         replica
-            .commit_even_if_disk_low::<ShiftBusiness>(
+            .commit_even_if_disk_low::<BulkShiftBusiness>(
                 &plan.trigger_filter.namespace,
                 Command { preview_token: token, change, is_finished },
             )
@@ -50,7 +50,7 @@ pub(super) async fn record_start_or_end(
 
 /// Returns the shifts that may have moved the triggers of a preview, newest first. `oldest_created_ms` is the time at
 /// which the first of those triggers was created.
-pub(super) async fn earlier_shifts(
+pub(super) async fn past_overlapping_shifts(
     node: &Node,
     last_partition: &Replica,
     plan: &BulkPlan,

@@ -113,10 +113,10 @@ impl BulkToken {
 
     /// Returns the token of the next page, or an empty string after the last page. Without a cursor, the next page is
     /// the first one of the next partition.
-    pub fn next_page_token(&self, cursor: Option<Bytes>, partitions: u32) -> String {
+    pub fn next_page_token(&self, cursor: Option<Bytes>, partition_count: u32) -> String {
         let partition = self.partition + u32::from(cursor.is_none());
         let after = cursor.unwrap_or_default();
-        if partition < partitions {
+        if partition < partition_count {
             BulkToken { partition, encoded_cursor: after, ..self.clone() }.to_text()
         } else {
             String::new()

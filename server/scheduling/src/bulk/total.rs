@@ -35,7 +35,7 @@ impl ChangeTally {
         self.recounted.is_some()
     }
 
-    pub fn add_page(&mut self, changed: u64, unchanged: u64) {
+    pub fn add_changed_and_unchanged(&mut self, changed: u64, unchanged: u64) {
         self.confirmed = self.confirmed.saturating_add(changed);
         self.unchanged = self.unchanged.saturating_add(unchanged);
     }
@@ -86,12 +86,12 @@ pub(super) fn looks_changed(plan: &BulkPlan, view: &TriggerView, at_preview: &Pr
     let is_new_version = view.generation.log_index() > at_preview.applied_index;
     let has_ended_since = !is_new_version && view.receipt.log_index > at_preview.applied_index;
     let was_moved_since = is_new_version
-        && view.created.as_millis() <= at_preview.watermark_ms
+        && view.first_scheduled_at.as_millis() <= at_preview.watermark_ms
         // This is 0 for a trigger that has not been changed since it was first scheduled.
         && content.is_none_or(|content| content.changed_at_plus_one > 0);
     // Unblocking can have delayed a trigger beyond the filter's `due_to`, and an ended trigger no longer has its
     // requested time. That can only affect a trigger that was due when it ended.
-    let may_be_delayed = view.due.since(view.receipt.decided_at).as_millis() <= 1;
+    let may_be_delayed = view.due.saturating_since(view.receipt.decided_at).as_millis() <= 1;
     let has_ended_since =
         has_ended_since && (may_be_delayed || plan.trigger_filter.due_to.is_none_or(|to| view.due < to));
     has_labels
@@ -116,7 +116,7 @@ mod tests {
             [(10, 0, None, 10), (7, 3, None, 7), (4, 1, Some(8), 8), (4, 1, Some(50), 9), (4, 1, Some(0), 4)]
         {
             let mut tally = ChangeTally { total: 100, ..ChangeTally::default() };
-            tally.add_page(confirmed, unchanged);
+            tally.add_changed_and_unchanged(confirmed, unchanged);
             tally.finish_partition_or_recount(10);
             assert_eq!(tally.is_recounting(), recount.is_some());
             if let Some(count) = recount {

@@ -15,7 +15,7 @@ use super::requests::validate_schedule;
 const DEBOUNCE_LABEL: &str = "debounce";
 
 /// Validates a Debounce request.
-pub fn debounce_command(mut request: v1::DebounceRequest, zones: &TimeZones) -> Result<DebounceCall, Error> {
+pub fn parse_debounce_call(mut request: v1::DebounceRequest, zones: &TimeZones) -> Result<DebounceCall, Error> {
     let mut v = Violations::new();
     // The id becomes the `{tag}` in the ids of its triggers, so it must be valid as a tag.
     let is_valid_id = domain::tag_id::is_valid(&request.id);

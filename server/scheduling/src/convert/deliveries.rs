@@ -31,7 +31,7 @@ pub fn deliveries_to_proto(partition: u32, deliveries: Vec<Delivery>) -> Vec<v1:
 
 fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
     // The row has been decoded before. If that fails now, the delivery has no content.
-    let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
+    let record = Trigger::decode(delivery.row.encoded_trigger.clone()).unwrap_or_default();
     // `inherited`: only a change of leader makes it uncertain whether the work has run before.
     let inherited = delivery.is_in_doubt_only_by_failover(record.attempt_history.as_ref());
     let no_earlier_effect = delivery.has_no_earlier_effect(record.attempt_history.as_ref());
@@ -49,7 +49,7 @@ fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
     let due = record
         .attempt_history
         .as_ref()
-        .map_or(row.position.due, |progress| Timestamp::from_millis(progress.first_due_ms));
+        .map_or(row.position.due, |history| Timestamp::from_millis(history.first_due_ms));
     let requested_due = record.requested_due_if_earlier(due).map(timestamp_to_proto);
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
     let max_run_ms = topic.settings.max_run_ms;
@@ -120,7 +120,7 @@ fn progress_from_proto(v1::Progress { done, total, message }: v1::Progress) -> A
 }
 
 /// Converts a lease to its message in a response, which has no progress.
-pub fn lease_to_proto(lease: ExecutorLeaseRef) -> v1::HeldLease {
+pub fn lease_to_proto_without_progress(lease: ExecutorLeaseRef) -> v1::HeldLease {
     v1::HeldLease {
         namespace: lease.namespace.to_string(),
         id: lease.id.to_string(),
@@ -159,8 +159,8 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Reported
             );
             let business_result =
                 success.result.map(|result| super::results::parse_business_result(&lease.id, &result)).transpose();
-            let business_result = business_result.unwrap_or_else(|expected| {
-                v.push("success.result", expected);
+            let business_result = business_result.unwrap_or_else(|violation| {
+                v.push("success.result", violation);
                 None
             });
             // The triggers of gifts and orders keep no output, because an erasure of personal data would not reach it.
@@ -240,7 +240,7 @@ fn outcome_result_to_proto(partition: u32, result: OutcomeResult) -> v1::Outcome
         sequence: result.sequence,
         verdict: verdict as i32,
         receipt: result.receipt.map(|stored| receipt_to_proto(partition, &stored)),
-        error: error.map(status::to_status_message),
+        error: error.map(status::to_status_proto),
     }
 }
 
@@ -250,6 +250,6 @@ pub fn outcome_error_result(sequence: u64, error: Error) -> v1::OutcomeResult {
         sequence,
         verdict: v1::OutcomeVerdict::Error as i32,
         receipt: None,
-        error: Some(status::to_status_message(error)),
+        error: Some(status::to_status_proto(error)),
     }
 }

@@ -73,7 +73,7 @@ impl CanonicalScheduleBytes {
         let is_stored = |fingerprint: &u64| {
             let find =
                 |rows: &dyn Read| read::has_fingerprint(rows, &command.namespace, &command.id, *fingerprint, now);
-            replica.small_read_local(find).unwrap_or_default()
+            replica.read_few_rows_local(find).unwrap_or_default()
         };
         if let Some(stored) = [command.fingerprint, unkeyed].into_iter().chain(keyed).find(is_stored) {
             command.fingerprint = stored;

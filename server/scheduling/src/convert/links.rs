@@ -29,13 +29,13 @@ pub(super) fn fill_defaults(v: &mut Violations, request: &mut v1::ScheduleReques
 }
 
 /// Takes the links out of a request that has some, and adds their labels to it.
-pub(super) fn take_links(v: &mut Violations, request: &mut v1::ScheduleRequest) -> Box<Links> {
+pub(super) fn take_links_and_add_labels(v: &mut Violations, request: &mut v1::ScheduleRequest) -> Box<Links> {
     let links = Box::new(Links {
         depends_on: take(&mut request.depends_on),
         ignore_failed_dependencies: request.ignore_failed_dependencies,
         parent: take(&mut request.parent),
         // If set, the trigger is a parent. The field has its options, not the ids of its children.
-        children: request
+        options_as_parent: request
             .children
             .map(|settings| ParentOptions { wait_for_dead_letters: settings.wait_for_dead_letters }),
         // With `strict`, a dead letter still counts against the key's limit.

@@ -20,9 +20,10 @@ pub(crate) mod transact;
 
 use node::error::Error;
 
-pub use debounce::debounce_command;
+pub use debounce::parse_debounce_call;
 pub use deliveries::{
-    deliveries_to_proto, lease_to_proto, outcome_error_result, outcome_results_to_proto, parse_lease, parse_outcome,
+    deliveries_to_proto, lease_to_proto_without_progress, outcome_error_result, outcome_results_to_proto, parse_lease,
+    parse_outcome,
 };
 pub use fingerprint::CanonicalScheduleBytes;
 pub use requests::{

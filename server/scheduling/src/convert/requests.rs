@@ -60,13 +60,13 @@ fn validate_schedule_fields(
     // before it is hashed.
     let if_exists = parse_if_exists(&mut v, take(&mut request.if_exists));
     let request_id = v.parse_request_id("request_id", &take(&mut request.request_id));
-    let traceparent = v.check_traceparent(&take(&mut request.traceparent));
+    let traceparent = v.parse_traceparent(&take(&mut request.traceparent));
     let has_links = request.has_links();
     if has_links {
         links::fill_defaults(&mut v, &mut request);
     }
     let original = CanonicalScheduleBytes::of(&request);
-    let links = has_links.then(|| links::take_links(&mut v, &mut request));
+    let links = has_links.then(|| links::take_links_and_add_labels(&mut v, &mut request));
     let namespace = v.check_namespace_or_default("namespace", request.namespace);
     v.reject_reserved_namespace("namespace", &namespace);
     let id = if request.id.is_empty() { uuid::Uuid::now_v7().to_string() } else { request.id };
@@ -98,7 +98,7 @@ fn validate_schedule_fields(
         labels: request.labels.into_iter().map(|(key, value)| command::Label { key, value }).collect(),
         priority: priority as u32,
         retry,
-        skip_when_later_ms,
+        dead_letter_lateness_ms: skip_when_later_ms,
         fingerprint: original.fingerprint(),
         local_time: local,
         if_exists: if_exists.into(),

@@ -62,12 +62,12 @@ fn result_to_command(result: &Any) -> Result<CommandKind, String> {
                 v1::send_found::Kind::NotSent => SendCheckResult::NotSent,
             };
             let v1::SendFound { gift, provider_id, account, .. } = found;
-            let by = "provider".to_owned();
+            let reported_by = "provider".to_owned();
             CommandKind::ResolveSend(ResolveSend {
                 gift,
                 check_result: kind.into(),
                 provider_id,
-                reported_by: by,
+                reported_by,
                 is_account_error: account,
                 // Only an executor's report on its own e-mail has a nonce.
                 nonce: 0,

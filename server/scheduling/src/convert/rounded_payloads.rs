@@ -44,17 +44,17 @@ pub(crate) fn transact_with_rounded_fingerprints(exact: v1::TransactRequest, zon
 /// the rounded form of `payload`, it replaces `payload`, so that the retry is recognized. Any other request keeps the
 /// exact payload.
 pub(crate) fn encrypt_series_payload(
-    intake: &NamespaceAdmission<'_>,
+    admission: &NamespaceAdmission<'_>,
     leader: LeaderContext<'_>,
     id: &str,
     expected_version: u64,
     payload: &mut Bytes,
 ) -> Result<(), Error> {
     let rounded = if expected_version == 0 { None } else { protojson::legacy_rounded_payload(payload) };
-    intake.encrypt_payload_if_configured(id, payload)?;
+    admission.encrypt_payload_if_configured(id, payload)?;
     let Some(mut rounded) = rounded.map(Bytes::from) else { return Ok(()) };
-    intake.encrypt_payload_if_configured(id, &mut rounded)?;
-    let stored = leader.replica.small_read_local(|rows| domain::series::get(rows, leader.namespace, id))?;
+    admission.encrypt_payload_if_configured(id, &mut rounded)?;
+    let stored = leader.replica.read_few_rows_local(|rows| domain::series::get(rows, leader.namespace, id))?;
     if stored.is_some_and(|series| series.version > expected_version && series.settings.template.payload == rounded) {
         *payload = rounded;
     }

@@ -22,7 +22,7 @@ pub fn transact_command(request: v1::TransactRequest, zones: &TimeZones) -> Resu
     check_size(&request.operations)?;
     let mut v = Violations::new();
     let request_id = v.parse_request_id("request_id", &request.request_id);
-    let traceparent = v.check_traceparent(&request.traceparent);
+    let traceparent = v.parse_traceparent(&request.traceparent);
     check_ids(&mut v, &request.operations);
     let mut operations = Vec::with_capacity(request.operations.len());
     for (index, requested) in request.operations.into_iter().enumerate() {
@@ -36,7 +36,7 @@ pub fn transact_command(request: v1::TransactRequest, zones: &TimeZones) -> Resu
             RESTART_NEEDS_REQUEST_ID.into()
         });
         let change =
-            v.collect_violations_from(check_operation(requested, &path, &request.namespace, &traceparent, zones))?;
+            v.collect_violations_from(operation_to_change(requested, &path, &request.namespace, &traceparent, zones))?;
         operations.push(Operation { change });
     }
     v.into_result(Transact { operations, request_id })
@@ -75,7 +75,7 @@ fn check_ids(v: &mut Violations, operations: &[v1::Operation]) {
 
 /// Validates one operation like the single call of its kind, after filling in the namespace and the trace of the
 /// transaction.
-fn check_operation(
+fn operation_to_change(
     mut requested: ProtoOperation,
     path: &str,
     namespace: &str,

@@ -18,7 +18,7 @@ use super::ExecutorHandler;
 use crate::convert;
 
 impl ExecutorHandler {
-    pub(crate) async fn complete_outcomes(
+    pub(crate) async fn handle_reported_outcomes(
         &self,
         message: v1::CompleteRequest,
         caller: &Caller,
@@ -38,7 +38,7 @@ impl ExecutorHandler {
         let executor: Arc<str> = message.executor.as_str().into();
         // An API key may be restricted to some namespaces and topics. `None` marks an outcome that is still to be
         // reported.
-        let mut results: Vec<Option<v1::OutcomeResult>> = match caller.key_scope().is_some() {
+        let mut results: Vec<Option<v1::OutcomeResult>> = match caller.api_key_scope().is_some() {
             true => self.scope_rejections(caller, &message.outcomes).await,
             false => vec![None; message.outcomes.len()],
         };
@@ -50,7 +50,7 @@ impl ExecutorHandler {
             }
         }
         let parts = by_partition.into_iter().map(|(partition, outcomes)| {
-            self.complete_in_partition(partition, &executor, outcomes, omit_receipts, call)
+            self.report_outcomes_to_partition(partition, &executor, outcomes, omit_receipts, call)
         });
         for (index, result) in futures::future::join_all(parts).await.into_iter().flatten() {
             results[index] = Some(result);
@@ -70,7 +70,7 @@ impl ExecutorHandler {
     }
 
     /// Reports outcomes to one partition's leader. Each outcome and each result comes with its index in the request.
-    pub(super) async fn complete_in_partition(
+    pub(super) async fn report_outcomes_to_partition(
         &self,
         partition: u32,
         executor: &Arc<str>,
@@ -91,7 +91,7 @@ impl ExecutorHandler {
         };
         if !partition.proposer().is_leading() {
             let error = partition.not_leader_error();
-            let Some(leader) = call.forwarding_address(&error) else { return fail_all(error) };
+            let Some(leader) = call.forwarding_address_after_error(&error) else { return fail_all(error) };
             let channel = match self.node.forwarder().channel(&leader) {
                 Ok(channel) => channel,
                 Err(error) => return fail_all(error),

@@ -62,7 +62,7 @@ impl ExecutorHandler {
                         .or_default()
                         .push(parsed_lease);
                 }
-                Ok(false) => response.lost.push(convert::lease_to_proto(parsed_lease)),
+                Ok(false) => response.lost.push(convert::lease_to_proto_without_progress(parsed_lease)),
                 // The topic cannot be looked up now, so the lease is reported neither as extended nor as lost.
                 Err(_) => {}
             }
@@ -73,7 +73,7 @@ impl ExecutorHandler {
             if !call.is_forwarded() {
                 self.report_presence_elsewhere(
                     &name,
-                    &convert::lease_to_proto(lease.clone()),
+                    &convert::lease_to_proto_without_progress(lease.clone()),
                     message.not_started,
                     by_partition.keys().copied(),
                 );
@@ -155,7 +155,8 @@ impl ExecutorHandler {
         let namespace = &*lease.namespace;
         let id = &*lease.id;
         if let Some(replica) = self.node.partition_of(namespace, id).local_replica() {
-            let trigger = replica.small_read_local(|rows| scheduler::read::get_trigger(rows, namespace, id)).ok()??;
+            let trigger =
+                replica.read_few_rows_local(|rows| scheduler::read::get_trigger(rows, namespace, id)).ok()??;
             return (trigger.generation == lease.generation).then(|| trigger.topic.into());
         }
         let request = v1::GetRequest { namespace: namespace.into(), id: id.into() };
@@ -171,7 +172,7 @@ impl ExecutorHandler {
     /// handlers have not started, so that the renewal claims no offer.
     async fn renew_in_partition(
         &self,
-        number: u32,
+        partition_number: u32,
         executor: &str,
         namespace: &str,
         leases: Vec<ExecutorLeaseRef>,
@@ -179,9 +180,9 @@ impl ExecutorHandler {
         call: CallContext,
     ) -> Option<v1::ExtendLeasesResponse> {
         let to_messages = |leases: Vec<ExecutorLeaseRef>| -> Vec<v1::HeldLease> {
-            leases.into_iter().map(convert::lease_to_proto).collect()
+            leases.into_iter().map(convert::lease_to_proto_without_progress).collect()
         };
-        let partition = self.node.partition(number).ok()?;
+        let partition = self.node.partition(partition_number).ok()?;
         match partition.wait_for_dispatcher().await {
             Ok(dispatcher) => {
                 let (reply, response) = oneshot::channel();
@@ -192,7 +193,7 @@ impl ExecutorHandler {
                     handlers_not_started: not_started,
                     reply,
                 };
-                dispatcher.send(number, event).await.ok()?;
+                dispatcher.send(partition_number, event).await.ok()?;
                 let response = response.await.ok()?;
                 Some(v1::ExtendLeasesResponse {
                     extended: to_messages(response.extended),
@@ -200,10 +201,10 @@ impl ExecutorHandler {
                 })
             }
             Err(error) => {
-                let channel = self.node.forwarder().channel(&call.forwarding_address(&error)?).ok()?;
+                let channel = self.node.forwarder().channel(&call.forwarding_address_after_error(&error)?).ok()?;
                 let with_progress = |lease: ExecutorLeaseRef| v1::HeldLease {
                     progress: lease.progress.as_deref().map(node::wire::progress_to_proto),
-                    ..convert::lease_to_proto(lease)
+                    ..convert::lease_to_proto_without_progress(lease)
                 };
                 let message = v1::ExtendLeasesRequest {
                     executor: executor.into(),

@@ -66,7 +66,7 @@ pub(crate) async fn complete(
     for (index, outcome) in message.outcomes.iter_mut().enumerate() {
         fill_or_match_path_parameter(&mut outcome.namespace, &namespace, format_args!("outcomes[{index}].namespace"))?;
     }
-    let handle = async |message, call| api.handler.complete_outcomes(message, &caller, call).await;
+    let handle = async |message, call| api.handler.handle_reported_outcomes(message, &caller, call).await;
     let mut response = api.answer_within_deadline("Complete", timeout, message, handle).await?;
     if response.results.iter().all(|result| result.error.is_none()) {
         return JsonResponse::from_message(&response);

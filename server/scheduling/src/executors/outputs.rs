@@ -86,8 +86,8 @@ impl ExecutorHandler {
     ) -> Result<(), Error> {
         let replica = self.node.partition(partition)?.require_local_replica()?;
         // The namespace's settings decide whether outputs are encrypted, like payloads.
-        let intake = NamespaceAdmission::for_namespace(&self.node, &replica, &lease.namespace).await?;
-        intake.encrypt_payload_if_configured(&lease.id, output)?;
+        let admission = NamespaceAdmission::for_namespace(&self.node, &replica, &lease.namespace).await?;
+        admission.encrypt_payload_if_configured(&lease.id, output)?;
         *output = self.output_budgets.charged_copy(partition, output)?;
         Ok(())
     }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::join_all;
 use node::error::Error;
-use node::leadership::dispatch::{TakenWork, Wakeup};
+use node::leadership::dispatch::{PolledWorkGuard, Wakeup};
 use node::validate::Violations;
 use node::wire::{self, DurationBoundsMs};
 use prost::Message;
@@ -58,7 +58,7 @@ impl ExecutorHandler {
         let wait = message
             .wait
             .map(|wait| wire::delay_from_proto(&mut violations, "wait", &wait, DurationBoundsMs(0, WAIT_MS_MAX)));
-        check_lost_polls(&mut violations, "lost_poll_ids", &message.lost_poll_ids);
+        check_lost_poll_count(&mut violations, "lost_poll_ids", &message.lost_poll_ids);
         let lists_itself = message.poll_id != 0 && message.lost_poll_ids.contains(&message.poll_id);
         violations.require(!lists_itself, "poll_id", || {
             "expected a new number for each poll, got one of lost_poll_ids".into()
@@ -76,7 +76,7 @@ impl ExecutorHandler {
             bytes_max: RESPONSE_ITEMS_BYTES_MAX - DELIVERY_BYTES_MAX,
             is_poll: true,
             process_or_poll_id: message.poll_id,
-            lost_polls: message.lost_poll_ids,
+            lost_poll_ids: message.lost_poll_ids,
             accepts_offers: message.accepts_offers,
             handler_count: message.handlers.min(DELIVERIES_MAX),
             ..Hello::default()
@@ -96,10 +96,10 @@ impl ExecutorHandler {
         if poll.fan_out_max() == 0
             && let Some(partition) = poll.watch.hints().iter().position(|hint| hint.is_known_to_have_work())
         {
-            poll.watch.waiting_polls.wake_one(partition);
+            poll.watch.waiting_polls.wake_one_for_partition(partition);
         }
-        // Dropping a `TakenWork` without this call would return its triggers to the dispatcher.
-        poll.local_leases.into_iter().for_each(TakenWork::keep_leases);
+        // Dropping a `PolledWorkGuard` without this call would return its triggers to the dispatcher.
+        poll.local_leases.into_iter().for_each(PolledWorkGuard::keep_leases);
         Ok(v1::PollResponse { deliveries: poll.deliveries })
     }
 }
@@ -108,7 +108,7 @@ fn capped_wait(wait_ms: u64) -> Duration {
     Duration::from_millis(wait_ms).min(OPEN_TIME_MAX)
 }
 
-pub(super) fn check_lost_polls(violations: &mut Violations, field: &str, ids: &[u64]) {
+pub(super) fn check_lost_poll_count(violations: &mut Violations, field: &str, ids: &[u64]) {
     violations.require(ids.len() <= LOST_POLLS_MAX, field, || {
         format!("expected at most {LOST_POLLS_MAX}, got {}", ids.len())
     });
@@ -124,7 +124,7 @@ struct LongPoll {
     /// The encoded size of `deliveries`.
     deliveries_bytes: usize,
     /// The leases of `deliveries` that this node has granted.
-    local_leases: Vec<TakenWork>,
+    local_leases: Vec<PolledWorkGuard>,
 }
 
 impl LongPoll {
@@ -134,7 +134,7 @@ impl LongPoll {
         let node = self.poller.handler.node.clone();
         let deadline = Instant::now() + wait;
         // Any partition may have to take back the work of a lost poll.
-        self.selection.asks_all_partitions = !self.poller.hello.lost_polls.is_empty();
+        self.selection.asks_all_partitions = !self.poller.hello.lost_poll_ids.is_empty();
         loop {
             if !(0..node.partitions().len()).any(|partition| self.poller.has_leader(partition)) {
                 return Err(Error::LeaderUnreachable { partition: 0 });
@@ -167,7 +167,7 @@ impl LongPoll {
     fn check_failures(&self) -> Result<(), Error> {
         let Poller { handler, hello, failures } = &self.poller;
         // The id of the poll is 0 if the worker gave none.
-        let can_be_listed_as_lost = hello.process_or_poll_id != 0 && hello.lost_polls.len() < LOST_POLLS_MAX;
+        let can_be_listed_as_lost = hello.process_or_poll_id != 0 && hello.lost_poll_ids.len() < LOST_POLLS_MAX;
         match failures.find_failed_partition(&handler.node, PollFailure::StreamInterrupted) {
             Some(partition) if can_be_listed_as_lost || self.deliveries.is_empty() => {
                 Err(Error::OutcomeUnknown { reason: format!("the leader of partition {partition} did not respond") })
@@ -212,7 +212,7 @@ impl LongPoll {
 
     /// Waits in the queue of the watch.
     async fn wait_for_wakeup(&mut self, mut deadline: Instant) {
-        if !self.watch.is_running {
+        if !self.watch.receives_hints {
             deadline = deadline.min(Instant::now() + UNWATCHED_INTERVAL);
         }
         let stop = async {
@@ -224,7 +224,7 @@ impl LongPoll {
         };
         let wakeup = self.watch.waiting_polls.wait(self.poller.hello.clone(), stop).await;
         match wakeup {
-            Some(Wakeup::Served(work)) => self.add_part(work.into()),
+            Some(Wakeup::GotLocalWork(work)) => self.add_part(work.into()),
             Some(Wakeup::AskPartition(partition)) => self.selection.woken_for_partition = Some(partition),
             // The wait ended without a wakeup, so the selection starts over.
             None => self.selection = PartitionSelection::new(self.poller.handler.node.partitions().len()),

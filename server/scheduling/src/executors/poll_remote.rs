@@ -39,9 +39,10 @@ impl RemotePoll {
         record_failure: impl Fn(PollFailure) + Clone + Send + 'static,
     ) -> RemotePoll {
         let executor = hello.executor.as_str().into();
-        let caller = handler.clone();
+        let handler_for_request = handler.clone();
         let request = v1::WorkRequest { message: Some(v1::work_request::Message::Hello(hello)) };
-        let opening = async move { caller.open_stream_to(&endpoint, stream::iter([request]).boxed()).await };
+        let opening =
+            async move { handler_for_request.open_stream_to(&endpoint, stream::iter([request]).boxed()).await };
         let responses = stream::once(opening).try_flatten().scan(record_failure.clone(), |record_failure, response| {
             if let Err(status) = &response {
                 record_failure(if forward::failed_after_connecting(status) {
@@ -99,7 +100,7 @@ async fn release_late_deliveries(handler: ExecutorHandler, executor: Arc<str>, m
             let outcomes = late.into_iter().map(release_outcome).enumerate().collect();
             // If this fails, the leases expire. `true` omits the receipts from the results.
             handler
-                .complete_in_partition(
+                .report_outcomes_to_partition(
                     partition,
                     &executor,
                     outcomes,

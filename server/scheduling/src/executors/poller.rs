@@ -5,7 +5,7 @@
 //! partition on another node, that is one round trip. Each lease names the worker and its poll from the start. So the
 //! leader needs no further message to know whose work it is, for example when the worker reports the poll as lost.
 
-use node::leadership::dispatch::{DispatchEvent, DispatcherHandle, TakenWork};
+use node::leadership::dispatch::{DispatchEvent, DispatcherHandle, PolledWorkGuard};
 use proto::v1;
 use scheduler::dispatcher::Hello;
 
@@ -32,11 +32,11 @@ pub(super) struct Poller {
 pub(super) struct ResponsePart {
     pub deliveries: Vec<v1::Delivery>,
     /// The leases, if this node has granted them. Another node takes its work back when the poll is listed as lost.
-    pub local_leases: Option<TakenWork>,
+    pub local_leases: Option<PolledWorkGuard>,
 }
 
-impl From<TakenWork> for ResponsePart {
-    fn from(mut work: TakenWork) -> ResponsePart {
+impl From<PolledWorkGuard> for ResponsePart {
+    fn from(mut work: PolledWorkGuard) -> ResponsePart {
         let deliveries = convert::deliveries_to_proto(work.partition, std::mem::take(&mut work.deliveries));
         ResponsePart { deliveries, local_leases: Some(work) }
     }
@@ -94,7 +94,7 @@ impl Poller {
         let polled = v1::Polled {
             executor: self.hello.executor.to_string(),
             bytes_max: bytes_max as u32,
-            lost_poll_ids: self.hello.lost_polls.clone(),
+            lost_poll_ids: self.hello.lost_poll_ids.clone(),
         };
         v1::Hello {
             executor: self.hello.executor.to_string(),

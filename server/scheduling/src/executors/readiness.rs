@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use node::cluster::queries::Query;
 use node::error::Error;
-use node::leadership::dispatch::{DispatchEvent, PollingWorker, ReadinessWaiter, WaitingPolls};
+use node::leadership::dispatch::{DispatchEvent, PollingWorker, WaitingPolls, WorkAvailabilityWaiter};
 use node::partition::Replica;
 use scheduler::dispatcher::Readiness;
 use tokio::sync::oneshot;
@@ -48,10 +48,14 @@ impl AwaitReadinessQuery {
         let namespace: Arc<str> = self.namespace.as_str().into();
         let topics: Vec<Arc<str>> = self.topics.iter().map(|topic| topic.as_str().into()).collect();
         let (reply, changed) = oneshot::channel();
-        let waiter = ReadinessWaiter { namespace, topics, known_readiness: decode(self.known_readiness), polls, reply };
-        dispatcher
-            .send(replica.number(), DispatchEvent::AwaitWorkAvailabilityChange(waiter, self.workers.clone()))
-            .await?;
+        let waiter = WorkAvailabilityWaiter {
+            namespace,
+            topics,
+            known_readiness: decode(self.known_readiness),
+            local_polls: polls,
+            reply,
+        };
+        dispatcher.send(replica.number(), DispatchEvent::AwaitReadinessChange(waiter, self.workers.clone())).await?;
         match tokio::time::timeout(Duration::from_millis(self.wait_ms.into()), changed).await {
             Ok(Ok(readiness)) => Ok(encode(Some(readiness))),
             Ok(Err(_)) => Err(replica.not_leader_error()),

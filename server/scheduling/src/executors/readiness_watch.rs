@@ -66,7 +66,7 @@ pub(super) struct ReadinessWatches(Arc<Mutex<HashMap<WatchKey, Arc<ReadinessWatc
 pub(super) struct ReadinessWatch {
     key: WatchKey,
     /// False if the node has too many watches. This one then gets no hints, and wakes no poll.
-    pub is_running: bool,
+    pub receives_hints: bool,
     pub waiting_polls: Arc<WaitingPolls>,
     hints: Mutex<Vec<ReadinessHint>>,
     /// For each partition, the value of `ask_count` when a poll last asked it.
@@ -158,7 +158,7 @@ impl ReadinessWatch {
         let first = uuid::Uuid::now_v7().as_u128() as usize % partitions;
         ReadinessWatch {
             key,
-            is_running,
+            receives_hints: is_running,
             waiting_polls: Arc::default(),
             hints: Mutex::new(vec![ReadinessHint::default(); partitions]),
             last_ask_numbers: (0..partitions)
@@ -213,7 +213,7 @@ impl ReadinessWatch {
             if self.hints.lock()[index].update(known_readiness)
                 && matches!(known_readiness, None | Some(Readiness::Ready(_)))
             {
-                self.waiting_polls.wake_one(index);
+                self.waiting_polls.wake_one_for_partition(index);
             }
         }
     }
@@ -221,9 +221,9 @@ impl ReadinessWatch {
     /// Runs the query. Returns `None` if it fails, after a pause if the readiness was unknown before.
     async fn await_change(&self, node: &Node, partition: &Partition, query: &AwaitReadinessQuery) -> Option<Readiness> {
         if let Some(replica) = partition.replica_if_leader()
-            && let Ok(number) = query.wait_for_change(&replica, Some(self.waiting_polls.clone())).await
+            && let Ok(encoded_readiness) = query.wait_for_change(&replica, Some(self.waiting_polls.clone())).await
         {
-            return readiness::decode(number);
+            return readiness::decode(encoded_readiness);
         }
         let response = node
             .query_partition(partition, query, CallContext::with_timeout(QUERY_TIMEOUT))
@@ -246,7 +246,7 @@ impl ReadinessWatch {
                 Some(Readiness::Limited) => tokio::time::sleep(WAKE_AGAIN_DELAY_IF_LIMITED).await,
                 Some(Readiness::Ready(_)) | None => tokio::time::sleep(pause).await,
             }
-            self.waiting_polls.wake_one(partition);
+            self.waiting_polls.wake_one_for_partition(partition);
             pause = (pause * 2).min(WAKE_AGAIN_DELAY_MAX);
         }
     }
@@ -258,7 +258,7 @@ impl ReadinessWatch {
             .map(|(name, worker)| PollingWorker {
                 executor: name.to_string(),
                 time_without_poll_ms: worker.time_without_poll().as_millis() as u32,
-                handlers: worker.handler_count,
+                handler_count: worker.handler_count,
             })
             .collect()
     }

@@ -40,7 +40,8 @@ impl ExecutorHandler {
         hello: v1::Hello,
         inbound: MessageStream<v1::WorkRequest>,
     ) -> Result<MessageStream<Bytes>, Error> {
-        let opening = self.open_stream_to(leader, requests(hello, inbound)).map_err(forward::error_from_status);
+        let opening =
+            self.open_stream_to(leader, requests_for_leader(hello, inbound)).map_err(forward::error_from_status);
         // The wait fails soon after the leader changes, or this node is cut off from it.
         let mut leader_responses = match self.node.fitness().await_unless_leader_lost(&partition, opening).await {
             Ok(leader_responses) => leader_responses,
@@ -79,7 +80,10 @@ impl ExecutorHandler {
 }
 
 /// Returns the requests for the leader. They end when the executor's requests end or fail.
-fn requests(hello: v1::Hello, inbound: MessageStream<v1::WorkRequest>) -> BoxStream<'static, v1::WorkRequest> {
+fn requests_for_leader(
+    hello: v1::Hello,
+    inbound: MessageStream<v1::WorkRequest>,
+) -> BoxStream<'static, v1::WorkRequest> {
     let hello = v1::WorkRequest { message: Some(Message::Hello(hello)) };
     stream::iter([hello]).chain(tokio_stream::StreamExt::map_while(inbound, Result::ok)).boxed()
 }

@@ -5,12 +5,12 @@ use node::leadership::dispatch::SessionMessage;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::work_response::Message;
-use rpc::response_size::{RESPONSE_ITEMS_BYTES_MAX, split_to_fit};
+use rpc::response_size::{RESPONSE_ITEMS_BYTES_MAX, split_by_response_size};
 
 use crate::convert;
 
 /// Encodes a message of the dispatcher, in parts if it exceeds the size that clients accept.
-pub(super) fn encode_outbound(partition: u32, outbound: SessionMessage) -> Vec<Bytes> {
+pub(super) fn encode_session_message(partition: u32, outbound: SessionMessage) -> Vec<Bytes> {
     let message = match outbound {
         SessionMessage::Deliveries(batch) => {
             Message::Deliveries(v1::Deliveries { deliveries: convert::deliveries_to_proto(partition, batch) })
@@ -23,9 +23,9 @@ pub(super) fn encode_outbound(partition: u32, outbound: SessionMessage) -> Vec<B
             Message::Assignment(v1::ShardAssignment { topic: topic.to_string(), owned, total: 1_024, version })
         }
         SessionMessage::LeasesExtended(extended) => Message::Extended(v1::ExtendResults {
-            extended: extended.extended.into_iter().map(convert::lease_to_proto).collect(),
+            extended: extended.extended.into_iter().map(convert::lease_to_proto_without_progress).collect(),
             // The leases that the executor no longer holds.
-            lost: extended.lost.into_iter().map(convert::lease_to_proto).collect(),
+            lost: extended.lost.into_iter().map(convert::lease_to_proto_without_progress).collect(),
         }),
         SessionMessage::GoAway { reason, leader } => return vec![encode_go_away(reason, leader)],
     };
@@ -35,19 +35,20 @@ pub(super) fn encode_outbound(partition: u32, outbound: SessionMessage) -> Vec<B
 /// Encodes a message, in parts if it exceeds the size that clients accept.
 pub(super) fn encode_in_parts(message: Message) -> Vec<Bytes> {
     match message {
-        Message::Deliveries(batch) => split_to_fit(batch.deliveries)
+        Message::Deliveries(batch) => split_by_response_size(batch.deliveries)
             .into_iter()
             .map(|deliveries| encode(Message::Deliveries(v1::Deliveries { deliveries })))
             .collect(),
-        Message::Results(batch) => split_to_fit(batch.results)
+        Message::Results(batch) => split_by_response_size(batch.results)
             .into_iter()
             .map(|results| encode(Message::Results(v1::OutcomeResults { results })))
             .collect(),
         Message::Extended(batch) if batch.encoded_len() > RESPONSE_ITEMS_BYTES_MAX => {
-            let extended = split_to_fit(batch.extended).into_iter();
+            let extended = split_by_response_size(batch.extended).into_iter();
             let extended = extended.map(|extended| v1::ExtendResults { extended, lost: Vec::new() });
-            let lost =
-                split_to_fit(batch.lost).into_iter().map(|lost| v1::ExtendResults { extended: Vec::new(), lost });
+            let lost = split_by_response_size(batch.lost)
+                .into_iter()
+                .map(|lost| v1::ExtendResults { extended: Vec::new(), lost });
             extended.chain(lost).map(Message::Extended).map(encode).collect()
         }
         other => vec![encode(other)],
@@ -73,13 +74,13 @@ mod tests {
     fn a_long_list_is_split_without_losing_an_item() {
         let count = 600_000;
         let result = |sequence| OutcomeResult { sequence, verdict: OutcomeVerdict::Superseded, receipt: None };
-        let parts = encode_outbound(0, SessionMessage::OutcomeResults((0..count).map(result).collect()));
+        let parts = encode_session_message(0, SessionMessage::OutcomeResults((0..count).map(result).collect()));
         assert!(parts.len() > 1 && parts.iter().all(|part| part.len() < 3 << 20));
         let sequences = parts.into_iter().flat_map(|part| match v1::WorkResponse::decode(part).unwrap().message {
             Some(Message::Results(found)) => found.results.into_iter().map(|result| result.sequence),
             other => panic!("{other:?}"),
         });
         assert!(sequences.eq(0..count));
-        assert!(encode_outbound(0, SessionMessage::OutcomeResults(Vec::new())).is_empty());
+        assert!(encode_session_message(0, SessionMessage::OutcomeResults(Vec::new())).is_empty());
     }
 }

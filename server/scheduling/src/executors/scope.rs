@@ -18,7 +18,7 @@ use proto::v1::work_request::Message;
 use proto::v1::work_response::Message as ResponseMessage;
 use rpc::auth::caller::Caller;
 use rpc::calls::{LeaderHandler, MessageStream};
-use rpc::response_size::split_to_fit;
+use rpc::response_size::split_by_response_size;
 use tokio::sync::mpsc;
 
 use super::{ExecutorHandler, responses};
@@ -93,14 +93,14 @@ impl ExecutorHandler {
         id: &str,
         generation: u64,
     ) -> Result<bool, Error> {
-        let Some(scope) = caller.key_scope() else { return Ok(true) };
+        let Some(scope) = caller.api_key_scope() else { return Ok(true) };
         let namespace = namespace_or_default(namespace);
         if scope.topics.is_empty() || !scope.allows_namespace(namespace) {
             return Ok(scope.allows_namespace(namespace));
         }
         let replica = self.node.partition_of(namespace, id).local_replica();
-        let local_trigger =
-            replica.map(|replica| replica.small_read_local(|rows| scheduler::read::get_trigger(rows, namespace, id)));
+        let local_trigger = replica
+            .map(|replica| replica.read_few_rows_local(|rows| scheduler::read::get_trigger(rows, namespace, id)));
         // A replica that is behind may have an earlier trigger with this id.
         if let Some(Ok(Some(trigger))) = local_trigger
             && trigger.generation.number() >= generation
@@ -157,11 +157,11 @@ impl ExecutorHandler {
                         None => report.outcomes.push(outcome),
                     }
                 }
-                let parts = split_to_fit(results).into_iter().filter(|part| !part.is_empty());
+                let parts = split_by_response_size(results).into_iter().filter(|part| !part.is_empty());
                 parts.map(|results| ResponseMessage::Results(v1::OutcomeResults { results })).collect()
             }
             Some(Message::Extend(extend)) => {
-                let parts = split_to_fit(self.remove_forbidden_leases(caller, &mut extend.leases).await)
+                let parts = split_by_response_size(self.remove_forbidden_leases(caller, &mut extend.leases).await)
                     .into_iter()
                     .filter(|part| !part.is_empty());
                 parts.map(|lost| ResponseMessage::Extended(v1::ExtendResults { extended: Vec::new(), lost })).collect()
@@ -198,13 +198,13 @@ fn check_result_in_scope(caller: &Caller, outcome: &v1::DeliveryOutcome) -> Resu
     };
     match result.type_url.rsplit('/').next().unwrap_or_default() {
         "bosingak.payment.v1.PaymentOutcome" => {
-            caller.check_allows_any_topic(&[PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC])
+            caller.check_allows_one_of_topics(&[PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC])
         }
         "bosingak.payment.v1.RefundOutcome" => {
-            caller.check_allows_any_topic(&[PAYMENT_REFUND_TOPIC, PARTIAL_REFUND_TOPIC])
+            caller.check_allows_one_of_topics(&[PAYMENT_REFUND_TOPIC, PARTIAL_REFUND_TOPIC])
         }
         name if name.starts_with("bosingak.gift.") => {
-            caller.check_allows_any_topic(&[GIFT_SEND_TOPIC, GIFT_SEND_CHECK_TOPIC])
+            caller.check_allows_one_of_topics(&[GIFT_SEND_TOPIC, GIFT_SEND_CHECK_TOPIC])
         }
         _ => Ok(()),
     }

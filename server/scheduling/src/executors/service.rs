@@ -8,7 +8,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node::cluster::forward;
 use node::error::Error;
-use node::leadership::dispatch::{self, DispatchEvent, DispatcherHandle, OutboxReceiver, SessionMessage, TakenWork};
+use node::leadership::dispatch::{
+    self, DispatchEvent, DispatcherHandle, OutboxReceiver, PolledWorkGuard, SessionMessage,
+};
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
@@ -47,7 +49,7 @@ impl ExecutorService for ExecutorHandler {
     async fn complete(&self, request: Request<v1::CompleteRequest>) -> Result<Response<v1::CompleteResponse>, Status> {
         let caller = Caller::from_extensions(request.extensions());
         calls::answer_unary_grpc(&self.node, "Complete", request, async |message, call| {
-            self.complete_outcomes(message, &caller, call).await
+            self.handle_reported_outcomes(message, &caller, call).await
         })
         .await
     }
@@ -99,7 +101,7 @@ impl Drop for SessionGuard {
         // There is no runtime only at the end of the shutdown, when the dispatcher no longer needs the event.
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move {
-                let _ = dispatcher.send(partition, DispatchEvent::Close(id)).await;
+                let _ = dispatcher.send(partition, DispatchEvent::CloseSession(id)).await;
             });
         }
     }
@@ -124,7 +126,7 @@ impl ExecutorHandler {
         // A `direct` executor connects to leaders itself, so it gets the leader's address instead.
         let may_forward = may_forward && !hello.direct;
         // A caller that is not restricted to certain namespaces or topics needs no filter.
-        if caller.key_scope().is_none() {
+        if caller.api_key_scope().is_none() {
             return self.open_session(hello, inbound, may_forward).await;
         }
         caller.check_subscription_access(&hello.namespace, &hello.topics)?;
@@ -139,7 +141,7 @@ impl ExecutorHandler {
             .node
             .partitions()
             .iter()
-            .filter_map(|partition| partition.local_replica()?.small_read_local(read::meta).ok());
+            .filter_map(|partition| partition.local_replica()?.read_few_rows_local(read::meta).ok());
         stored.find(|meta| meta.applied_index > 0).map(|meta| meta.epoch)
     }
 
@@ -178,7 +180,7 @@ impl ExecutorHandler {
             ));
         }
         let (outbound, outbox) =
-            dispatch::encoding_outbox(move |outbound| responses::encode_outbound(number, outbound));
+            dispatch::encoding_outbox_channel(move |outbound| responses::encode_session_message(number, outbound));
         let Some(welcome) = dispatcher
             .send_and_await_reply(number, |reply| DispatchEvent::OpenSession { hello, outbound, reply })
             .await
@@ -188,7 +190,7 @@ impl ExecutorHandler {
         let session = SessionGuard { partition: number, id: welcome.session, dispatcher };
         let welcome_message = responses::encode(v1::work_response::Message::Welcome(v1::Welcome {
             session: format!("{number}-{}", welcome.session.0),
-            adopted: welcome.adopted.into_iter().map(convert::lease_to_proto).collect(),
+            adopted: welcome.adopted.into_iter().map(convert::lease_to_proto_without_progress).collect(),
             server_time: Some(wire::timestamp_to_proto(self.node.clock().wall_time())),
             // The executor may report the outcomes `Release` and `Snooze`.
             accepts_release: true,
@@ -242,10 +244,12 @@ impl ExecutorHandler {
 
 /// Returns the response stream for a poll that another node has forwarded. It ends only after the request stream, so
 /// that the HTTP/2 stream is not reset.
-fn answer_remote_poll(mut work: TakenWork, inbound: MessageStream<v1::WorkRequest>) -> MessageStream<Bytes> {
+fn answer_remote_poll(mut work: PolledWorkGuard, inbound: MessageStream<v1::WorkRequest>) -> MessageStream<Bytes> {
     let welcome = responses::encode(v1::work_response::Message::Welcome(v1::Welcome::default()));
-    let deliveries =
-        responses::encode_outbound(work.partition, SessionMessage::Deliveries(std::mem::take(&mut work.deliveries)));
+    let deliveries = responses::encode_session_message(
+        work.partition,
+        SessionMessage::Deliveries(std::mem::take(&mut work.deliveries)),
+    );
     // Without this, dropping `work` would return its leases to the dispatcher.
     work.keep_leases();
     let end = inbound.timeout(REMOTE_POLL_TIMEOUT).map_while(|_| None);
@@ -266,7 +270,7 @@ pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
     // the executor.
     if let Some(polled) = &hello.polled {
         violations.check_executor_name("polled.executor", &polled.executor);
-        super::poll::check_lost_polls(&mut violations, "polled.lost_poll_ids", &polled.lost_poll_ids);
+        super::poll::check_lost_poll_count(&mut violations, "polled.lost_poll_ids", &polled.lost_poll_ids);
     }
     violations.into_result(())?;
     // Ignore invalid and excess leases. The executor sends the same list on its next stream, so rejecting the hello
@@ -288,7 +292,7 @@ pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
         is_poll,
         reduced_initial_credit: hello.credit,
         process_or_poll_id: hello.instance,
-        lost_polls,
+        lost_poll_ids: lost_polls,
         accepts_offers: hello.accepts_offers,
         handler_count: hello.handlers.min(IN_FLIGHT_MAX),
     })
@@ -349,7 +353,7 @@ async fn parse_request(
     let session = session.id;
     let event = match message.message {
         Some(Message::Credit(v1::Credit { deliveries, max_in_flight: 0, withdrawn: 0 })) => {
-            DispatchEvent::Credit(session, deliveries)
+            DispatchEvent::AddCredit(session, deliveries)
         }
         Some(Message::Credit(v1::Credit { deliveries, max_in_flight, withdrawn })) => {
             if max_in_flight > IN_FLIGHT_MAX {
@@ -386,7 +390,7 @@ async fn parse_request(
                 (!lost.is_empty()).then(|| ResponseMessage::Extended(v1::ExtendResults { extended: Vec::new(), lost }));
             let handlers_not_started = extend.not_started;
             // An empty request is passed on too, because executors use its response to confirm a drain.
-            let event = (!leases.is_empty() || refused.is_none()).then_some(DispatchEvent::Extend {
+            let event = (!leases.is_empty() || refused.is_none()).then_some(DispatchEvent::ExtendSessionLeases {
                 session,
                 leases,
                 handlers_not_started,

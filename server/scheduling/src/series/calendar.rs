@@ -42,7 +42,10 @@ pub struct RuleWithDaysOff {
 #[derive(Debug)]
 enum Recurrence {
     /// A date every `step_s` seconds, starting at the Unix time `first_s`.
-    Interval { first_s: i64, step_s: i64 },
+    Interval {
+        first_s: i64,
+        step_s: i64,
+    },
     Local(Box<LocalRule>),
 }
 
@@ -51,7 +54,7 @@ enum Recurrence {
 struct LocalRule {
     days: DayRule,
     /// The times of each matching day, in order.
-    times: Vec<Time>,
+    times_of_day: Vec<Time>,
     start: DateTime,
     /// How to resolve a local time that a clock change skips or repeats.
     policy: Policy,
@@ -97,12 +100,12 @@ impl RuleWithDaysOff {
             // `find_zone` returns the canonical name and the zone.
             name => zones.find_zone(name).map_err(|error| Error::invalid("series.time_zone", error.to_string()))?.1,
         };
-        let policy = Policy::try_from(rule.clock_change).unwrap_or(Policy::Compatible);
+        let policy = Policy::try_from(rule.clock_change_policy).unwrap_or(Policy::Compatible);
         let start = (!rule.start.is_empty()).then(|| times::parse_start(&rule.start)).transpose()?;
         let days_off = rule.days_off.as_ref().map(DaysOff::new);
         if rule.every_s > 0 {
             // `false`: even in a repeated hour, resolve to only one timestamp.
-            let first_s = start.map_or(0, |start| resolve_local(&zone, start, policy, false)[0].0);
+            let first_s = start.map_or(0, |start| local_time_to_timestamps(&zone, start, policy, false)[0].0);
             return Ok(RuleWithDaysOff {
                 zone,
                 recurrence: Recurrence::Interval { first_s, step_s: rule.every_s.into() },
@@ -111,14 +114,19 @@ impl RuleWithDaysOff {
         }
         let (times, is_hourly, days) = if rule.rrule.is_empty() {
             let cron = Cron::parse(&rule.cron, dialect_from_proto(rule.dialect)).map_err(invalid_rule)?;
-            (cron.times(), cron.runs_every_hour(), DayRule::Cron(Box::new(cron)))
+            (cron.times_of_day(), cron.runs_every_hour(), DayRule::Cron(Box::new(cron)))
         } else {
             let expected = "expected the first day and the time of day of the rrule, such as \"2027-01-06T14:00\"";
             let start = start.ok_or_else(|| Error::invalid("series.start", expected))?;
             (vec![start.time()], false, DayRule::Rrule(Rrule::parse(&rule.rrule, start).map_err(invalid_rule)?))
         };
-        let local =
-            LocalRule { days, times, start: start.unwrap_or(DateTime::MIN), policy, runs_every_hour: is_hourly };
+        let local = LocalRule {
+            days,
+            times_of_day: times,
+            start: start.unwrap_or(DateTime::MIN),
+            policy,
+            runs_every_hour: is_hourly,
+        };
         Ok(RuleWithDaysOff { zone, recurrence: Recurrence::Local(Box::new(local)), days_off })
     }
 
@@ -150,14 +158,14 @@ impl RuleWithDaysOff {
             Recurrence::Interval { first_s, step_s } => {
                 let elapsed_steps = ((after_s - first_s).div_euclid(step_s) + 1).max(0);
                 let step = move |at_s: i64| (at_s <= until_s).then(|| self.interval_date_at(at_s, step_s));
-                let next = move |date: &Date| step((date.at / 1_000).cast_signed() + step_s);
+                let next = move |date: &Date| step((date.due_ms / 1_000).cast_signed() + step_s);
                 (Some(std::iter::successors(step(first_s + elapsed_steps * step_s), next)), None)
             }
             Recurrence::Local(ref local) => {
                 (None, Some(LocalTimeWalk::new(self, local, after_s, until_s, is_series_start)))
             }
         };
-        let interval_dates = interval_dates.into_iter().flatten().take_while(move |date| date.at <= until);
+        let interval_dates = interval_dates.into_iter().flatten().take_while(move |date| date.due_ms <= until);
         interval_dates.map(|date| Occurrence { date, clock_change: None }).chain(local_dates.into_iter().flatten())
     }
 
@@ -171,7 +179,7 @@ impl RuleWithDaysOff {
             Recurrence::Local(_) if self.moves_dates() || last - start != 86_399_999 => None,
             Recurrence::Local(local) => {
                 let at = |time: &Time| start + time.duration_since(Time::midnight()).as_millis() as u64;
-                Some(local.times.iter().map(at).filter(|at| (first..=until).contains(at)).collect())
+                Some(local.times_of_day.iter().map(at).filter(|at| (first..=until).contains(at)).collect())
             }
         }
     }
@@ -284,7 +292,7 @@ impl RuleWithDaysOff {
             (Some(ClockChange::RepeatedSecondPass), false) => "this time happens twice, runs the second time".into(),
             (Some(ClockChange::Skipped), false) => {
                 let actual_local_time =
-                    self.zone.to_datetime(times::timestamp_from_seconds((date.at / 1_000).cast_signed()));
+                    self.zone.to_datetime(times::timestamp_from_seconds((date.due_ms / 1_000).cast_signed()));
                 format!("the clock skips this time, runs at {}", actual_local_time.strftime("%H:%M"))
             }
         }
@@ -295,7 +303,8 @@ impl RuleWithDaysOff {
         match requested {
             TimeInput::UnixMillis(at) => at,
             TimeInput::Local(local) => {
-                resolve_local(&self.zone, local, Policy::Compatible, false)[0].0.max(0).cast_unsigned() * 1_000
+                local_time_to_timestamps(&self.zone, local, Policy::Compatible, false)[0].0.max(0).cast_unsigned()
+                    * 1_000
             }
         }
     }
@@ -313,13 +322,14 @@ impl RuleWithDaysOff {
 
     /// Returns whether `name` is a whole day such as `2027-02-14`, and the date is due on that day or was moved away
     /// from it.
-    pub(super) fn belongs_to_day(&self, date: &Date, name: &str) -> bool {
+    pub(super) fn is_on_or_moved_from(&self, date: &Date, name: &str) -> bool {
         name.len() == DAY_CHARS
-            && (self.day_of(date.at).to_string() == name || (!self.names_dates_in_utc() && date.name.starts_with(name)))
+            && (self.day_of(date.due_ms).to_string() == name
+                || (!self.names_dates_in_utc() && date.local_time.starts_with(name)))
     }
 
     /// Returns the day to which the dates of a day move, or else the day itself.
-    pub(super) fn effective_run_day(&self, day: civil::Date) -> civil::Date {
+    pub(super) fn run_day_after_move(&self, day: civil::Date) -> civil::Date {
         self.days_off.as_ref().and_then(|days_off| days_off.business_day_for(day)).unwrap_or(day)
     }
 
@@ -330,7 +340,7 @@ impl RuleWithDaysOff {
 
     /// Returns the size of a clock change near this timestamp, or 0.
     pub(super) fn nearby_clock_change_size_ms(&self, at: u64) -> u64 {
-        let (smallest, largest) = offset_range(&self.zone, (at / 1_000).cast_signed());
+        let (smallest, largest) = nearby_utc_offset_range(&self.zone, (at / 1_000).cast_signed());
         (largest - smallest).cast_unsigned() * 1_000
     }
 
@@ -341,8 +351,11 @@ impl RuleWithDaysOff {
 
     /// Returns an estimate of the memory in use.
     pub(super) fn size_bytes(&self) -> usize {
-        let times =
-            if let Recurrence::Local(local) = &self.recurrence { size_of_val(local.times.as_slice()) } else { 0 };
+        let times = if let Recurrence::Local(local) = &self.recurrence {
+            size_of_val(local.times_of_day.as_slice())
+        } else {
+            0
+        };
         let calendars = self.days_off.iter().flat_map(|days_off| &days_off.snapshot.calendars);
         2_048 + times + calendars.map(|calendar| 5 * calendar.encoded_len()).sum::<usize>()
     }
@@ -364,11 +377,11 @@ pub(super) fn dialect_from_proto(number: i32) -> Option<Dialect> {
 }
 
 fn new_date(name: String, at_s: i64) -> Date {
-    Date { name, at: at_s.cast_unsigned() * 1_000, ..Date::default() }
+    Date { local_time: name, due_ms: at_s.cast_unsigned() * 1_000, ..Date::default() }
 }
 
 /// Returns the timestamps of a local time, in seconds: one, or two in a repeated hour if `in_both_passes` is set.
-fn resolve_local(
+fn local_time_to_timestamps(
     zone: &TimeZone,
     local: DateTime,
     policy: Policy,
@@ -390,7 +403,7 @@ fn resolve_local(
 }
 
 /// Returns the smallest and the largest offset of a zone around a timestamp.
-fn offset_range(zone: &TimeZone, at_s: i64) -> (i64, i64) {
+fn nearby_utc_offset_range(zone: &TimeZone, at_s: i64) -> (i64, i64) {
     let [before, at, after] = [-CLOCK_CHANGE_MAX_S, 0, CLOCK_CHANGE_MAX_S]
         .map(|distance_s| i64::from(zone.to_offset(times::timestamp_from_seconds(at_s + distance_s)).seconds()));
     (before.min(at).min(after), before.max(at).max(after))
@@ -415,20 +428,20 @@ struct LocalTimeWalk<'a> {
     next_day_and_time: Option<(civil::Date, usize)>,
     /// What happens on the day of `next_day_and_time`.
     day_plan: DayPlan,
-    resolved: BTreeMap<i64, Occurrence>,
+    pending_occurrences: BTreeMap<i64, Occurrence>,
 }
 
 impl<'a> LocalTimeWalk<'a> {
     fn new(
-        calendar: &'a RuleWithDaysOff,
+        rule_with_days_off: &'a RuleWithDaysOff,
         rule: &'a LocalRule,
         after_s: i64,
         mut until_s: i64,
         is_series_start: bool,
     ) -> LocalTimeWalk<'a> {
-        let zone = &calendar.zone;
-        let days_off = calendar.days_off.as_ref();
-        let move_max_s = if calendar.moves_dates() { MOVE_DAYS_MAX as i64 * 86_400 } else { 0 };
+        let zone = &rule_with_days_off.zone;
+        let days_off = rule_with_days_off.days_off.as_ref();
+        let move_max_s = if rule_with_days_off.moves_dates() { MOVE_DAYS_MAX as i64 * 86_400 } else { 0 };
         let end_s = until_s.saturating_add(CLOCK_CHANGE_MAX_S);
         let mut last = times::seconds_to_utc_datetime(end_s.saturating_add(move_max_s));
         if let DayRule::Rrule(rrule) = &rule.days {
@@ -446,7 +459,7 @@ impl<'a> LocalTimeWalk<'a> {
             (times::datetime_to_seconds_as_utc(last) + move_max_s).min(until_s.saturating_add(CLOCK_CHANGE_MAX_S)),
         )
         .date();
-        let first = times::seconds_to_utc_datetime(after_s + offset_range(zone, after_s).0).max(rule.start);
+        let first = times::seconds_to_utc_datetime(after_s + nearby_utc_offset_range(zone, after_s).0).max(rule.start);
         let next = None;
         let day_plan = DayPlan::RunsOwnDates;
         let resolved = BTreeMap::new();
@@ -461,16 +474,16 @@ impl<'a> LocalTimeWalk<'a> {
             last_day,
             next_day_and_time: next,
             day_plan,
-            resolved,
+            pending_occurrences: resolved,
         };
-        walk.seek(first.date(), rule.times.partition_point(|time| *time < first.time()));
+        walk.seek(first.date(), rule.times_of_day.partition_point(|time| *time < first.time()));
         walk
     }
 
     /// Moves to the first local time with a date at or after this day and index.
     fn seek(&mut self, mut day: civil::Date, mut index: usize) {
         self.next_day_and_time = None;
-        let count = self.rule.times.len();
+        let count = self.rule.times_of_day.len();
         while day <= self.last_day {
             if index < count
                 && let Some(day_plan) = self.plan_for_day(day)
@@ -489,7 +502,7 @@ impl<'a> LocalTimeWalk<'a> {
 
     /// Returns what happens on a day, or `None` if nothing does.
     fn plan_for_day(&self, day: civil::Date) -> Option<DayPlan> {
-        let LocalRule { days, times, start, policy, .. } = self.rule;
+        let LocalRule { days, times_of_day: times, start, policy, .. } = self.rule;
         let earliest = *times.first()?;
         let latest = *times.last()?;
         let matches = |day: civil::Date| {
@@ -503,7 +516,8 @@ impl<'a> LocalTimeWalk<'a> {
         let is_too_early = |day: civil::Date| {
             let local = day.to_datetime(latest);
             local < *start
-                || (self.is_series_start && resolve_local(self.zone, local, *policy, false)[0].0 <= self.after_s)
+                || (self.is_series_start
+                    && local_time_to_timestamps(self.zone, local, *policy, false)[0].0 <= self.after_s)
         };
         match self.days_off {
             Some(days_off) => days_off.plan_for_day(day, matches, is_too_early),
@@ -511,17 +525,19 @@ impl<'a> LocalTimeWalk<'a> {
         }
     }
 
-    fn resolve(&mut self, local: DateTime) {
+    fn add_occurrences_for(&mut self, local: DateTime) {
         let LocalRule { policy, runs_every_hour: is_hourly, start, .. } = *self.rule;
         let (local_before_move, note, is_day_off) = match &self.day_plan {
             DayPlan::RunsOwnDates => (local, "", false),
             DayPlan::RunsMovedDates { from, note } => (from.to_datetime(local.time()), note.as_str(), false),
             DayPlan::Off { note } => (local, note.as_str(), true),
         };
-        for (at_s, change) in resolve_local(self.zone, local, policy, is_hourly) {
+        for (at_s, change) in local_time_to_timestamps(self.zone, local, policy, is_hourly) {
             // Of two dates with the same timestamp, keep the one whose local time exists.
-            let is_taken =
-                self.resolved.get(&at_s).is_some_and(|other| other.clock_change != Some(ClockChange::Skipped));
+            let is_taken = self
+                .pending_occurrences
+                .get(&at_s)
+                .is_some_and(|other| other.clock_change != Some(ClockChange::Skipped));
             if at_s <= self.after_s || at_s > self.until_s || is_taken || local_before_move < start {
                 continue;
             }
@@ -538,7 +554,7 @@ impl<'a> LocalTimeWalk<'a> {
                 day_off_note: note.to_owned(),
                 ..new_date(name, at_s)
             };
-            self.resolved.insert(at_s, Occurrence { date, clock_change: change });
+            self.pending_occurrences.insert(at_s, Occurrence { date, clock_change: change });
         }
     }
 }
@@ -548,23 +564,23 @@ impl Iterator for LocalTimeWalk<'_> {
 
     fn next(&mut self) -> Option<Occurrence> {
         while let Some((day, index)) = self.next_day_and_time {
-            let local = day.to_datetime(self.rule.times[index]);
+            let local = day.to_datetime(self.rule.times_of_day[index]);
             let local_s = times::datetime_to_seconds_as_utc(local);
             // Stop resolving when the earliest resolved date is before every timestamp that `local` could have.
             if self
-                .resolved
+                .pending_occurrences
                 .first_key_value()
-                .is_some_and(|(first, _)| *first < local_s - offset_range(self.zone, local_s).1)
+                .is_some_and(|(first, _)| *first < local_s - nearby_utc_offset_range(self.zone, local_s).1)
             {
                 break;
             }
-            self.resolve(local);
-            if index + 1 < self.rule.times.len() {
+            self.add_occurrences_for(local);
+            if index + 1 < self.rule.times_of_day.len() {
                 self.next_day_and_time = Some((day, index + 1));
             } else {
                 self.seek(day, index + 1);
             }
         }
-        self.resolved.pop_first().map(|(_, occurrence)| occurrence)
+        self.pending_occurrences.pop_first().map(|(_, occurrence)| occurrence)
     }
 }

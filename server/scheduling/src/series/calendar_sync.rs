@@ -62,9 +62,9 @@ async fn sync_changed_namespaces(
     partition: &Partition,
     handled_counts: Option<&ChangeCounts>,
 ) -> Result<ChangeCounts, Error> {
-    let settings_replica = &node.settings_replica()?;
+    let partition_0_replica = &node.settings_replica()?;
     let replica = &partition.require_local_replica()?;
-    let changes = settings_replica.read_local(calendar::change_counts_by_namespace)?;
+    let changes = partition_0_replica.read_local(calendar::change_counts_by_namespace)?;
     if handled_counts == Some(&changes) {
         return Ok(changes);
     }
@@ -73,7 +73,7 @@ async fn sync_changed_namespaces(
     replica.read_barrier().await?;
     for namespace in changes.keys() {
         if is_changed(namespace) {
-            copy_calendars(settings_replica, replica, namespace).await?;
+            copy_calendars(partition_0_replica, replica, namespace).await?;
         }
     }
     let mut cursor = None::<Vec<u8>>;
@@ -89,7 +89,7 @@ async fn sync_changed_namespaces(
                         // This node does not know the time zone of the series. The error is reported when its timer
                         // fires, so skip the series here.
                         Err(Error::Invalid(_)) => Ok(false),
-                        moved => moved,
+                        has_moved_or_error => has_moved_or_error,
                     }
                 });
             }
@@ -103,10 +103,10 @@ async fn sync_changed_namespaces(
     }
 }
 
-async fn copy_calendars(settings_replica: &Replica, replica: &Replica, namespace: &str) -> Result<(), Error> {
-    let calendars = settings_replica.read_local(|rows| calendar::list_including_deleted(rows, namespace))?;
+async fn copy_calendars(partition_0_replica: &Replica, replica: &Replica, namespace: &str) -> Result<(), Error> {
+    let calendars = partition_0_replica.read_local(|rows| calendar::list_including_deleted(rows, namespace))?;
     for newest in calendars {
-        if replica.small_read_local(|rows| calendar::get_or_empty(rows, namespace, &newest.id))?.version
+        if replica.read_few_rows_local(|rows| calendar::get_or_empty(rows, namespace, &newest.id))?.version
             < newest.version
         {
             let command = Command { id: newest.id.clone(), kind: Some(CommandKind::StoreIfNewer(newest)) };

@@ -50,7 +50,7 @@ pub fn parse_settings(requested: v1::Series, zones: &TimeZones) -> Result<Settin
         Ok(v1::Overlap::Allow) => OverlapPolicy::Allow,
         Err(_) => return Err(Error::invalid("series.overlap", "expected SKIP, BUFFER_ONE or ALLOW")),
     };
-    let template = check_template(requested.trigger.unwrap_or_default())?;
+    let template = validated_template_from_proto(requested.trigger.unwrap_or_default())?;
     let settings = Settings { rule, missed: missed.into(), overlap: overlap.into(), template };
     let size = settings.encoded_len();
     v.require(size <= SETTINGS_BYTES_MAX, "trigger.payload", || {
@@ -103,8 +103,8 @@ pub(super) fn validated_rule_from_proto(requested: &v1::Series, zones: &TimeZone
         }
     }
     match Policy::try_from(requested.clock_change) {
-        Ok(Policy::Unspecified) => rule.clock_change = Policy::Compatible.into(),
-        Ok(policy) => rule.clock_change = policy.into(),
+        Ok(Policy::Unspecified) => rule.clock_change_policy = Policy::Compatible.into(),
+        Ok(policy) => rule.clock_change_policy = policy.into(),
         Err(_) => v.push("clock_change", "expected COMPATIBLE, EARLIER, LATER or REJECT"),
     }
     v.into_result(())?;
@@ -134,7 +134,7 @@ fn normalize_rule_text(v: &mut Violations, field: &str, requested: &str) -> Stri
     words.join(" ")
 }
 
-fn check_template(requested: v1::Template) -> Result<WorkTemplate, Error> {
+fn validated_template_from_proto(requested: v1::Template) -> Result<WorkTemplate, Error> {
     let mut v = Violations::with_prefix("series.trigger.");
     v.check_topic("topic", &requested.topic);
     v.reject_reserved_name("topic", &requested.topic);
@@ -165,15 +165,15 @@ fn check_template(requested: v1::Template) -> Result<WorkTemplate, Error> {
 /// Converts a series to its message. Sending that message back in PutSeries changes nothing.
 pub(super) fn series_to_proto(
     series: Series,
-    snapshot: CalendarSnapshot,
+    calendar_snapshot: CalendarSnapshot,
     partition: &Partition,
     namespace: &str,
     now: u64,
 ) -> v1::Series {
-    let calendar = RuleWithDaysOff::from_rule(&series.settings.rule, partition.time_zones())
+    let rule_with_days_off = RuleWithDaysOff::from_rule(&series.settings.rule, partition.time_zones())
         .ok()
-        .map(|calendar| calendar.with_named_calendars(snapshot));
-    let status = series_status(&series, calendar.as_ref(), now);
+        .map(|calendar| calendar.with_named_calendars(calendar_snapshot));
+    let status = series_status(&series, rule_with_days_off.as_ref(), now);
     let missed = match series.settings.missed() {
         MissedDatePolicy::Latest => v1::Missed::Latest,
         MissedDatePolicy::Never => v1::Missed::None,
@@ -195,7 +195,7 @@ pub(super) fn series_to_proto(
         rule: Some(kind),
         time_zone: rule.zone,
         start: rule.start,
-        clock_change: rule.clock_change,
+        clock_change: rule.clock_change_policy,
         missed: missed.into(),
         overlap: overlap.into(),
         trigger: Some(template_to_proto(template, partition, namespace)),

@@ -204,7 +204,7 @@ pub(super) fn parse_days_off(v: &mut Violations, requested: &v1::Series, is_inte
 
 /// Checks the id of a calendar. It has the syntax of the series ids that every feature level accepts.
 pub(super) fn check_calendar_id(v: &mut Violations, field: &str, id: &str) {
-    v.require(domain::tag_id::is_valid_at_every_level(id), field, || {
+    v.require(domain::tag_id::is_valid_before_level_3(id), field, || {
         format!("expected 1 to 64 characters of [A-Za-z0-9._-], got {}", quote_value(id))
     });
 }

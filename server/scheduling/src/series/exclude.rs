@@ -21,14 +21,14 @@ impl LeaderHandler<v1::ExcludeOccurrenceRequest> for SeriesHandler {
         message: v1::ExcludeOccurrenceRequest,
     ) -> Result<v1::ExcludeOccurrenceResponse, Error> {
         let series = manage::read_series(leader, &message.id).await?;
-        let calendar = self.load_rule_with_days_off(leader.replica, leader.namespace, &series.settings.rule)?;
+        let rule = self.load_rule_with_days_off(leader.replica, leader.namespace, &series.settings.rule)?;
         let date = match times::parse_day(&message.local_time) {
-            Some(day) if !means_midnight(&series, &calendar, day, message.undo) => {
-                day_exclusion(&series, &calendar, day, message.undo)?
+            Some(day) if !means_midnight(&series, &rule, day, message.undo) => {
+                day_exclusion(&series, &rule, day, message.undo)?
             }
-            _ => find_named_date(&series, &calendar, &message.local_time)?,
+            _ => find_named_date(&series, &rule, &message.local_time)?,
         };
-        let local_time = date.name.clone();
+        let local_time = date.local_time.clone();
         // Only the name and the timestamp are stored, so that exclusions stay small.
         let date = Date { is_day_off: false, day_off_note: String::new(), ..date };
         let exclude = CommandKind::Exclude(Exclude { date, undo: message.undo });
@@ -40,67 +40,71 @@ impl LeaderHandler<v1::ExcludeOccurrenceRequest> for SeriesHandler {
 
 /// Returns whether a day without a time means its occurrence at 00:00, as in release 0.2.0, and not the whole day. It
 /// does if that is the day's only occurrence, or is the exclusion to undo.
-fn means_midnight(series: &Series, calendar: &RuleWithDaysOff, day: civil::Date, undo: bool) -> bool {
-    let (first, last) = calendar.first_and_last_ms(day);
-    let is_only_occurrence = calendar
+fn means_midnight(series: &Series, rule: &RuleWithDaysOff, day: civil::Date, undo: bool) -> bool {
+    let (first, last) = rule.first_and_last_ms(day);
+    let is_only_occurrence = rule
         .occurrences_after(first.saturating_sub(1), last)
         .take(2)
-        .map(|occurrence| occurrence.date.at)
+        .map(|occurrence| occurrence.date.due_ms)
         .eq([first]);
-    let is_undone = undo && series.excluded_dates.iter().any(|date| date.at == first);
-    (is_only_occurrence || is_undone) && series.excluded_dates.iter().all(|date| date.name != day.to_string())
+    let is_undone = undo && series.excluded_dates.iter().any(|date| date.due_ms == first);
+    (is_only_occurrence || is_undone) && series.excluded_dates.iter().all(|date| date.local_time != day.to_string())
 }
 
 /// Returns the exclusion of a whole day: a `Date` whose name has no time. A day without occurrences is rejected,
 /// because it is probably a mistake.
-fn day_exclusion(series: &Series, calendar: &RuleWithDaysOff, day: civil::Date, undo: bool) -> Result<Date, Error> {
+fn day_exclusion(series: &Series, rule: &RuleWithDaysOff, day: civil::Date, undo: bool) -> Result<Date, Error> {
     let name = day.to_string();
-    let (_, last) = calendar.first_and_last_ms(day);
-    let has_occurrence = [day, calendar.effective_run_day(day)].into_iter().any(|runs_on| {
-        let (first, last) = calendar.first_and_last_ms(runs_on);
-        let occurrence = calendar.occurrences_after(first.saturating_sub(1), last).next();
-        occurrence.is_some_and(|occurrence| calendar.belongs_to_day(&occurrence.date, &name))
+    let (_, last) = rule.first_and_last_ms(day);
+    let has_occurrence = [day, rule.run_day_after_move(day)].into_iter().any(|runs_on| {
+        let (first, last) = rule.first_and_last_ms(runs_on);
+        let occurrence = rule.occurrences_after(first.saturating_sub(1), last).next();
+        occurrence.is_some_and(|occurrence| rule.is_on_or_moved_from(&occurrence.date, &name))
     });
-    if has_occurrence || undo || series.excluded_dates.iter().any(|date| date.name == name) {
+    if has_occurrence || undo || series.excluded_dates.iter().any(|date| date.local_time == name) {
         // The day can be excluded until its occurrences have run, which may be on another day.
-        return Ok(Date { name, at: calendar.first_and_last_ms(calendar.effective_run_day(day)).1, ..Date::default() });
+        return Ok(Date {
+            local_time: name,
+            due_ms: rule.first_and_last_ms(rule.run_day_after_move(day)).1,
+            ..Date::default()
+        });
     }
-    Err(not_an_occurrence(calendar, last, &name))
+    Err(not_an_occurrence(rule, last, &name))
 }
 
 /// Returns the date that `text` names: a date of the rule, or one that was excluded under an earlier rule.
-fn find_named_date(series: &Series, calendar: &RuleWithDaysOff, text: &str) -> Result<Date, Error> {
+fn find_named_date(series: &Series, rule: &RuleWithDaysOff, text: &str) -> Result<Date, Error> {
     // When the clocks go back, an hour repeats. The suffix selects the second of two equal local times.
     let without_second_pass_suffix = text.trim_end().strip_suffix(SECOND_PASS_SUFFIX);
     let requested = times::parse_time("local_time", without_second_pass_suffix.unwrap_or(text))?;
-    let at = calendar.resolve_time(requested);
+    let at = rule.resolve_time(requested);
     let (name, moved_at) = match requested {
         TimeInput::Local(local) => {
-            let moved = calendar.effective_run_day(local.date()).to_datetime(local.time());
+            let moved = rule.run_day_after_move(local.date()).to_datetime(local.time());
             (
                 times::format_local_time(local, without_second_pass_suffix.is_some()),
-                calendar.resolve_time(TimeInput::Local(moved)),
+                rule.resolve_time(TimeInput::Local(moved)),
             )
         }
         TimeInput::UnixMillis(_) => (String::new(), at),
     };
-    let is_named =
-        |date: &Date| date.name == name || (date.at == at && (name.is_empty() || calendar.names_dates_in_utc()));
+    let is_requested_date =
+        |date: &Date| date.local_time == name || (date.due_ms == at && (name.is_empty() || rule.names_dates_in_utc()));
     let dates_near = |at: u64| {
         // The timestamp of a local time may be on either side of a clock change.
-        let margin_ms = calendar.nearby_clock_change_size_ms(at) + 1;
-        calendar.occurrences_after(at.saturating_sub(margin_ms), at + margin_ms).map(|occurrence| occurrence.date)
+        let margin_ms = rule.nearby_clock_change_size_ms(at) + 1;
+        rule.occurrences_after(at.saturating_sub(margin_ms), at + margin_ms).map(|occurrence| occurrence.date)
     };
     let occurrence =
-        dates_near(at).chain(dates_near(moved_at)).chain(series.excluded_dates.iter().cloned()).find(is_named);
+        dates_near(at).chain(dates_near(moved_at)).chain(series.excluded_dates.iter().cloned()).find(is_requested_date);
     // A moved occurrence is also known by the local time at which it runs. It has a note on the day off that moved it.
-    let moved_here = || dates_near(at).find(|date| date.at == at && !date.day_off_note.is_empty());
-    occurrence.or_else(moved_here).ok_or_else(|| not_an_occurrence(calendar, at, text))
+    let moved_here = || dates_near(at).find(|date| date.due_ms == at && !date.day_off_note.is_empty());
+    occurrence.or_else(moved_here).ok_or_else(|| not_an_occurrence(rule, at, text))
 }
 
-fn not_an_occurrence(calendar: &RuleWithDaysOff, at: u64, text: &str) -> Error {
-    let next = calendar.occurrences_after(at.saturating_sub(1), plan::latest_searched_time(at)).next();
-    let hint = next.map_or_else(String::new, |next| format!("; the next one is {}", next.date.name));
-    let text = input::text::truncate(text, 64);
+fn not_an_occurrence(rule: &RuleWithDaysOff, at: u64, text: &str) -> Error {
+    let next = rule.occurrences_after(at.saturating_sub(1), plan::date_search_horizon(at)).next();
+    let hint = next.map_or_else(String::new, |next| format!("; the next one is {}", next.date.local_time));
+    let text = input::text::truncate_to_code_points(text, 64);
     Error::invalid("local_time", format!("expected an occurrence of the series, got {text:?}{hint}"))
 }

@@ -27,7 +27,8 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
         for namespace in namespaces_with_series(replica) {
             // Report zeros too: `rate()` misses the increase from no sample to the first one.
             for reason in NotRunReason::ALL {
-                let Ok(count) = replica.small_read_local(|rows| series::not_run_count(rows, &namespace, reason)) else {
+                let Ok(count) = replica.read_few_rows_local(|rows| series::not_run_count(rows, &namespace, reason))
+                else {
                     continue;
                 };
                 let namespace = namespace.clone();
@@ -59,7 +60,7 @@ pub async fn repeated_skip_warnings(node: &Node) -> Vec<String> {
     let available = node
         .partitions()
         .iter()
-        .filter(|partition| partition.has_confirmed_leader() || partition.usable_replica().is_some());
+        .filter(|partition| partition.has_confirmed_leader() || partition.member_replica_with_data().is_some());
     let queries: Vec<_> = available
         .map(|partition| {
             node.query_partition(

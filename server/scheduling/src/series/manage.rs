@@ -21,7 +21,7 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         mut message: v1::PutSeriesRequest,
     ) -> Result<v1::PutSeriesResponse, Error> {
         leader.call.fill_traceparent(&mut message.traceparent);
-        let traceparent = node::wire::trace::check_traceparent(&message.traceparent)?;
+        let traceparent = node::wire::trace::parse_traceparent(&message.traceparent)?;
         let requested = message.series.unwrap_or_default();
         let id = requested.id.clone();
         let mut settings = convert::parse_settings(requested, self.node.time_zones())?;
@@ -31,12 +31,12 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         }
         let rule_with_days_off = self.load_rule_with_days_off(leader.replica, leader.namespace, &settings.rule)?;
         rule_with_days_off.check_calendars_exist()?;
-        let intake = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
-        intake.check_topic_not_reserved("series.trigger.topic", &settings.template.topic).await?;
+        let admission = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        admission.check_topic_not_reserved("series.trigger.topic", &settings.template.topic).await?;
         let payload = &mut settings.template.payload;
         // The version identifies a retry, which may have to reuse the stored payload.
         crate::convert::rounded_payloads::encrypt_series_payload(
-            &intake,
+            &admission,
             leader,
             &id,
             message.expected_version,
@@ -45,7 +45,7 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         // A series counts as one trigger in the namespace's quota: its timer. A series that has ended has no timer.
         let is_new = |stored: Option<Series>| stored.is_none_or(|series| series.state() == series::State::Ended);
         let _quota_reservation =
-            intake.reserve_quota(|rows| Ok(is_new(series::get(rows, leader.namespace, &id)?).into())).await?;
+            admission.reserve_quota(|rows| Ok(is_new(series::get(rows, leader.namespace, &id)?).into())).await?;
         // The first date is calculated from the partition's time. If that is stopped after a clock jump, the series
         // would run dates from before its creation.
         leader.replica.proposer().check_clock_not_held()?;
@@ -82,7 +82,7 @@ impl AnyNodeHandler<v1::ListSeriesRequest> for SeriesHandler {
         let list = SeriesList { namespace: namespace.to_owned(), now_ms: self.node.current_time().as_millis() };
         // `None`: list all partitions.
         let (series, next_page_token) =
-            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
+            pagination::read_page(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         Ok(v1::ListSeriesResponse { series, next_page_token })
     }
 }
@@ -129,7 +129,11 @@ impl LeaderHandler<v1::DeleteSeriesRequest> for SeriesHandler {
         let (_, replayed) = self.change_series(leader, message.id.clone(), CommandKind::Delete(())).await?;
         // `replayed` means that there was nothing to delete. Abort the work even then, so that a retry finishes an
         // interrupted call.
-        let aborted = if message.abort_pending { Some(work::abort_pending(leader, &message.id).await?) } else { None };
+        let aborted = if message.abort_pending {
+            Some(work::abort_unfinished_triggers(leader, &message.id).await?)
+        } else {
+            None
+        };
         Ok(v1::DeleteSeriesResponse { deleted: !replayed, aborted })
     }
 }
@@ -181,14 +185,14 @@ impl SeriesHandler {
         namespace: &str,
         rule: &Rule,
     ) -> Result<RuleWithDaysOff, Error> {
-        let snapshot = partition.small_read_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
+        let snapshot = partition.read_few_rows_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
         Ok(RuleWithDaysOff::from_rule(rule, self.node.time_zones())?.with_named_calendars(snapshot))
     }
 
     fn to_proto(&self, leader: LeaderContext<'_>, series: Series) -> Result<v1::Series, Error> {
         let snapshot = leader
             .replica
-            .small_read_local(|rows| CalendarSnapshot::read(rows, leader.namespace, &series.settings.rule))?;
+            .read_few_rows_local(|rows| CalendarSnapshot::read(rows, leader.namespace, &series.settings.rule))?;
         Ok(convert::series_to_proto(
             series,
             snapshot,
@@ -202,6 +206,6 @@ impl SeriesHandler {
 /// Returns a series, with a linearizable read.
 pub(super) async fn read_series(leader: LeaderContext<'_>, id: &str) -> Result<Series, Error> {
     series::check_id("id", id).map_err(invalid_field_from_refusal)?;
-    let stored = leader.replica.small_read_linearizable(|rows| series::get(rows, leader.namespace, id)).await?;
+    let stored = leader.replica.read_few_rows_linearizable(|rows| series::get(rows, leader.namespace, id)).await?;
     stored.ok_or_else(|| not_found(leader.replica.number(), "series"))
 }

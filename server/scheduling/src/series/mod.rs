@@ -52,7 +52,7 @@ pub(crate) fn register_queries(node: &Node) {
     node.queries().register::<named_calendars::AwaitCalendarVersionQuery>();
     node.queries().register::<named_calendars::SeriesUsingCalendarQuery>();
     node.queries().register::<node::peers::series_revision::SeriesRevisionQuery>();
-    rpc::pagination::register_list::<manage::SeriesList>(node);
+    rpc::pagination::register_list_query::<manage::SeriesList>(node);
 }
 
 /// Answers the calls about series and calendars.

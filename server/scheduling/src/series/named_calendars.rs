@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use domain::calendar::{
-    self, CHANGES_WATCH_KEY, Calendar, CalendarBusiness, Command, CommandKind, DAYS_MAX, KOREAN_HOLIDAYS_ID, Put,
-    Update,
+    self, CHANGES_WATCH_KEY, Calendar, CalendarBusiness, Command, CommandKind, DAYS_MAX, KOREAN_HOLIDAYS_ID,
+    PutCalendar, Update,
 };
 use domain::series::{self, State};
 use jiff::civil::Date;
@@ -48,7 +48,7 @@ impl LeaderHandler<v1::PutCalendarRequest> for SeriesHandler {
             format!("expected a calendar other than the built-in {KOREAN_HOLIDAYS_ID}: add and remove its days instead")
         });
         let days = parse_days(&mut v, "days", &message.days);
-        let put = v.into_result(Put { days, expected_version: message.expected_version })?;
+        let put = v.into_result(PutCalendar { days, expected_version: message.expected_version })?;
         let (calendar, replayed) = self.change_calendar(leader, message.id, CommandKind::Put(put)).await?;
         Ok(v1::PutCalendarResponse { calendar: Some(calendar_summary(calendar)), replayed })
     }
@@ -82,7 +82,7 @@ impl LeaderHandler<v1::UpdateCalendarRequest> for SeriesHandler {
             .filter(is_holiday)
             .cloned()
             .collect();
-        let update = CommandKind::Update(Update { add, remove, built_in });
+        let update = CommandKind::Update(Update { add, remove, built_in_holiday_dates: built_in });
         let (calendar, replayed) = self.change_calendar(leader, message.id, update).await?;
         Ok(v1::UpdateCalendarResponse { calendar: Some(calendar_summary(calendar)), replayed })
     }
@@ -212,7 +212,7 @@ impl Query for AwaitCalendarVersionQuery {
         // The key is a namespace and a pseudo id, which are notified when any calendar changes.
         let mut copies =
             replica.published_state().business_record_watchers().watch(CHANGES_WATCH_KEY.0, CHANGES_WATCH_KEY.1);
-        while replica.small_read_local(|rows| calendar::get_or_empty(rows, &self.namespace, &self.id))?.version
+        while replica.read_few_rows_local(|rows| calendar::get_or_empty(rows, &self.namespace, &self.id))?.version
             < self.version
         {
             let _ = tokio::time::timeout(POLL_INTERVAL, copies.changed()).await;
@@ -269,7 +269,7 @@ fn check_day_count<'a, T>(v: &mut Violations, field: &str, requested: &'a [T]) -
 fn parse_days(v: &mut Violations, field: &str, requested: &[v1::CalendarDay]) -> BTreeMap<String, String> {
     let mut days = BTreeMap::new();
     for (index, day) in check_day_count(v, field, requested).iter().enumerate() {
-        let name = v.check_and_normalize_name(&format!("{field}[{index}].name"), &day.name, 0..=NAME_CHARS_MAX);
+        let name = v.check_and_normalize_single_line(&format!("{field}[{index}].name"), &day.name, 0..=NAME_CHARS_MAX);
         let field = format!("{field}[{index}].date");
         let Some(date) = parse_date(v, &field, &day.date) else { continue };
         v.require(!days.contains_key(&date), &field, || format!("expected each date once, got {date} again"));

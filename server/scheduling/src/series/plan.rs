@@ -1,14 +1,14 @@
 //! Builds the leader's commands from a series, its calendar and the current time. Nothing here reads rows or a clock.
 //!
-//! A [`Date`] has a name, such as `2027-02-14T09:00`, and a timestamp, `at`. A *clock change* is a change of the time
-//! zone's offset, as for daylight saving time.
+//! A [`Date`] has a name, such as `2027-02-14T09:00`, and a timestamp, `due_ms`. A *clock change* is a change of the
+//! time zone's offset, as for daylight saving time.
 //!
 //! Commands carry the *revision* of the series, which grows with every change that invalidates calculated dates, and
 //! the number of changes of the namespace's calendars. So an outdated command can be recognized.
 
 use domain::series::{
-    Advance, Date, MissedDatePolicy, MoveNextDate, NOT_RUN_LIST_MAX, NotRunDate, NotRunReason, Put, Series, Settings,
-    State,
+    AdvanceSeries, Date, MissedDatePolicy, MoveNextDate, NOT_RUN_LIST_MAX, NotRunDate, NotRunReason, PutSeries, Series,
+    Settings, State,
 };
 use scheduler::machine::SCHEDULING_HORIZON;
 
@@ -23,15 +23,15 @@ const CATCH_UP_RUNS_MAX: u32 = 1_000;
 const SKIPPED_DATES_MAX: usize = 1_000;
 
 /// Returns the latest timestamp that is searched for dates.
-pub(super) fn latest_searched_time(now: u64) -> u64 {
+pub(super) fn date_search_horizon(now: u64) -> u64 {
     now.saturating_add(SCHEDULING_HORIZON.as_millis())
 }
 
 /// Returns the command that creates or changes a series with these settings. `calendar` must be that of their rule.
-pub fn put_command(settings: Settings, expected_version: u64, calendar: &RuleWithDaysOff, now: u64) -> Put {
+pub fn put_command(settings: Settings, expected_version: u64, calendar: &RuleWithDaysOff, now: u64) -> PutSeries {
     // `true`: the series starts now, so a day off cannot move a date to an earlier time than that.
-    let next = calendar.walk_dates(now, latest_searched_time(now), true).next().map(|occurrence| occurrence.date);
-    Put {
+    let next = calendar.walk_dates(now, date_search_horizon(now), true).next().map(|occurrence| occurrence.date);
+    PutSeries {
         settings,
         expected_version,
         effective_since: now,
@@ -43,42 +43,42 @@ pub fn put_command(settings: Settings, expected_version: u64, calendar: &RuleWit
 
 /// Returns the command that completes the timer of a series. It has the due dates that are skipped, at most one date to
 /// run, and the next date.
-pub fn advance_command(series: &Series, calendar: &RuleWithDaysOff, now: u64) -> Advance {
-    let mut advance = Advance {
+pub fn advance_command(series: &Series, calendar: &RuleWithDaysOff, now: u64) -> AdvanceSeries {
+    let mut advance = AdvanceSeries {
         timer_id: series.timer_id.clone(),
-        revision: series.dates_revision,
+        dates_revision: series.dates_revision,
         calendar_change_count: calendar.calendar_change_count(),
-        ..Advance::default()
+        ..AdvanceSeries::default()
     };
     let policy = match series.settings.missed() {
         MissedDatePolicy::All if series.catch_up_runs_in_a_row >= CATCH_UP_RUNS_MAX => MissedDatePolicy::Latest,
         policy => policy,
     };
     let mut dates = all_unhandled_dates(series, calendar, now);
-    advance.next = dates.next();
+    advance.next_date = dates.next();
     while advance.date_to_run.is_none()
-        && advance.not_run.len() < SKIPPED_DATES_MAX
-        && let Some(date) = advance.next.take_if(|date| date.at <= now)
+        && advance.newest_not_run_dates.len() < SKIPPED_DATES_MAX
+        && let Some(date) = advance.next_date.take_if(|date| date.due_ms <= now)
     {
-        let is_missed = now - date.at > MISSED_AFTER_MS;
+        let is_missed = now - date.due_ms > MISSED_AFTER_MS;
         let has_newer_due_date =
-            || dates.clone().take_while(|later| later.at <= now).any(|later| will_run(series, calendar, &later));
+            || dates.clone().take_while(|later| later.due_ms <= now).any(|later| will_run(series, calendar, &later));
         // The policy names the missed dates that still run: none, only the latest, or all.
         let is_dropped = is_missed
             && (policy == MissedDatePolicy::Never || (policy == MissedDatePolicy::Latest && has_newer_due_date()));
         match skip_reason(exclusions(series), calendar, &date).or(is_dropped.then_some(NotRunReason::Missed)) {
             Some(reason) => {
                 *advance.not_run_counts.counter_mut(reason) += 1;
-                advance.not_run.push(NotRunDate { date, why: reason.into() });
+                advance.newest_not_run_dates.push(NotRunDate { date, why: reason.into() });
             }
             None => {
                 advance.date_to_run = Some(date);
                 advance.is_catch_up = is_missed && policy == MissedDatePolicy::All;
             }
         }
-        advance.next = dates.next();
+        advance.next_date = dates.next();
     }
-    advance.not_run.drain(..advance.not_run.len().saturating_sub(NOT_RUN_LIST_MAX));
+    advance.newest_not_run_dates.drain(..advance.newest_not_run_dates.len().saturating_sub(NOT_RUN_LIST_MAX));
     advance
 }
 
@@ -92,7 +92,7 @@ pub fn move_next_date_command(series: &Series, calendar: &RuleWithDaysOff, now: 
     let next = all_unhandled_dates(series, calendar, now).next().filter(|next| next != stored)?;
     Some(MoveNextDate {
         timer_id: series.timer_id.clone(),
-        revision: series.dates_revision,
+        dates_revision: series.dates_revision,
         next,
         calendar_change_count: calendar.calendar_change_count(),
     })
@@ -120,10 +120,10 @@ pub(super) fn next_runs(series: &Series, calendar: &RuleWithDaysOff, now: u64, c
     while occurrences.len() < count
         && let Some(next) = dates.next()
     {
-        if series.excluded_dates.iter().any(|day| calendar.belongs_to_day(&next.date, &day.name)) {
+        if series.excluded_dates.iter().any(|day| calendar.is_on_or_moved_from(&next.date, &day.local_time)) {
             // A day can have 86,400 dates, so continue after it.
-            let (_, last) = calendar.first_and_last_ms(calendar.day_of(next.date.at));
-            dates = unhandled_rule_dates(series, calendar, last.max(next.date.at), now);
+            let (_, last) = calendar.first_and_last_ms(calendar.day_of(next.date.due_ms));
+            dates = unhandled_rule_dates(series, calendar, last.max(next.date.due_ms), now);
         } else if will_run(series, calendar, &next.date) {
             occurrences.push(next);
         }
@@ -141,14 +141,14 @@ fn unhandled_rule_dates(
     // which sorts before that of the last handled date. Names sort in the order of the dates, except within a day that
     // has a clock change.
     let was_handled_before_move = move |date: &Date| {
-        date.name < series.last_handled_date_name
-            && (calendar.day_of(date.at) != calendar.day_of(series.handled_until)
-                || calendar.nearby_clock_change_size_ms(date.at) == 0)
+        date.local_time < series.last_handled_date_name
+            && (calendar.day_of(date.due_ms) != calendar.day_of(series.handled_until)
+                || calendar.nearby_clock_change_size_ms(date.due_ms) == 0)
     };
     // `true`: the series can run nothing up to `after`, so a day off cannot move a date there.
-    let dates = calendar.walk_dates(after, latest_searched_time(now), true);
+    let dates = calendar.walk_dates(after, date_search_horizon(now), true);
     dates.filter(move |occurrence| {
-        occurrence.date.name != series.last_handled_date_name && !was_handled_before_move(&occurrence.date)
+        occurrence.date.local_time != series.last_handled_date_name && !was_handled_before_move(&occurrence.date)
     })
 }
 
@@ -163,7 +163,7 @@ pub(super) fn skip_reason<'a>(
     calendar: &RuleWithDaysOff,
     date: &Date,
 ) -> Option<NotRunReason> {
-    if excluded.any(|name| *name == date.name || calendar.belongs_to_day(date, name)) {
+    if excluded.any(|name| *name == date.local_time || calendar.is_on_or_moved_from(date, name)) {
         return Some(NotRunReason::Excluded);
     }
     date.is_day_off
@@ -172,5 +172,5 @@ pub(super) fn skip_reason<'a>(
 }
 
 fn exclusions(series: &Series) -> impl Iterator<Item = &String> {
-    series.excluded_dates.iter().map(|date| &date.name)
+    series.excluded_dates.iter().map(|date| &date.local_time)
 }

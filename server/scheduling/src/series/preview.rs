@@ -58,7 +58,7 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
         // preview of a new rule from now must match that, so it shows such a date as a day off.
         let is_series_start = !is_stored && message.from_time.is_empty();
         let occurrences: Vec<_> = deadline::run_blocking(|| {
-            let dates = calendar.walk_dates(after, plan::latest_searched_time(after), is_series_start).take(count);
+            let dates = calendar.walk_dates(after, plan::date_search_horizon(after), is_series_start).take(count);
             let explained = dates.take_while(|_| !deadline::is_caller_gone()).map(|occurrence| {
                 let reason = plan::skip_reason(stored_status.excluded.iter(), &calendar, &occurrence.date);
                 status::occurrence_proto_with_note(&calendar, occurrence, reason)

@@ -12,7 +12,7 @@ use crate::convert::timestamp_field_from_ms;
 const UPCOMING_COUNT: usize = 3;
 
 /// Returns the status of a series. `rule` is `None` if this node cannot calculate its dates.
-pub(super) fn series_status(series: &Series, calendar: Option<&RuleWithDaysOff>, now: u64) -> v1::SeriesStatus {
+pub(super) fn series_status(series: &Series, rule: Option<&RuleWithDaysOff>, now: u64) -> v1::SeriesStatus {
     let state = match series.state() {
         State::Active => v1::SeriesState::Active,
         State::Paused => v1::SeriesState::Paused,
@@ -21,7 +21,7 @@ pub(super) fn series_status(series: &Series, calendar: Option<&RuleWithDaysOff>,
     // A date is `missed` if it was found too late, an `overlap` if earlier work had not ended, and `refused` if its
     // work could not be scheduled.
     let series::DateCountsByResult { ran, missed, overlap, excluded, clock_change, refused, day_off } = series.counts;
-    let future_exclusions = series.excluded_dates.iter().filter(|date| date.at > series.handled_until);
+    let future_exclusions = series.excluded_dates.iter().filter(|date| date.due_ms > series.handled_until);
     let mut status = v1::SeriesStatus {
         version: series.version,
         state: state.into(),
@@ -33,43 +33,42 @@ pub(super) fn series_status(series: &Series, calendar: Option<&RuleWithDaysOff>,
             .iter()
             .map(|skipped| date_to_proto(skipped.date.clone(), Some(skipped.why())))
             .collect(),
-        excluded: future_exclusions.map(|date| date.name.clone()).collect(),
+        excluded: future_exclusions.map(|date| date.local_time.clone()).collect(),
         skipped_in_a_row: series.skipped_in_a_row,
-        description: calendar.map(RuleWithDaysOff::describe).unwrap_or_default(),
-        warnings: calendar.map(|calendar| calendar.warnings(now)).unwrap_or_default(),
+        description: rule.map(RuleWithDaysOff::describe).unwrap_or_default(),
+        warnings: rule.map(|calendar| calendar.warnings(now)).unwrap_or_default(),
         ..v1::SeriesStatus::default()
     };
     if series.state() == State::Active {
-        add_upcoming(&mut status, series, calendar, now);
+        add_upcoming(&mut status, series, rule, now);
     }
     status
 }
 
-fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option<&RuleWithDaysOff>, now: u64) {
+fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, rule: Option<&RuleWithDaysOff>, now: u64) {
     // After a change of the rule, a date of the previous rule may still come first.
     let stored = series.due_date_of_previous_rule.as_ref().or(series.next_date.as_ref());
-    let Some(calendar) = calendar else {
+    let Some(rule) = rule else {
         let runs = |date: &&Date| {
-            !date.is_rejected_for_clock_change && !date.is_day_off && !status.excluded.contains(&date.name)
+            !date.is_rejected_for_clock_change && !date.is_day_off && !status.excluded.contains(&date.local_time)
         };
         status.next = stored.filter(runs).map(|date| date_to_proto(date.clone(), None));
         return;
     };
-    let upcoming = plan::next_runs(series, calendar, now, UPCOMING_COUNT);
+    let upcoming = plan::next_runs(series, rule, now, UPCOMING_COUNT);
     // The timer was set for the stored date. With days off, that date lags briefly behind a change of a holiday
     // calendar, so the calculated date is used.
-    let stored =
-        stored.filter(|date| series.settings.rule.days_off.is_none() && plan::will_run(series, calendar, date));
+    let stored = stored.filter(|date| series.settings.rule.days_off.is_none() && plan::will_run(series, rule, date));
     status.next =
         stored.or(upcoming.first().map(|occurrence| &occurrence.date)).map(|date| date_to_proto(date.clone(), None));
     status.upcoming =
-        upcoming.into_iter().map(|occurrence| occurrence_proto_with_note(calendar, occurrence, None)).collect();
+        upcoming.into_iter().map(|occurrence| occurrence_proto_with_note(rule, occurrence, None)).collect();
     if series.settings.rule.days_off.is_none() {
         return;
     }
-    let first = plan::all_unhandled_dates(series, calendar, now).next();
+    let first = plan::all_unhandled_dates(series, rule, now).next();
     if let Some(date) = first.as_ref().filter(|date| date.day_off_note.ends_with(MOVED_INTO_PAST_NOTE_SUFFIX)) {
-        status.warnings.push(format!("{} does not run: {}", date.name, date.day_off_note));
+        status.warnings.push(format!("{} does not run: {}", date.local_time, date.day_off_note));
     }
     if first.is_some() && status.upcoming.is_empty() {
         status.warnings.push("no occurrence in the next ten years runs".to_owned());
@@ -78,11 +77,11 @@ fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option
 
 /// Converts an occurrence to its message, with the effects of days off and of clock changes in its note.
 pub(super) fn occurrence_proto_with_note(
-    calendar: &RuleWithDaysOff,
+    rule: &RuleWithDaysOff,
     occurrence: Occurrence,
     reason: Option<NotRunReason>,
 ) -> v1::Occurrence {
-    let mut notes = vec![occurrence.date.day_off_note.clone(), calendar.clock_change_note(&occurrence)];
+    let mut notes = vec![occurrence.date.day_off_note.clone(), rule.clock_change_note(&occurrence)];
     notes.retain(|note| !note.is_empty());
     v1::Occurrence { note: notes.join("; "), ..date_to_proto(occurrence.date, reason) }
 }
@@ -98,6 +97,6 @@ fn date_to_proto(date: Date, reason: Option<NotRunReason>) -> v1::Occurrence {
         Some(NotRunReason::Refused) => v1::NotRunReason::Refused,
         Some(NotRunReason::DayOff) => v1::NotRunReason::DayOff,
     };
-    let due = timestamp_field_from_ms(date.at);
-    v1::Occurrence { local_time: date.name, due, not_run: not_run.into(), note: date.day_off_note }
+    let due = timestamp_field_from_ms(date.due_ms);
+    v1::Occurrence { local_time: date.local_time, due, not_run: not_run.into(), note: date.day_off_note }
 }

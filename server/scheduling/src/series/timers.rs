@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use domain::series::{self, Advance, Command, CommandKind, Rule, Series, SeriesBusiness, State, TIMER_TOPIC};
+use domain::series::{self, AdvanceSeries, Command, CommandKind, Rule, Series, SeriesBusiness, State, TIMER_TOPIC};
 use domain::{BusinessCommand, CommandKind as DomainKind};
 use node::error::Error;
 use node::partition::{Partition, Replica, commands};
@@ -24,8 +24,8 @@ const CACHE_BYTES_MAX: usize = 8 << 20;
 
 /// Completes the timers of a partition whenever this node leads it, until dropped.
 pub(crate) async fn run_timers(node: Node, partition: Partition) {
-    let cache = Mutex::new(CalendarCache::default());
-    let work = |namespace: Arc<str>, timer_id: String, _| {
+    let cache = Mutex::new(ParsedRuleCache::default());
+    let handle_timer = |namespace: Arc<str>, timer_id: String, _| {
         let node = &node;
         let partition = &partition;
         let cache = &cache;
@@ -38,7 +38,7 @@ pub(crate) async fn run_timers(node: Node, partition: Partition) {
             complete_timer(node, &replica, &mut cache.lock(), &namespace, timer_id)
         }
     };
-    partition.run_built_in_executor(TIMER_TOPIC, work).await;
+    partition.run_built_in_executor(TIMER_TOPIC, handle_timer).await;
 }
 
 /// Returns the result of a fired timer. On success it carries an [`Advance`] command, with the skipped dates, at most
@@ -46,20 +46,20 @@ pub(crate) async fn run_timers(node: Node, partition: Partition) {
 fn complete_timer(
     node: &Node,
     replica: &Replica,
-    cache: &mut CalendarCache,
+    cache: &mut ParsedRuleCache,
     namespace: &str,
     timer_id: String,
 ) -> WorkResult {
     let id = series::series_id_of_timer(&timer_id).unwrap_or_default().to_owned();
-    let stored = match replica.small_read_local(|rows| series::get(rows, namespace, &id)) {
+    let stored = match replica.read_few_rows_local(|rows| series::get(rows, namespace, &id)) {
         Ok(stored) => stored.filter(|series| series.timer_id == timer_id && series.state() == State::Active),
         Err(error) => return WorkResult::retry(validate::truncate_error(error.to_string())),
     };
     let advance = match stored {
         // There is nothing to calculate. Apply decides whether the timer was replaced or the series must be removed.
-        None => Advance { timer_id, ..Advance::default() },
+        None => AdvanceSeries { timer_id, ..AdvanceSeries::default() },
         Some(series) => match cache.get_or_load(node, replica, namespace, &series.settings.rule) {
-            Ok(calendar) => plan::advance_command(&series, calendar, replica.current_time().as_millis()),
+            Ok(parsed_rule) => plan::advance_command(&series, parsed_rule, replica.current_time().as_millis()),
             Err(error) => {
                 // `Fail` dead-letters this timer, and apply then schedules a new one.
                 tracing::error!(namespace, series = id, %error, "cannot calculate the dates of a series; next try in a minute");
@@ -75,13 +75,13 @@ fn complete_timer(
 
 /// Parsed rules, so that a timer need not expand its rule into times of day, or decode its calendars, again.
 #[derive(Default)]
-struct CalendarCache {
+struct ParsedRuleCache {
     /// By namespace, encoded rule, and number of calendar changes.
-    calendars: BTreeMap<(String, Vec<u8>, u64), RuleWithDaysOff>,
+    parsed_rules: BTreeMap<(String, Vec<u8>, u64), RuleWithDaysOff>,
     size_bytes: usize,
 }
 
-impl CalendarCache {
+impl ParsedRuleCache {
     fn get_or_load(
         &mut self,
         node: &Node,
@@ -91,20 +91,20 @@ impl CalendarCache {
     ) -> Result<&RuleWithDaysOff, Error> {
         let changes = match rule.calendar_ids() {
             [] => 0,
-            _ => replica.small_read_local(|rows| CalendarSnapshot::read_change_count(rows, namespace, rule))?,
+            _ => replica.read_few_rows_local(|rows| CalendarSnapshot::read_change_count(rows, namespace, rule))?,
         };
         let mut key = (namespace.to_owned(), rule.encode_to_vec(), changes);
-        if !self.calendars.contains_key(&key) {
-            let snapshot = replica.small_read_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
-            let calendar = RuleWithDaysOff::from_rule(rule, node.time_zones())?.with_named_calendars(snapshot);
+        if !self.parsed_rules.contains_key(&key) {
+            let snapshot = replica.read_few_rows_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
+            let parsed_rule = RuleWithDaysOff::from_rule(rule, node.time_zones())?.with_named_calendars(snapshot);
             if self.size_bytes > CACHE_BYTES_MAX {
-                *self = CalendarCache::default();
+                *self = ParsedRuleCache::default();
             }
-            key.2 = calendar.calendar_change_count();
-            self.size_bytes += calendar.size_bytes();
-            self.calendars.insert(key.clone(), calendar);
+            key.2 = parsed_rule.calendar_change_count();
+            self.size_bytes += parsed_rule.size_bytes();
+            self.parsed_rules.insert(key.clone(), parsed_rule);
         }
-        Ok(&self.calendars[&key])
+        Ok(&self.parsed_rules[&key])
     }
 }
 
@@ -122,17 +122,18 @@ pub async fn move_next_date_if_outdated(
     replica.wait_until_leader_ready().await?;
     // Apply ignores a move if the series or a calendar changed after it was read. Calculate it again then.
     loop {
-        let stored: Option<(CalendarSnapshot, Series)> = replica.small_read_local(|rows| {
+        let stored: Option<(CalendarSnapshot, Series)> = replica.read_few_rows_local(|rows| {
             let Some(series) = series::get(rows, namespace, id)? else { return Ok(None) };
             Ok(Some((CalendarSnapshot::read(rows, namespace, &series.settings.rule)?, series)))
         })?;
         let Some((snapshot, series)) = stored else { return Ok(false) };
-        let calendar =
+        let parsed_rule =
             RuleWithDaysOff::from_rule(&series.settings.rule, node.time_zones())?.with_named_calendars(snapshot);
-        let Some(moved) = plan::move_next_date_command(&series, &calendar, replica.current_time().as_millis()) else {
+        let Some(date_move) = plan::move_next_date_command(&series, &parsed_rule, replica.current_time().as_millis())
+        else {
             return Ok(false);
         };
-        let command = Command { series: series.id, kind: Some(CommandKind::MoveNextDate(moved)) };
+        let command = Command { series: series.id, kind: Some(CommandKind::MoveNextDate(date_move)) };
         // `replayed` means that apply has ignored the move.
         if !replica.commit_business_command::<SeriesBusiness>(namespace, command).await?.replayed {
             return Ok(true);

@@ -61,7 +61,7 @@ fn parse_local_and_zone(text: &str) -> Option<(DateTime, String)> {
 fn invalid_time(field: &str, expected: &str, text: &str) -> Error {
     let first = ALLOWED_YEARS.start();
     let last = ALLOWED_YEARS.end();
-    let text = input::text::truncate(text, 64);
+    let text = input::text::truncate_to_code_points(text, 64);
     Error::invalid(field, format!("expected {expected}, in the years {first} to {last}, got {text:?}"))
 }
 

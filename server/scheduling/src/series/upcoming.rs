@@ -21,7 +21,7 @@ pub(crate) struct SeriesGroup {
     pub series_count: u64,
     /// The number of them that have a date which is due and has not run yet.
     #[prost(uint64, tag = "3")]
-    pub overdue_count: u64,
+    pub overdue_series_count: u64,
 }
 
 /// Returns the series of a partition that have a date up to `until`, each with its namespace.
@@ -32,20 +32,20 @@ pub(crate) fn read_series_groups(
 ) -> Result<Vec<(String, SeriesGroup)>, StoreError> {
     let mut groups = BTreeMap::new();
     series::for_each(rows, |namespace, series| {
-        let next = series.next_date.as_ref().map_or(0, |next| next.at);
+        let next_due_ms = series.next_date.as_ref().map_or(0, |next| next.due_ms);
         // `next_due_ms` is 0 if no next date is stored.
         let is_overdue = series.date_awaiting_previous_work.is_some()
             || series.due_date_of_previous_rule.is_some()
-            || (1..=now).contains(&next);
-        if is_wanted_namespace(namespace) && series.state() == State::Active && (is_overdue || next <= until) {
+            || (1..=now).contains(&next_due_ms);
+        if is_wanted_namespace(namespace) && series.state() == State::Active && (is_overdue || next_due_ms <= until) {
             let Settings { rule, overlap, template: WorkTemplate { topic, priority, .. }, .. } = series.settings;
             let template = WorkTemplate { topic, priority, ..WorkTemplate::default() };
             let settings = Settings { rule, overlap, template, ..Settings::default() };
             let series = Series { settings, excluded_dates: series.excluded_dates, ..Series::default() };
             let key = (namespace.to_owned(), series.encode_to_vec());
-            let group = groups.entry(key).or_insert(SeriesGroup { series, series_count: 0, overdue_count: 0 });
+            let group = groups.entry(key).or_insert(SeriesGroup { series, series_count: 0, overdue_series_count: 0 });
             group.series_count += 1;
-            group.overdue_count += u64::from(is_overdue);
+            group.overdue_series_count += u64::from(is_overdue);
         }
         Ok(())
     })?;
@@ -67,25 +67,28 @@ pub(crate) fn occurrence_timestamps(
     let mut timestamps = Vec::new();
     let mut after = now;
     while let Some(first) = calendar.occurrences_after(after, until).next().map(|first| first.date) {
-        let last = calendar.first_and_last_ms(calendar.day_of(first.at)).1.clamp(first.at, until);
-        match calendar.regular_day_timestamps(first.at, last) {
+        let day_end_ms = calendar.first_and_last_ms(calendar.day_of(first.due_ms)).1.clamp(first.due_ms, until);
+        match calendar.regular_day_timestamps(first.due_ms, day_end_ms) {
             // The whole day is off or excluded. An exclusion's `local_time` may be only a day, such as `2027-02-14`.
             Some(_)
                 if first.is_day_off
-                    || series.excluded_dates.iter().any(|day| calendar.belongs_to_day(&first, &day.name)) => {}
-            Some(mut day) => {
-                series.excluded_dates.iter().for_each(|date| day.retain(|at| *at != date.at));
-                timestamps.append(&mut day);
+                    || series
+                        .excluded_dates
+                        .iter()
+                        .any(|day| calendar.is_on_or_moved_from(&first, &day.local_time)) => {}
+            Some(mut day_timestamps) => {
+                series.excluded_dates.iter().for_each(|date| day_timestamps.retain(|at| *at != date.due_ms));
+                timestamps.append(&mut day_timestamps);
             }
             // The clocks change on this day, or dates were moved because of a day off. So check each date.
             None => {
                 let day = calendar
-                    .occurrences_after(after, last)
+                    .occurrences_after(after, day_end_ms)
                     .filter(|occurrence| plan::will_run(series, &calendar, &occurrence.date));
-                timestamps.extend(day.map(|occurrence| occurrence.date.at));
+                timestamps.extend(day.map(|occurrence| occurrence.date.due_ms));
             }
         }
-        after = last;
+        after = day_end_ms;
     }
     Some(timestamps)
 }
@@ -123,8 +126,8 @@ mod tests {
                 let calendar = RuleWithDaysOff::from_rule(&series.settings.rule, &zones).unwrap();
                 let second = calendar.occurrences_after(now, until).nth(1).map(|found| found.date);
                 series.excluded_dates =
-                    second.into_iter().chain([Date { name: "2036-03-28".into(), ..Date::default() }]).collect();
-                let running = plan::next_runs(&series, &calendar, now, 80).into_iter().map(|found| found.date.at);
+                    second.into_iter().chain([Date { local_time: "2036-03-28".into(), ..Date::default() }]).collect();
+                let running = plan::next_runs(&series, &calendar, now, 80).into_iter().map(|found| found.date.due_ms);
                 let expected: Vec<u64> = running.filter(|at| *at <= until).collect();
                 compared += expected.len();
                 assert_eq!(

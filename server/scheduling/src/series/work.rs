@@ -1,7 +1,7 @@
 //! Runs a series manually, and aborts its pending *work*: the triggers that it has created for its occurrences. An
 //! abort cancels a trigger even if it has fired.
 
-use domain::series::{self, Command, CommandKind, RunNow, RunResult, SeriesBusiness};
+use domain::series::{self, Command, CommandKind, ManualRunResult, RunNow, SeriesBusiness};
 use node::admission::NamespaceAdmission;
 use node::error::{Error, invalid_field_from_refusal};
 use node::validate::Violations;
@@ -25,15 +25,15 @@ impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
     ) -> Result<v1::RunSeriesNowResponse, Error> {
         series::check_id("id", &message.id).map_err(invalid_field_from_refusal)?;
         let request_id = Violations::run_checks(|v| v.parse_request_id("request_id", &message.request_id))?;
-        let intake = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        let admission = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         let is_new_request =
             |series: &series::Series| series.manual_runs.iter().all(|run| run.request_id != request_id);
-        let stored = leader.replica.small_read_local(|rows| series::get(rows, leader.namespace, &message.id))?;
+        let stored = leader.replica.read_few_rows_local(|rows| series::get(rows, leader.namespace, &message.id))?;
         if let Some(series) = stored.filter(is_new_request) {
-            intake.check_topic_not_reserved("series.trigger.topic", &series.settings.template.topic).await?;
+            admission.check_topic_not_reserved("series.trigger.topic", &series.settings.template.topic).await?;
         }
         // A new request counts as one trigger in the namespace's quota, and a retry as none.
-        let _quota_reservation = intake
+        let _quota_reservation = admission
             .reserve_quota(|rows| {
                 Ok(series::get(rows, leader.namespace, &message.id)?.as_ref().is_some_and(is_new_request).into())
             })
@@ -42,29 +42,33 @@ impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
         let outcome = leader.replica.commit_business_command::<SeriesBusiness>(leader.namespace, command).await?;
         let run = outcome.answer.manual_run.ok_or_else(|| Error::Internal("a manual run has no result".into()))?;
         let result = match run.result() {
-            RunResult::Started => v1::RunNowResult::Started,
+            ManualRunResult::Started => v1::RunNowResult::Started,
             // The run starts when the previous work has ended.
-            RunResult::Buffered => v1::RunNowResult::Buffered,
-            RunResult::Skipped => v1::RunNowResult::Skipped,
+            ManualRunResult::Buffered => v1::RunNowResult::Buffered,
+            ManualRunResult::Skipped => v1::RunNowResult::Skipped,
         };
-        Ok(v1::RunSeriesNowResponse { result: result.into(), trigger_id: run.work_id, replayed: outcome.replayed })
+        Ok(v1::RunSeriesNowResponse {
+            result: result.into(),
+            trigger_id: run.started_or_blocking_work_id,
+            replayed: outcome.replayed,
+        })
     }
 }
 
 /// Aborts the unfinished triggers of a series, and returns the number that it stopped.
-pub(super) async fn abort_pending(leader: LeaderContext<'_>, id: &str) -> Result<u32, Error> {
+pub(super) async fn abort_unfinished_triggers(leader: LeaderContext<'_>, id: &str) -> Result<u32, Error> {
     let prefix = format!("{}{{{id}}}.", series::WORK_ID_PREFIX);
     let replica = leader.replica.clone();
     let namespace = leader.namespace.to_owned();
     let search = async move {
-        replica.read_linearizable(|rows| read::due_or_retrying_with_prefix(rows, &namespace, &prefix)).await
+        replica.read_linearizable(|rows| read::due_or_retrying_by_id_prefix(rows, &namespace, &prefix)).await
     };
     let pending = leader.call.spawn_with_deadline(search).await?;
     let mut aborted = 0;
     for chunk in pending.chunks(ABORTS_IN_FLIGHT) {
         let aborts = chunk.iter().map(|(id, generation)| {
             let command = Abort { namespace: leader.namespace.to_owned(), id: id.clone(), ..Abort::default() };
-            abort_and_retry::abort(leader.replica, command, *generation)
+            abort_and_retry::abort_through_dispatcher(leader.replica, command, *generation)
         });
         for result in futures::future::join_all(aborts).await {
             match result {

@@ -106,7 +106,7 @@ impl TopicHandler {
             topics: topics.collect::<Result<_, _>>()?,
             as_of: Some(wire::timestamp_to_proto(partition.current_time())),
             unconfirmed: Vec::from_iter(
-                (!has_lease_grace_ended(&self.node, &dispatch_state)).then_some(partition.number()),
+                (!has_failover_grace_ended(&self.node, &dispatch_state)).then_some(partition.number()),
             ),
         })
     }
@@ -119,7 +119,7 @@ fn topic_backlog(
     counts: &TriggerCounts,
 ) -> Result<v1::TopicBacklog, Error> {
     let now = partition.current_time();
-    let lanes = || dispatch_state.dispatcher.lanes.iter().filter(|lane| lane.lane.topic() == topic.id);
+    let lanes = || dispatch_state.dispatcher_snapshot.lanes.iter().filter(|lane| lane.lane.topic() == topic.id);
     // A session is an executor's connection to this leader. A draining one has asked for no more deliveries.
     let serves = |session: &&SessionStatus| {
         *session.namespace == topic.namespace
@@ -127,7 +127,7 @@ fn topic_backlog(
             && session.subscribed_topics.iter().any(|name| **name == topic.name)
     };
     // The triggers that executors hold.
-    let outstanding = lanes().map(|lane| lane.dispatched_unfinished as u64).sum();
+    let outstanding = lanes().map(|lane| lane.unfinished_delivery_count as u64).sum();
     // The time by which the oldest waiting trigger exceeds the topic's lateness target.
     let past_target = lanes().map(|lane| backlog::lateness_beyond_target(partition, dispatch_state, lane, now)).max();
     partition.read_local(|rows| {
@@ -139,10 +139,10 @@ fn topic_backlog(
             outstanding,
             retrying: counts.retrying,
             dead_lettered: counts.dead_lettered,
-            executors: dispatch_state.dispatcher.sessions.iter().filter(serves).count() as u32,
+            executors: dispatch_state.dispatcher_snapshot.sessions.iter().filter(serves).count() as u32,
             // The pause has taken effect: the dispatcher holds the topic's work back.
             stopped: topic.is_paused() && lanes().any(|lane| lane.wait_cause == Some(WaitCause::Paused)),
-            pause: pause::stored_pause(rows, topic)?,
+            pause: pause::read_effective_pause(rows, topic)?,
             past_target: past_target.filter(|excess| *excess > Delay::ZERO).map(wire::delay_to_proto),
             // The number of gifts that no provider has accepted.
             refused: send_errors.len() as u64,
@@ -188,8 +188,8 @@ fn add_backlog(sum: &mut v1::TopicBacklog, part: &v1::TopicBacklog) {
 
 /// Returns whether executors have had time to report their leases to a new leader. Always true on a virtual clock,
 /// where that time does not pass by itself.
-pub(crate) fn has_lease_grace_ended(node: &Node, dispatch_state: &DispatchStatus) -> bool {
-    !dispatch_state.dispatcher.in_failover_grace || node.clock().is_virtual()
+pub(crate) fn has_failover_grace_ended(node: &Node, dispatch_state: &DispatchStatus) -> bool {
+    !dispatch_state.dispatcher_snapshot.in_failover_grace || node.clock().is_virtual()
 }
 
 /// Returns the last provider error of each gift in this topic whose send will be retried soon.

@@ -18,7 +18,7 @@ const DUE_SOON_WINDOW: Delay = Delay::from_secs(12 * 3_600);
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct TriggerCounts {
     /// Triggers that are due within the next 12 hours.
-    pub due_soon: u64,
+    pub due_within_12_hours: u64,
     /// First attempts that are due and have not ended.
     pub first_attempts_due: u64,
     /// Later attempts that are due.
@@ -41,13 +41,13 @@ pub(super) async fn topics_with_trigger_counts(
     // `|_| true` selects all lanes.
     let ((not_due_by_lane, due_soon_by_topic), topics, snapshot) = replica
         .read_wheel_with_snapshot(|wheel| {
-            (wheel.pending_by_lane().iter().collect(), wheel.count_due_before_by_topic(until, |_| true))
+            (wheel.not_yet_due_by_lane().iter().collect(), wheel.count_due_before_by_topic(until, |_| true))
         })
         .await?;
     let wanted = topics.iter().filter(|topic| !topic.deleted && !canary::is_canary_topic(topic) && is_wanted(topic));
     let count = |rows: &dyn Read, topic: &Topic| {
         let soon = due_soon_by_topic.get(&topic.id).copied().unwrap_or(0);
-        Ok((topic.clone(), TriggerCounts { due_soon: soon, ..count_topic(rows, topic, &not_due_by_lane)? }))
+        Ok((topic.clone(), TriggerCounts { due_within_12_hours: soon, ..count_topic(rows, topic, &not_due_by_lane)? }))
     };
     replica.read_snapshot(&snapshot, |rows| wanted.map(|topic| count(rows, topic)).collect())
 }

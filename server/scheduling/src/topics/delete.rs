@@ -159,7 +159,7 @@ impl Query for TopicReferencesQuery {
 
 impl TopicReferencesQuery {
     fn uses_by_triggers(&self, rows: &dyn Read) -> Result<TopicReferences, StoreError> {
-        let Some(topic) = read::find_topic(rows, &self.namespace, &self.topic)? else {
+        let Some(topic) = read::topic_by_name(rows, &self.namespace, &self.topic)? else {
             return Ok(TopicReferences::default());
         };
         let read::TopicCounts { scheduled, fired, retrying, dead_lettered, .. } = read::topic_counts(rows, topic.id)?;

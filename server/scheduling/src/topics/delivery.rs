@@ -59,15 +59,15 @@ impl PartitionDeliveryCounts {
         // A blocked trigger needs no executor yet.
         let counted = partition.read_wheel_with_snapshot(|wheel| {
             (
-                wheel.pending_by_lane().iter().collect(),
+                wheel.not_yet_due_by_lane().iter().collect(),
                 wheel.count_due_before_by_topic(until, |lane| lane.class().is_deliverable()),
             )
         });
-        let ((not_due, due_soon_by_topic), topics, snapshot) = counted.await.ok()?;
+        let ((not_due, due_soon_by_topic), topics_by_id, snapshot) = counted.await.ok()?;
 
-        let status = &dispatch_state.dispatcher;
+        let status = &dispatch_state.dispatcher_snapshot;
         let executors = || status.sessions.iter().filter(|session| !canary::is_built_in_session(session));
-        let (polls, streams): (Vec<_>, Vec<_>) = executors().partition(|session| dispatch::is_poller(session));
+        let (pollers, streams): (Vec<_>, Vec<_>) = executors().partition(|session| dispatch::is_poller(session));
         // One executor process may have several streams, and counts once.
         let streams: HashSet<_> = streams
             .iter()
@@ -76,7 +76,7 @@ impl PartitionDeliveryCounts {
             })
             .collect();
         let mut delivery = PartitionDeliveryCounts {
-            executor_count: streams.len() + polls.len(),
+            executor_count: streams.len() + pollers.len(),
             credit: executors().map(|session| u64::from(session.credit)).sum(),
             backlog: Backlog::of_partition(partition, status, now),
             ..PartitionDeliveryCounts::default()
@@ -84,19 +84,21 @@ impl PartitionDeliveryCounts {
         let due = partition.read_snapshot(&snapshot, |rows| due_by_lane(rows, &status.lanes, &not_due)).ok()?;
         let mut work_by_topic = due_soon_by_topic;
         for (lane, due) in due {
-            let Some(topic) = topics.get(lane.lane.topic().0 as usize) else { continue };
+            let Some(topic) = topics_by_id.get(lane.lane.topic().0 as usize) else { continue };
             delivery.add_lane(lane, due, topic.is_paused_or_rate_limited());
             *work_by_topic.entry(topic.id).or_default() += due;
             let counts = delivery.topic_counts_mut(topic);
-            counts.in_flight += lane.dispatched_unfinished as u64;
+            counts.in_flight += lane.unfinished_delivery_count as u64;
             if lane.wait_cause == Some(WaitCause::NoExecutor) {
-                counts.due_without_executor += due.saturating_sub(lane.dispatched_unfinished as u64);
+                counts.due_without_executor += due.saturating_sub(lane.unfinished_delivery_count as u64);
             }
             let past_target = backlog::lateness_beyond_target(partition, &dispatch_state, lane, now);
             counts.past_target_ms = counts.past_target_ms.max(past_target.as_millis());
         }
         let served = topics_with_executor(&dispatch_state);
-        for topic in topics.iter().filter(|topic| !topic.is_paused() && !topic.name.starts_with(INTERNAL_NAME_PREFIX)) {
+        for topic in
+            topics_by_id.iter().filter(|topic| !topic.is_paused() && !topic.name.starts_with(INTERNAL_NAME_PREFIX))
+        {
             if let Some(count) = work_by_topic.get(&topic.id)
                 && !served.contains(&(&*topic.namespace, &*topic.name))
             {
@@ -116,7 +118,7 @@ impl PartitionDeliveryCounts {
 
     /// Adds a lane with `due` triggers that have not ended. `is_throttled` is true under a pause or a rate limit.
     fn add_lane(&mut self, lane: &LaneStatus, due: u64, is_throttled: bool) {
-        let loaded = (lane.ready_rows_in_memory + lane.dispatched_unfinished) as u64;
+        let loaded = (lane.ready_rows_in_memory + lane.unfinished_delivery_count) as u64;
         self.overdue += loaded;
         let Some(cause) = lane.wait_cause else { return };
         *self.waiting.entry(cause).or_default() += lane.ready_rows_in_memory as u64;
@@ -142,8 +144,8 @@ fn due_by_lane<'a>(
     not_due: &BTreeMap<LaneId, u64>,
 ) -> Result<Vec<(&'a LaneStatus, u64)>, StoreError> {
     let count = |lane: &'a LaneStatus| {
-        let (live, _) = read::unfinished_and_completed_counts(rows, lane.lane)?;
-        Ok((lane, live.saturating_sub(not_due.get(&lane.lane).copied().unwrap_or(0))))
+        let (unfinished, _) = read::unfinished_and_completed_counts(rows, lane.lane)?;
+        Ok((lane, unfinished.saturating_sub(not_due.get(&lane.lane).copied().unwrap_or(0))))
     };
     lanes.iter().filter(|lane| *lane.namespace != *canary::NAMESPACE).map(count).collect()
 }
@@ -151,12 +153,12 @@ fn due_by_lane<'a>(
 /// Returns the namespace and the name of each topic that has an executor.
 pub(crate) fn topics_with_executor(dispatch_state: &DispatchStatus) -> HashSet<(&str, &str)> {
     let mut served: HashSet<(&str, &str)> = HashSet::new();
-    for session in dispatch_state.dispatcher.sessions.iter().filter(|session| !session.draining) {
+    for session in dispatch_state.dispatcher_snapshot.sessions.iter().filter(|session| !session.draining) {
         served.extend(session.subscribed_topics.iter().map(|topic| (&*session.namespace, &**topic)));
     }
     // A polling worker has no session between two polls, or while it works on a long job.
     served.extend(dispatch_state.recently_polled_topics.iter().map(|(namespace, topic)| (&**namespace, &**topic)));
-    let working = dispatch_state.dispatcher.lanes.iter().filter(|lane| lane.dispatched_unfinished > 0);
+    let working = dispatch_state.dispatcher_snapshot.lanes.iter().filter(|lane| lane.unfinished_delivery_count > 0);
     served.extend(working.map(|lane| (&*lane.namespace, &*lane.topic)));
     served
 }

@@ -21,9 +21,9 @@ const PARTITION_TIMEOUT: Duration = Duration::from_secs(1);
 /// combined as `other`.
 const NAMED_TOPICS_MAX: usize = 50;
 
-/// The values of the label `cause`. `Grace` is a new leader's wait for executors to report their leases. `Undecided`
-/// means that too many outcomes wait for their commit. `Queued` means that another topic was served first, or that the
-/// rows have not been read yet.
+/// The values of the label `cause`. `Grace` is a new leader's wait for executors to report their leases.
+/// `TooManyUndecidedOutcomes` means that too many outcomes wait for their commit. `Queued` means that another topic was
+/// served first, or that the rows have not been read yet.
 const WAIT_CAUSE_LABELS: [(WaitCause, &str); 8] = [
     (WaitCause::NoExecutor, "no_executor"),
     (WaitCause::NoCredit, "no_credit"),
@@ -31,7 +31,7 @@ const WAIT_CAUSE_LABELS: [(WaitCause, &str); 8] = [
     (WaitCause::RateLimit, "rate_limit"),
     (WaitCause::Concurrency, "concurrency"),
     (WaitCause::Grace, "grace"),
-    (WaitCause::Undecided, "undecided"),
+    (WaitCause::TooManyUndecidedOutcomes, "undecided"),
     (WaitCause::Queued, "queued"),
 ];
 

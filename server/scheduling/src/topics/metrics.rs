@@ -26,7 +26,7 @@ type CountedTopic<'a> = (&'a Replica, Topic, TriggerCounts);
 type Labels = Vec<(&'static str, String)>;
 
 pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
-    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::usable_replica).collect();
+    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::member_replica_with_data).collect();
     // The filter `|_| true` selects all topics.
     let queries: Vec<_> = replicas
         .iter()
@@ -56,7 +56,8 @@ pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
         "Triggers that are due within 12 hours, or held back by a pause. Labels: namespace, topic, partition.",
     );
     write(page, None, |topic, triggers| {
-        triggers.due_soon + if topic.is_paused() { triggers.first_attempts_due + triggers.retries_due } else { 0 }
+        triggers.due_within_12_hours
+            + if topic.is_paused() { triggers.first_attempts_due + triggers.retries_due } else { 0 }
     });
     page.begin_gauge(
         "bosingak_topic_triggers",
@@ -95,10 +96,10 @@ fn write_blocked(page: &mut MetricsPage, counted_topics: &[CountedTopic<'_>], to
     let mut blocked = BTreeMap::new();
     for (replica, topic, counts) in counted_topics.iter().filter(|(.., counts)| counts.blocked > 0) {
         let labels = [topic_labels(topic), vec![("partition", replica.number().to_string())]].concat();
-        let longest = replica.most_overdue_blocked_trigger(topic.id).ok().flatten();
+        let most_overdue = replica.most_overdue_blocked_trigger(topic.id).ok().flatten();
         let (count, seconds) = blocked.entry(labels).or_insert((0, 0));
         *count += counts.blocked;
-        *seconds = longest.map_or(0, |(past_due, _)| past_due.as_millis() / 1_000).max(*seconds);
+        *seconds = most_overdue.map_or(0, |(past_due, _)| past_due.as_millis() / 1_000).max(*seconds);
     }
     page.begin_gauge(
         "bosingak_topic_blocked_triggers",
@@ -116,7 +117,7 @@ fn paused_seconds(node: &Node, replica: &Replica, topic: &Topic) -> i64 {
     /// A pause stored by the first release has no start time. Its age counts from when this process first saw one.
     static FIRST_SEEN: OnceLock<i64> = OnceLock::new();
     let now = node::wire::timestamp_to_proto(node.current_time()).seconds;
-    let pause = replica.small_read_local(|rows| pause::stored_pause(rows, topic));
+    let pause = replica.read_few_rows_local(|rows| pause::read_effective_pause(rows, topic));
     let Ok(Some(pause)) = pause else { return 0 };
     now - pause.since.map_or_else(|| *FIRST_SEEN.get_or_init(|| now), |since| since.seconds)
 }
@@ -125,7 +126,7 @@ fn paused_seconds(node: &Node, replica: &Replica, topic: &Topic) -> i64 {
 fn largest_topics<'a>(counted_topics: &'a [CountedTopic<'_>]) -> BTreeSet<TopicName<'a>> {
     let mut sizes = BTreeMap::new();
     for (_, topic, triggers) in counted_topics {
-        *sizes.entry((&*topic.namespace, &*topic.name)).or_insert(0) += triggers.due_soon
+        *sizes.entry((&*topic.namespace, &*topic.name)).or_insert(0) += triggers.due_within_12_hours
             + triggers.first_attempts_due
             + triggers.blocked
             + triggers.dead_lettered

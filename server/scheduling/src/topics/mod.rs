@@ -49,7 +49,7 @@ rpc::handler!(TopicHandler: TopicService, NamespaceService);
 
 impl TopicHandler {
     /// Runs a query on each partition. It does not wait again for the leaders of the `unresponsive` partitions.
-    async fn query_each_partition<Q: Query>(
+    async fn query_partitions_allowing_failures<Q: Query>(
         &self,
         query: &Q,
         unresponsive: &[u32],

@@ -9,7 +9,7 @@ use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::peers::settings_sync::SettingsChange;
-use node::validate::{RESERVED_NAMESPACE, Violations};
+use node::validate::{SERVER_INTERNAL_NAMESPACE, Violations};
 use proto::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::NamespaceSettings;
@@ -66,8 +66,9 @@ impl LeaderHandler<v1::ListNamespacesRequest> for TopicHandler {
         _: v1::ListNamespacesRequest,
     ) -> Result<v1::ListNamespacesResponse, Error> {
         let stored = leader.replica.read_linearizable(read::namespaces).await?;
-        let usage =
-            sum_usage(self.node.query_all_partitions(&NamespaceUsageQuery::of(EVERY_NAMESPACE), leader.call).await?);
+        let usage = sum_usage(
+            self.node.query_all_partitions(&NamespaceUsageQuery::for_namespace(EVERY_NAMESPACE), leader.call).await?,
+        );
         let configured =
             stored.iter().filter(|row| row.pause.is_some() || row.settings.is_some()).map(|row| &row.namespace);
         let names: BTreeSet<_> = usage.keys().chain(configured).collect();
@@ -100,7 +101,7 @@ struct NamespaceUsage {
 }
 
 impl NamespaceUsageQuery {
-    fn of(namespace: &str) -> NamespaceUsageQuery {
+    fn for_namespace(namespace: &str) -> NamespaceUsageQuery {
         NamespaceUsageQuery { namespace: namespace.to_owned() }
     }
 }
@@ -115,7 +116,7 @@ impl Query for NamespaceUsageQuery {
             .published_state()
             .topics()
             .iter()
-            .filter(|stored| !stored.deleted && stored.namespace != RESERVED_NAMESPACE)
+            .filter(|stored| !stored.deleted && stored.namespace != SERVER_INTERNAL_NAMESPACE)
         {
             if self.namespace == EVERY_NAMESPACE || self.namespace == topic.namespace {
                 namespaces.entry(topic.namespace.clone()).or_default().topics.push(topic.name.clone());
@@ -185,8 +186,9 @@ impl TopicHandler {
     }
 
     async fn read_namespace_with_usage(&self, leader: LeaderContext<'_>) -> Result<v1::Namespace, Error> {
-        let usage =
-            sum_usage(self.node.query_all_partitions(&NamespaceUsageQuery::of(leader.namespace), leader.call).await?);
+        let usage = sum_usage(
+            self.node.query_all_partitions(&NamespaceUsageQuery::for_namespace(leader.namespace), leader.call).await?,
+        );
         self.namespace_to_proto(leader.namespace, &usage)
     }
 
@@ -198,14 +200,16 @@ impl TopicHandler {
         unresponsive: &[u32],
         call: CallContext,
     ) -> Result<v1::Namespace, Error> {
-        let parts = self.query_each_partition(&NamespaceUsageQuery::of(name), unresponsive, call).await;
+        let parts = self
+            .query_partitions_allowing_failures(&NamespaceUsageQuery::for_namespace(name), unresponsive, call)
+            .await;
         let unconfirmed = super::unconfirmed_partitions(&parts, unresponsive);
         Ok(v1::Namespace { unconfirmed, ..self.namespace_to_proto(name, &sum_usage(parts.into_iter().flatten()))? })
     }
 
     /// Returns a row of this node's replica of partition 0, with the newest pause or resume that this node knows of.
     pub(super) fn namespace_with_newest_pause(&self, name: &str) -> Result<Namespace, Error> {
-        let mut row = self.node.settings_replica()?.small_read_local(|rows| read::namespace(rows, name))?;
+        let mut row = self.node.settings_replica()?.read_few_rows_local(|rows| read::namespace(rows, name))?;
         self.node.cluster().known_pauses.apply_newer_to_namespace(&mut row);
         Ok(row)
     }

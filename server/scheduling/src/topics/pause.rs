@@ -30,7 +30,7 @@ use node::wire::status::Reason;
 use proto::calls::Request;
 use proto::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext};
-use scheduler::command::{Pause, SetPause, TopicSettings};
+use scheduler::command::{PauseDetails, SetPause, TopicSettings};
 use scheduler::read;
 use scheduler::record::{Namespace, Topic, namespace_pause_applies_to};
 use scheduler::store::{Read, StoreError};
@@ -179,7 +179,7 @@ impl<'a> PauseRequest<'a> {
     fn for_namespace(namespace: &'a str, reason: Option<&str>, call: CallContext) -> Result<PauseRequest<'a>, Error> {
         let mut v = Violations::new();
         v.reject_reserved_namespace("namespace", namespace);
-        let reason = reason.map(|reason| v.check_and_normalize_name("reason", reason, 0..=REASON_CHARS_MAX));
+        let reason = reason.map(|reason| v.check_and_normalize_single_line("reason", reason, 0..=REASON_CHARS_MAX));
         v.into_result(PauseRequest { namespace, topic: "", pause_reason: reason, call })
     }
 
@@ -190,8 +190,8 @@ impl<'a> PauseRequest<'a> {
         // `since` is the start time in milliseconds. A pause without one counts as new.
         let pause = self.pause_reason.clone().map(|reason| match before.pause.filter(|before| before.since > 0) {
             Some(before) if reason.is_empty() => before,
-            Some(before) => Pause { reason, api_key_id, ..before },
-            None => Pause { reason, api_key_id, since: now.as_millis() },
+            Some(before) => PauseDetails { reason, api_key_id, ..before },
+            None => PauseDetails { reason, api_key_id, since: now.as_millis() },
         });
         let stamp = SetPause::stamp_after(before.stamp, now, pause.is_some());
         SetPause { namespace: before.namespace, topic: before.topic, stamp, pause }
@@ -219,7 +219,7 @@ impl PauseDecision {
     fn check_stored_anywhere(&self, node: &Node) -> Result<(), Error> {
         match self {
             PauseDecision::Stamped(pause)
-                if node.cluster().known_pauses.stamp(&pause.namespace, &pause.topic) < pause.stamp =>
+                if node.cluster().known_pauses.newest_stamp(&pause.namespace, &pause.topic) < pause.stamp =>
             {
                 Err(Error::OutcomeUnknown { reason: "no partition has confirmed the change".into() })
             }
@@ -280,7 +280,7 @@ impl TopicHandler {
         let update_topic = |stored: &TopicSettings| {
             let mut settings = stored.clone();
             known_pauses.apply_newer_to_topic(namespace, topic, &mut settings);
-            let (pause, pause_stamp) = next_pause_and_stamp(SetPause::of_topic(namespace, topic, &settings));
+            let (pause, pause_stamp) = next_pause_and_stamp(SetPause::from_topic_settings(namespace, topic, &settings));
             Ok(TopicSettings { paused: pause.is_some(), pause, pause_stamp, ..settings })
         };
         let change = match topic {
@@ -341,7 +341,7 @@ fn confirmation_timeout(call: CallContext) -> Duration {
 }
 
 /// Returns the pause that applies to a topic in the rows of one partition.
-pub(crate) fn stored_pause(rows: &dyn Read, topic: &Topic) -> Result<Option<v1::Pause>, StoreError> {
+pub(crate) fn read_effective_pause(rows: &dyn Read, topic: &Topic) -> Result<Option<v1::Pause>, StoreError> {
     Ok(effective_pause(&topic.settings, read::namespace_whose_pause_applies(rows, &topic.namespace, &topic.name)?))
 }
 
@@ -358,6 +358,6 @@ pub(crate) fn namespace_pause_to_proto(stored: Namespace) -> Option<v1::Pause> {
 }
 
 /// `namespace` names the paused namespace. It is empty for a topic's own pause.
-fn pause_to_proto(Pause { reason, since, api_key_id: key }: Pause, namespace: String) -> v1::Pause {
+fn pause_to_proto(PauseDetails { reason, since, api_key_id: key }: PauseDetails, namespace: String) -> v1::Pause {
     v1::Pause { reason, since: timestamp_field_from_ms(since), key_id: key, namespace }
 }

@@ -109,7 +109,8 @@ impl LeaderHandler<v1::SetTopicTargetRequest> for TopicHandler {
 impl TopicHandler {
     /// Returns a topic from partition 0, with a linearizable read.
     async fn read_topic(&self, namespace: &str, name: &str) -> Result<Option<Topic>, Error> {
-        let found = self.node.partition(0)?.read_linearizable(|rows| read::find_topic(rows, namespace, name)).await?;
+        let found =
+            self.node.partition(0)?.read_linearizable(|rows| read::topic_by_name(rows, namespace, name)).await?;
         Ok(found.filter(|topic| !topic.deleted))
     }
 
@@ -133,7 +134,8 @@ impl TopicHandler {
         call: CallContext,
     ) -> Result<v1::Topic, Error> {
         let totals = self.count_triggers_in_all_partitions(namespace, name, unresponsive, call).await;
-        let stored = self.node.settings_replica()?.small_read_local(|rows| read::find_topic(rows, namespace, name))?;
+        let stored =
+            self.node.settings_replica()?.read_few_rows_local(|rows| read::topic_by_name(rows, namespace, name))?;
         self.topic_to_proto(namespace, name, stored, &totals)
     }
 
@@ -168,7 +170,7 @@ impl TopicHandler {
         let _guard = self.topic_change_lock.lock().await;
         loop {
             let read = settings_replica.read_linearizable(|rows| {
-                let stored = read::find_topic(rows, namespace, name)?;
+                let stored = read::topic_by_name(rows, namespace, name)?;
                 Ok((read::next_topic_version(rows, stored.as_ref())?, stored))
             });
             let (version, stored) = read.await?;
@@ -243,7 +245,7 @@ impl TopicHandler {
         call: CallContext,
     ) -> ClusterCounts {
         let query = TopicCountsQuery { namespace: namespace.to_owned(), topic: name.to_owned() };
-        let parts = self.query_each_partition(&query, unresponsive, call).await;
+        let parts = self.query_partitions_allowing_failures(&query, unresponsive, call).await;
         let mut totals = ClusterCounts {
             unconfirmed_partitions: super::unconfirmed_partitions(&parts, unresponsive),
             ..ClusterCounts::default()
@@ -344,7 +346,7 @@ impl Query for TopicCountsQuery {
         replica.read_local(|rows| {
             let stored_topics = match self.topic.as_str() {
                 "" => read::topics(rows)?,
-                name => Vec::from_iter(read::find_topic(rows, &self.namespace, name)?),
+                name => Vec::from_iter(read::topic_by_name(rows, &self.namespace, name)?),
             };
             let mut topics = BTreeMap::new();
             for topic in stored_topics.into_iter().filter(|topic| topic.namespace == self.namespace && !topic.deleted) {

@@ -12,7 +12,9 @@ use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
 use node::peers::topic_allowance::{ACTIVE_TOPICS_MAX, TOTAL_TOPICS_MAX, TopicUsage};
-use scheduler::machine::{NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED_PER_NAMESPACE, TOPICS_SHARED_MAX};
+use scheduler::machine::{
+    NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_PER_PARTITION_SOFT_MAX, TOPICS_RESERVED_PER_NAMESPACE,
+};
 
 use super::blocked::{self, LongestBlockedQuery};
 
@@ -28,7 +30,7 @@ pub async fn topic_warnings(node: &Node) -> Vec<String> {
     for partition in node
         .partitions()
         .iter()
-        .filter(|candidate| candidate.has_confirmed_leader() || candidate.usable_replica().is_some())
+        .filter(|candidate| candidate.has_confirmed_leader() || candidate.member_replica_with_data().is_some())
     {
         topic_count_queries.push(node.query_partition(
             partition,
@@ -77,9 +79,9 @@ fn partition_warnings(partitions: &[TopicsPerNamespace]) -> Vec<String> {
         ));
     }
     let topics = partitions.iter().map(|sizes| sizes.counts_by_namespace.values().sum::<u32>()).max().unwrap_or(0);
-    if let Some((largest, _)) = fullest.first().filter(|_| topics >= TOPICS_SHARED_MAX / 2) {
+    if let Some((largest, _)) = fullest.first().filter(|_| topics >= TOPICS_PER_PARTITION_SOFT_MAX / 2) {
         warnings.push(format!(
-            "a partition has {topics} topics; beyond {TOPICS_SHARED_MAX}, only namespaces with fewer than \
+            "a partition has {topics} topics; beyond {TOPICS_PER_PARTITION_SOFT_MAX}, only namespaces with fewer than \
              {TOPICS_RESERVED_PER_NAMESPACE} get more. Namespace {largest} has the most; free unused ones with \
              `bosingak topic delete`"
         ));

@@ -25,14 +25,15 @@ impl LeaderHandler<v1::AbortRequest> for TriggerHandler {
         message: v1::AbortRequest,
     ) -> Result<v1::AbortResponse, Error> {
         let request_id = check_ids(leader, &message.id, &message.request_id)?;
-        let stored = leader.replica.small_read_local(|rows| read::get_trigger(rows, leader.namespace, &message.id))?;
+        let stored =
+            leader.replica.read_few_rows_local(|rows| read::get_trigger(rows, leader.namespace, &message.id))?;
         let generation = stored.map_or(Generation::from_number(0), |view| view.generation);
         let namespace = leader.namespace.to_owned();
         let expected_generation = message.expected_generation;
         // The dispatcher sets `undelivered_generation` if it knows that the trigger was never delivered.
         let command = Abort { namespace, id: message.id, expected_generation, request_id, undelivered_generation: 0 };
         // The ignored flag is false if the trigger had already been stopped.
-        let (receipt, _) = abort(leader.replica, command, generation).await?;
+        let (receipt, _) = abort_through_dispatcher(leader.replica, command, generation).await?;
         Ok(v1::AbortResponse { receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)) })
     }
 }
@@ -59,7 +60,7 @@ impl LeaderHandler<v1::RetryNowRequest> for TriggerHandler {
 
 /// Aborts a trigger through the dispatcher, which knows whether `generation` was delivered. Returns the receipt, and
 /// whether this command stopped the trigger.
-pub(crate) async fn abort(
+pub(crate) async fn abort_through_dispatcher(
     partition: &Partition,
     command: Abort,
     generation: Generation,
@@ -91,6 +92,6 @@ fn check_ids(leader: LeaderContext<'_>, id: &str, request_id: &str) -> Result<By
     } else {
         v.reject_internal_id("id", id);
     }
-    let request = v.parse_request_id("request_id", request_id);
-    v.into_result(request)
+    let parsed_request_id = v.parse_request_id("request_id", request_id);
+    v.into_result(parsed_request_id)
 }

@@ -14,7 +14,7 @@ use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
 
 use super::TriggerHandler;
-use super::list::{PageToken, TriggerPage, fill_page, validate_dead_letter_filter};
+use super::list::{PageToken, TriggerPage, fill_page_across_partitions, validate_dead_letter_filter};
 use super::list_by_time::{ListSelection, SCANNED_ROWS_MAX};
 use crate::convert;
 
@@ -91,7 +91,7 @@ impl AnyNodeHandler<v1::ListDeadLettersRequest> for TriggerHandler {
                             v1::ListDeadLettersRequest { page_size, page_token, with_total: false, ..message.clone() };
                         self.list_dead_letters_in_partition(&selection, message, call)
                     };
-                    fill_page(message.page_size, message.page_token.clone(), call, read_part).await?
+                    fill_page_across_partitions(message.page_size, message.page_token.clone(), call, read_part).await?
                 }
             };
         let total = if message.with_total { Some(self.count_matches(selection, call).await?) } else { None };
@@ -155,8 +155,8 @@ impl TriggerHandler {
             .items
             .into_iter()
             .map(|view| (view.position, node::partition::triggers::trigger_to_proto(partition, view)));
-        let last_included = budget.fill(&mut triggers, items);
-        let next = if triggers.len() < count { last_included } else { page.next };
+        let last_included_position = budget.fill(&mut triggers, items);
+        let next = if triggers.len() < count { last_included_position } else { page.next };
         Ok((triggers, token.next_page_token(next, partitions, encode_position)))
     }
 }

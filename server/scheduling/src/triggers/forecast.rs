@@ -46,7 +46,7 @@ impl AnyNodeHandler<v1::ForecastRequest> for TriggerHandler {
         let from_ms = from.as_millis();
         let step_ms = step.as_millis();
         let span_ms = span.as_millis();
-        let query = ForecastCellsQuery { from_ms, step_ms, span_ms, topic: message.topic };
+        let query = PartitionForecastQuery { from_ms, step_ms, span_ms, topic: message.topic };
         Ok(sum_forecasts(self.node.query_all_partitions(&query, call).await?))
     }
 }
@@ -117,7 +117,7 @@ impl Query for NextDueQuery {
 
 /// Asks for the forecast of one partition.
 #[derive(prost::Message)]
-pub(super) struct ForecastCellsQuery {
+pub(super) struct PartitionForecastQuery {
     #[prost(uint64, tag = "1")]
     from_ms: u64,
     #[prost(uint64, tag = "2")]
@@ -129,7 +129,7 @@ pub(super) struct ForecastCellsQuery {
     topic: String,
 }
 
-impl Query for ForecastCellsQuery {
+impl Query for PartitionForecastQuery {
     const NAME: &'static str = "forecast.cells";
     type Response = v1::ForecastResponse;
 

@@ -79,7 +79,7 @@ pub(super) fn query_parameter_for_field(field: &str) -> String {
 /// Lists triggers.
 pub(crate) async fn list(
     State(api): State<HttpState<TriggerHandler>>,
-    deadline: RequestTimeout,
+    request_timeout: RequestTimeout,
     Path(namespace): Path<String>,
     Query(query): Query<ListTriggersQuery>,
 ) -> Result<JsonResponse, Problem> {
@@ -104,7 +104,7 @@ pub(crate) async fn list(
     };
     // The metrics count this call under the name of the gRPC method, "List".
     let page = api
-        .answer_within_deadline("List", deadline, message, handle)
+        .answer_within_deadline("List", request_timeout, message, handle)
         .await
         .map_err(|problem| problem.with_renamed_fields(query_parameter_for_field))?;
     JsonResponse::from_message(&page)
@@ -130,7 +130,7 @@ mod tests {
         assert_eq!(filter.labels["shop"], "jongno");
         for (state, label, field) in [("soon", "a=b", "state[0]"), ("fired", "a", "label")] {
             let problem = parse_filter(None, vec![state.to_owned()], (None, None), vec![label.to_owned()]);
-            assert_eq!(problem.expect_err(field).errors()[0].field, field);
+            assert_eq!(problem.expect_err(field).field_errors()[0].field, field);
         }
     }
 }

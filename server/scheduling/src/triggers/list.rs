@@ -37,16 +37,18 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
         // Releases before 0.4.0 ignore these two options, so the response confirms that they were used. Order 0 is the
         // default.
         let options_applied = message.order != 0 || filter.dead_letters.is_some();
-        let start = self.parse_page_if_time_ordered(&mut v, message.order, message.page_size, &message.page_token);
+        let time_ordered_page =
+            self.parse_page_if_time_ordered(&mut v, message.order, message.page_size, &message.page_token);
         let selection = ListSelection { namespace: query.namespace, filter };
-        let (triggers, next_page_token) = match start {
-            Some(start) => self.list_by_time(&selection, v.into_result(start)?, call).await?,
+        let (triggers, next_page_token) = match time_ordered_page {
+            Some(page) => self.list_by_time(&selection, v.into_result(page)?, call).await?,
             None => {
-                let read_part = |page_size, page_token| {
+                let read_from_partition = |page_size, page_token| {
                     let message = v1::ListRequest { page_size, page_token, with_total: false, ..message.clone() };
                     self.list_in_partition(namespace, message, call)
                 };
-                fill_page(message.page_size, message.page_token.clone(), call, read_part).await?
+                fill_page_across_partitions(message.page_size, message.page_token.clone(), call, read_from_partition)
+                    .await?
             }
         };
         let total = if message.with_total { Some(self.count_matches(selection, call).await?) } else { None };
@@ -57,11 +59,11 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
 /// Fills a page from one partition after another. `read_from_partition` takes a page size and a token, and reads from
 /// the token's partition. Filling stops if a read ends before the end of its partition, because then the page is full,
 /// or the call has reached its limit of scanned rows.
-pub(super) async fn fill_page<F>(
+pub(super) async fn fill_page_across_partitions<F>(
     size: u32,
     mut token: String,
     call: CallContext,
-    read_part: impl Fn(u32, String) -> F,
+    read_from_partition: impl Fn(u32, String) -> F,
 ) -> Result<TriggerPage, Error>
 where
     F: Future<Output = Result<TriggerPage, Error>>,
@@ -70,7 +72,7 @@ where
     let mut budget = PageBudget::new(Violations::new().check_page_size("page_size", size));
     let mut page = Vec::new();
     loop {
-        let (triggers, next) = read_part(budget.items_left as u32, token.clone()).await?;
+        let (triggers, next) = read_from_partition(budget.items_left as u32, token.clone()).await?;
         if !triggers.iter().all(|trigger| budget.try_add(trigger)) && !page.is_empty() {
             // The triggers of this read do not all fit, so the next page reads them again.
             return Ok((page, token));
@@ -116,7 +118,7 @@ impl TriggerHandler {
         let mut triggers = Vec::new();
         let last_included_cursor = PageBudget::new(count)
             .fill(&mut triggers, cursors.into_iter().zip(partition.triggers_to_proto(page.items).await));
-        let after = if triggers.len() < count { last_included_cursor } else { page.next };
+        let after = if triggers.len() < count { last_included_cursor } else { page.next_cursor };
         Ok((triggers, token.next_page_token(after, partitions, |cursor| cursor.to_bytes().to_vec())))
     }
 }

@@ -36,7 +36,7 @@ pub(crate) fn register_queries(node: &Node) {
     node.queries().register::<total::MatchingTriggerCountQuery>();
     node.queries().register::<total::DeadLettersByErrorQuery>();
     node.queries().register::<forecast::NextDueQuery>();
-    node.queries().register::<forecast::ForecastCellsQuery>();
+    node.queries().register::<forecast::PartitionForecastQuery>();
     node.queries().register::<watch_reads::CheckAndRetainChangesQuery>();
     node.queries().register::<watch_reads::ListPageQuery>();
     node.queries().register::<watch_reads::WaitForChangesQuery>();

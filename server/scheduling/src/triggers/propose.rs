@@ -39,7 +39,7 @@ pub(super) fn schedule_response_with_state(
     // A duplicate request gets the first request's reply, but the trigger's state may have changed since, so read it.
     // The write has succeeded, so a failed read only leaves the state unset.
     if response.replayed {
-        let stored = replica.small_read_local(|rows| read::get_trigger(rows, &response.namespace, &response.id));
+        let stored = replica.read_few_rows_local(|rows| read::get_trigger(rows, &response.namespace, &response.id));
         response
             .set_state(stored.ok().flatten().map(|view| wire::trigger_state_to_proto(view.state)).unwrap_or_default());
     }
@@ -70,11 +70,11 @@ impl PendingSchedule {
         if !matches!(refusal, Refusal::AlreadyExists(_)) {
             return Ok(None);
         }
-        let stored =
-            replica.small_read_local(|rows| read::original_fingerprint_and_reply(rows, &self.namespace, &self.id))?;
-        let key = replica.payload_keyring().key(&self.namespace).ok();
+        let stored = replica
+            .read_few_rows_local(|rows| read::original_fingerprint_and_reply(rows, &self.namespace, &self.id))?;
+        let payload_key = replica.payload_keyring().key(&self.namespace).ok();
         Ok(stored
-            .filter(|(fingerprint, _)| self.original_request.matches_fingerprint(*fingerprint, key.as_ref()))
+            .filter(|(fingerprint, _)| self.original_request.matches_fingerprint(*fingerprint, payload_key.as_ref()))
             .map(|(_, original_reply)| original_reply))
     }
 }
@@ -111,7 +111,7 @@ impl<T> BulkProposal<T> {
     ) {
         original.adopt_rounded_fingerprint(replica, &mut command);
         let command = Command { kind: Some(CommandKind::Schedule(command)) };
-        let bytes_max = replica.proposer().bulk_bytes_max();
+        let bytes_max = replica.proposer().command_group_bytes_max();
         // Append to the partition's last group. If that is full or missing, start a new one.
         let last_group = self.0.iter().rposition(|(_, group)| group.replica.number() == replica.number());
         let group_index =
@@ -133,7 +133,7 @@ impl<T> BulkProposal<T> {
     /// Queues all requests, so that they share log entries.
     pub(super) fn propose(self) -> Vec<QueuedSchedules<T>> {
         let propose = |(commands, group): (EncodedCommands, PartitionRequests<T>)| QueuedSchedules {
-            proposal: group.replica.proposer().propose_bulk(commands),
+            proposal: group.replica.proposer().propose_in_one_entry(commands),
             group,
         };
         self.0.into_iter().map(propose).collect()
@@ -158,9 +158,9 @@ impl<T> QueuedSchedules<T> {
                     id: command.id.clone(),
                 },
             ));
-            commands.append(EncodedCommands::of(CommandKind::Schedule(command)));
+            commands.append(EncodedCommands::from_command(CommandKind::Schedule(command)));
         }
-        QueuedSchedules { proposal: replica.proposer().propose_bulk(commands), group }
+        QueuedSchedules { proposal: replica.proposer().propose_in_one_entry(commands), group }
     }
 
     /// Waits for the log entry, or fails when `give_up` resolves. Calls `respond` with the result of each request.

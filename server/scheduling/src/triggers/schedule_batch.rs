@@ -34,7 +34,7 @@ struct RoutedBatch {
     /// is tagged with its index in the batch.
     bulk: BulkProposal<usize>,
     /// The other items for partitions that this node leads.
-    single: Vec<(usize, Replica, v1::ScheduleRequest)>,
+    one_by_one: Vec<(usize, Replica, v1::ScheduleRequest)>,
     /// Used instead of `bulk` and `single` if any item has links. The key is the partition.
     ordered: BTreeMap<u32, (Replica, IndexedItems)>,
     /// The items for other nodes, by the address of the leader.
@@ -105,8 +105,8 @@ impl TriggerHandler {
                         }
                     }
                 }
-                Ok(replica) => batch.single.push((index, replica.clone(), item)),
-                Err(error) => match call.forwarding_address(error) {
+                Ok(replica) => batch.one_by_one.push((index, replica.clone(), item)),
+                Err(error) => match call.forwarding_address_after_error(error) {
                     Some(leader) => batch.remote.entry(leader).or_default().push((index, item)),
                     None => batch.results[index] = item_result(Err(error.clone())),
                 },
@@ -117,7 +117,7 @@ impl TriggerHandler {
 
     /// Schedules all groups concurrently, and returns the result of each item.
     async fn schedule_routed(&self, batch: RoutedBatch, call: CallContext) -> Vec<Option<ItemResult>> {
-        let RoutedBatch { mut results, bulk, single, ordered, remote } = batch;
+        let RoutedBatch { mut results, bulk, one_by_one: single, ordered, remote } = batch;
         let queued = bulk.propose();
         // Await the groups in sequence. All are already in flight, and this avoids a wake-up for each of them.
         let bulk = async {
@@ -180,5 +180,5 @@ async fn leading_replica(partition: &Partition) -> Result<Replica, Error> {
 }
 
 fn item_result(result: ScheduleResult) -> Option<ItemResult> {
-    Some(result.map_or_else(|error| ItemResult::Error(status::to_status_message(error)), ItemResult::Ok))
+    Some(result.map_or_else(|error| ItemResult::Error(status::to_status_proto(error)), ItemResult::Ok))
 }

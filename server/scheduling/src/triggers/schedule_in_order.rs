@@ -43,7 +43,7 @@ impl OrderedResults {
 
     /// Fails an item if an earlier one of its tag has failed, and returns whether it may go on. A retry of an
     /// accepted item goes on, because it only gets its first response.
-    fn proceed_or_fail(&mut self, replica: &Replica, index: usize, command: &Schedule) -> bool {
+    fn proceed_unless_tag_failed(&mut self, replica: &Replica, index: usize, command: &Schedule) -> bool {
         if self.first_failure_by_tag.is_empty() {
             return true;
         }
@@ -54,7 +54,7 @@ impl OrderedResults {
             // With these two policies, an existing trigger stays unchanged. The fingerprint is the hash of a request's
             // content.
             matches!(command.if_exists(), IfExists::Same | IfExists::Keep)
-                && replica.small_read_local(find).unwrap_or(false)
+                && replica.read_few_rows_local(find).unwrap_or(false)
         };
         let failure = self
             .first_failure_by_tag
@@ -88,7 +88,7 @@ impl TriggerHandler {
         }
         let mut count_max = remaining.len();
         loop {
-            remaining.retain(|(index, item)| results.proceed_or_fail(&replica, *index, &item.command));
+            remaining.retain(|(index, item)| results.proceed_unless_tag_failed(&replica, *index, &item.command));
             let commands = self.commands_for_next_entry(&remaining, count_max);
             let Some(first) = commands.first() else { return results.by_index };
             let count = commands.len();
@@ -129,9 +129,9 @@ impl TriggerHandler {
         error_field_prefix: &str,
     ) -> Result<(), Error> {
         let namespace = command.namespace.clone();
-        let intake = NamespaceAdmission::for_namespace(&self.node, replica, &namespace).await?;
-        intake.check_schedule_topic_not_reserved(error_field_prefix, command).await?;
-        intake.encrypt_schedule(command)
+        let admission = NamespaceAdmission::for_namespace(&self.node, replica, &namespace).await?;
+        admission.check_schedule_topic_not_reserved(error_field_prefix, command).await?;
+        admission.encrypt_schedule(command)
     }
 
     /// Returns the first commands that have one namespace and fit into one entry.

@@ -7,7 +7,7 @@ use futures::FutureExt;
 use node::admission::NamespaceAdmission;
 use node::call::CallContext;
 use node::error::Error;
-use node::ports::{BodyMeter, MessageBudgetCharge};
+use node::ports::{BodyMemoryMeter, MessageBudgetCharge};
 use node::wire::status;
 use prost::Message;
 use proto::v1;
@@ -32,7 +32,7 @@ const ITEMS_PER_READ_MAX: usize = 512;
 type ResponsePermit = OwnedPermit<Result<v1::ScheduleStreamResponse, Status>>;
 
 /// The room in the response channel that is reserved for the response to an item.
-struct ResponseSlot {
+struct ReservedResponse {
     /// The number that the caller gave the item, which the response repeats.
     sequence: u64,
     permit: ResponsePermit,
@@ -40,10 +40,10 @@ struct ResponseSlot {
     _memory: Option<MessageBudgetCharge>,
 }
 
-impl ResponseSlot {
+impl ReservedResponse {
     fn send(self, response: ScheduleResult) {
         use v1::schedule_stream_response::Result as ItemResult;
-        let result = response.map_or_else(|error| ItemResult::Error(status::to_status_message(error)), ItemResult::Ok);
+        let result = response.map_or_else(|error| ItemResult::Error(status::to_status_proto(error)), ItemResult::Ok);
         self.permit.send(Ok(v1::ScheduleStreamResponse { sequence: self.sequence, result: Some(result) }));
     }
 
@@ -55,9 +55,9 @@ impl ResponseSlot {
 
 /// The items that have arrived together.
 struct ArrivedItems<'a> {
-    bulk: BulkProposal<ResponseSlot>,
+    bulk: BulkProposal<ReservedResponse>,
     /// The first item with a link and all later ones, which must take effect in order.
-    ordered: Vec<(ResponseSlot, v1::ScheduleRequest)>,
+    ordered: Vec<(ReservedResponse, v1::ScheduleRequest)>,
     ordered_bytes: usize,
     /// An item that is scheduled by a call of its own holds a read lock until it is answered. The `ordered` items take
     /// the write lock, so that they cannot overtake it.
@@ -72,7 +72,7 @@ impl TriggerHandler {
         let call = CallContext::ignoring_caller_deadline(request.metadata(), self.node.config().call_timeout);
         let caller = Caller::from_extensions(request.extensions());
         let mut audit_tally = rpc::RequestAudit::from_extensions(request.extensions()).into_stream_totals();
-        let meter = request.extensions().get::<BodyMeter>().cloned();
+        let meter = request.extensions().get::<BodyMemoryMeter>().cloned();
         let mut items = request.into_inner();
         let handler = self.clone();
         let (responses, stream) = mpsc::channel(ITEMS_IN_FLIGHT_MAX);
@@ -110,10 +110,10 @@ impl TriggerHandler {
                         break;
                     };
                     audit_tally.count_item(item.item.as_ref());
-                    let slot = ResponseSlot {
+                    let slot = ReservedResponse {
                         sequence: item.sequence,
                         permit,
-                        _memory: meter.as_ref().map(BodyMeter::retain_message),
+                        _memory: meter.as_ref().map(BodyMemoryMeter::keep_newest_message_counted),
                     };
                     handler.schedule_item(item.item, slot, &caller, call, &mut arrivals);
                     // The batch may have to be forwarded as one message.
@@ -123,7 +123,7 @@ impl TriggerHandler {
                 }
                 for queued in arrivals.bulk.propose() {
                     let timeout = tokio::time::sleep(call.time_left()).map(|()| timeout_error());
-                    tokio::spawn(queued.await_results(timeout, ResponseSlot::send_with_item_path));
+                    tokio::spawn(queued.await_results(timeout, ReservedResponse::send_with_item_path));
                 }
                 if !arrivals.ordered.is_empty() {
                     let _earlier_calls = single_calls_lock.write().await;
@@ -147,7 +147,7 @@ impl TriggerHandler {
         Box::pin(ReceiverStream::new(stream))
     }
 
-    async fn schedule_as_batch(&self, items: Vec<(ResponseSlot, v1::ScheduleRequest)>, call: CallContext) {
+    async fn schedule_as_batch(&self, items: Vec<(ReservedResponse, v1::ScheduleRequest)>, call: CallContext) {
         use v1::batch_schedule_result::Result as ItemResult;
         let (slots, items): (Vec<_>, _) = items.into_iter().unzip();
         let batch = self.schedule_batch(v1::BatchScheduleRequest { items }, call);
@@ -155,7 +155,7 @@ impl TriggerHandler {
             Ok(response) => slots.into_iter().zip(response.results).for_each(|(slot, item)| {
                 slot.send(match item.result {
                     Some(ItemResult::Ok(response)) => Ok(response),
-                    Some(ItemResult::Error(error)) => Err(Error::Remote(Box::new(status::from_status_message(error)))),
+                    Some(ItemResult::Error(error)) => Err(Error::Remote(Box::new(status::from_status_proto(error)))),
                     None => Err(timeout_error()),
                 })
             }),
@@ -168,7 +168,7 @@ impl TriggerHandler {
     fn schedule_item(
         &self,
         item: Option<v1::ScheduleRequest>,
-        slot: ResponseSlot,
+        slot: ReservedResponse,
         caller: &Caller,
         call: CallContext,
         arrivals: &mut ArrivedItems<'_>,

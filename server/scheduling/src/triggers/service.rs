@@ -69,10 +69,10 @@ impl TriggerHandler {
     ) -> Result<v1::ScheduleResponse, Error> {
         let mut validated = convert::validate_schedule(message, self.node.time_zones(), field_prefix)?;
         let namespace = validated.command.namespace.clone();
-        let intake = NamespaceAdmission::for_namespace(&self.node, partition, &namespace).await?;
-        intake.check_schedule_topic_not_reserved(field_prefix, &validated.command).await?;
-        intake.encrypt_schedule(&mut validated.command)?;
-        let _quota_reservation = intake.reserve_quota_for_schedules(&[&validated.command]).await?;
+        let admission = NamespaceAdmission::for_namespace(&self.node, partition, &namespace).await?;
+        admission.check_schedule_topic_not_reserved(field_prefix, &validated.command).await?;
+        admission.encrypt_schedule(&mut validated.command)?;
+        let _quota_reservation = admission.reserve_quota_for_schedules(&[&validated.command]).await?;
         propose::schedule_one(partition, validated).await
     }
 
@@ -94,7 +94,7 @@ impl TriggerHandler {
             use v1::batch_cancel_result::Result as ItemResult;
             let item = match result {
                 Ok(ok) => ItemResult::Ok(ok),
-                Err(error) => ItemResult::Error(status::to_status_message(prefix_invalid_field_paths(
+                Err(error) => ItemResult::Error(status::to_status_proto(prefix_invalid_field_paths(
                     &format!("items[{index}]."),
                     error,
                 ))),
@@ -208,7 +208,7 @@ impl LeaderHandler<v1::GetRequest> for TriggerHandler {
         Violations::run_checks(|v| v.check_trigger_id("id", &message.id))?;
         let stored = leader
             .replica
-            .small_read_linearizable(|rows| {
+            .read_few_rows_linearizable(|rows| {
                 read::get_if_retained_at(rows, leader.namespace, &message.id, leader.replica.current_time())
             })
             .await?;
@@ -236,19 +236,19 @@ pub(super) fn timeout_error() -> Error {
 
 /// Converts public states to the states of the core.
 pub(crate) fn parse_states(v: &mut Violations, field: &str, states: &[i32]) -> Vec<TriggerStatus> {
-    let mut outcomes = Vec::new();
+    let mut statuses = Vec::new();
     for (index, state) in states.iter().enumerate() {
         match v1::TriggerState::try_from(*state) {
-            Ok(v1::TriggerState::Scheduled) => outcomes.push(TriggerStatus::Scheduled),
-            Ok(v1::TriggerState::Fired) => outcomes.extend([TriggerStatus::Fired, TriggerStatus::Retrying]),
-            Ok(v1::TriggerState::Completed) => outcomes.push(TriggerStatus::Completed),
-            Ok(v1::TriggerState::DeadLettered) => outcomes.push(TriggerStatus::DeadLettered),
-            Ok(v1::TriggerState::Cancelled) => outcomes.push(TriggerStatus::Cancelled),
-            Ok(v1::TriggerState::Aborted) => outcomes.push(TriggerStatus::Aborted),
+            Ok(v1::TriggerState::Scheduled) => statuses.push(TriggerStatus::Scheduled),
+            Ok(v1::TriggerState::Fired) => statuses.extend([TriggerStatus::Fired, TriggerStatus::Retrying]),
+            Ok(v1::TriggerState::Completed) => statuses.push(TriggerStatus::Completed),
+            Ok(v1::TriggerState::DeadLettered) => statuses.push(TriggerStatus::DeadLettered),
+            Ok(v1::TriggerState::Cancelled) => statuses.push(TriggerStatus::Cancelled),
+            Ok(v1::TriggerState::Aborted) => statuses.push(TriggerStatus::Aborted),
             Ok(v1::TriggerState::Unspecified) | Err(_) => {
                 v.push(&format!("{field}[{index}]"), format!("expected a value of TriggerState, got {state}"));
             }
         }
     }
-    outcomes
+    statuses
 }

@@ -111,7 +111,7 @@ impl Query for MatchingTriggerCountQuery {
         let query = ListQuery { current_time: replica.current_time(), ..self.selection.to_query() };
         // The wheel has already counted each lane's triggers that are not due yet. The snapshot has the rows at the
         // same log index. The second result, the list of topics, is not needed.
-        let (not_due, _, snapshot) = replica.read_wheel_with_snapshot(|wheel| wheel.pending_by_lane()).await?;
+        let (not_due, _, snapshot) = replica.read_wheel_with_snapshot(|wheel| wheel.not_yet_due_by_lane()).await?;
         let not_due = |lane| not_due.of_lane(lane);
         replica
             .read_snapshot(&snapshot, |rows| read::count_matches(rows, &query, not_due, self.scanned_rows_max as usize))
@@ -139,9 +139,15 @@ impl Query for DeadLettersByErrorQuery {
             // Masks ids, addresses and times in the text, so that similar errors fall into one group.
             let error = error_group(&view.last_error);
             // In the dead lane, the due time of a position is the time at which the trigger became a dead letter.
-            let died = Some(wire::timestamp_to_proto(view.position.due));
-            let group =
-                v1::ErrorGroup { topic: view.topic, error, count: 1, first: died, last: died, example_id: view.id };
+            let dead_lettered_at = Some(wire::timestamp_to_proto(view.position.due));
+            let group = v1::ErrorGroup {
+                topic: view.topic,
+                error,
+                count: 1,
+                first: dead_lettered_at,
+                last: dead_lettered_at,
+                example_id: view.id,
+            };
             merge_group(&mut groups, group);
         };
         let query = self.selection.to_query();

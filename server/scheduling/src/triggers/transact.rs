@@ -40,23 +40,26 @@ impl TriggerHandler {
         leader: LeaderContext<'_>,
         mut command: Transact,
     ) -> Result<v1::TransactResponse, Error> {
-        let intake = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        let admission = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         let mut schedules = Vec::new();
         for (index, operation) in command.operations.iter_mut().enumerate() {
             if let Some(TransactChange::Schedule(schedule)) = &mut operation.change {
                 // Rejects a reserved topic, unless the request may be a retry.
-                intake.check_schedule_topic_not_reserved(&format!("operations[{index}].schedule."), schedule).await?;
+                admission
+                    .check_schedule_topic_not_reserved(&format!("operations[{index}].schedule."), schedule)
+                    .await?;
                 // Only the state machine can detect the retry of a transaction, by its fingerprint. So a request that
                 // was first sent before the namespace was sealed must keep the fingerprint of its plain payload.
-                intake.encrypt_conditional_schedule(schedule)?;
+                admission.encrypt_conditional_schedule(schedule)?;
                 schedules.push(&*schedule);
             }
         }
-        let _quota_reservation = intake.reserve_quota_for_transaction(&schedules, &command.request_id).await?;
+        let _quota_reservation = admission.reserve_quota_for_transaction(&schedules, &command.request_id).await?;
         let pending: Vec<PendingOperation> = command.operations.iter().filter_map(PendingOperation::of).collect();
         match leader.replica.commit_scheduler_command(CommandKind::Transact(command)).await? {
             Reply::Transacted { replies, replayed } => {
-                let results = pending.into_iter().zip(replies).map(|(pending, reply)| pending.result(leader, reply));
+                let results =
+                    pending.into_iter().zip(replies).map(|(pending, reply)| pending.into_result(leader, reply));
                 Ok(v1::TransactResponse { results: results.collect::<Result<_, _>>()?, replayed })
             }
             other => Err(unexpected_reply("Transact", other)),
@@ -82,7 +85,7 @@ impl PendingOperation {
         })
     }
 
-    fn result(self, leader: LeaderContext<'_>, reply: Reply) -> Result<v1::OperationResult, Error> {
+    fn into_result(self, leader: LeaderContext<'_>, reply: Reply) -> Result<v1::OperationResult, Error> {
         let partition = leader.replica.number();
         let response = match (self, reply) {
             (PendingOperation::Schedule { id }, reply) => OperationResponse::Schedule(

@@ -70,8 +70,8 @@ impl TriggerHandler {
         let may_be_stale = |(number, position): (&u32, &WatchPosition)| {
             let has_all_changes = |partition: &Partition| {
                 partition
-                    .usable_replica()
-                    .is_some_and(|replica| replica.published_state().has_changes_after(position.index))
+                    .member_replica_with_data()
+                    .is_some_and(|replica| replica.published_state().buffers_all_changes_after(position.index))
             };
             self.node.partition(*number).is_ok_and(|partition| !has_all_changes(partition))
         };
@@ -200,7 +200,7 @@ impl RunningWatch {
             None => {
                 let query = CheckAndRetainChangesQuery {
                     after_index: None,
-                    should_retain: self.selection.id.is_none() && partition.usable_replica().is_none(),
+                    should_retain: self.selection.id.is_none() && partition.member_replica_with_data().is_none(),
                 };
                 self.node.query_partition(partition, &query, CallContext::with_timeout(READ_TIMEOUT)).await?.position
             }
@@ -261,7 +261,7 @@ impl RunningWatch {
     async fn retain_remote_changes(&self) {
         loop {
             let mut queries = Vec::new();
-            for partition in self.partitions.iter().filter(|partition| partition.usable_replica().is_none()) {
+            for partition in self.partitions.iter().filter(|partition| partition.member_replica_with_data().is_none()) {
                 let Some(index) =
                     self.progress.lock().positions.get(&partition.number()).map(|position| position.index)
                 else {
@@ -299,7 +299,8 @@ async fn next_changes(
     selection: WatchSelection,
     after: WatchPosition,
 ) -> Result<(Partition, ChangedIds), Error> {
-    let query = WaitForChangesQuery { selection, after, is_remote: partition.usable_replica().is_none() };
+    let query =
+        WaitForChangesQuery { selection, after, is_from_other_node: partition.member_replica_with_data().is_none() };
     let changes = query_with_retry(&node, &partition, &query).await?;
     Ok((partition, changes))
 }

@@ -87,7 +87,7 @@ impl Query for CheckAndRetainChangesQuery {
     type Response = RetainedChanges;
 
     async fn run(&self, replica: &Replica) -> Result<RetainedChanges, Error> {
-        let position = WatchPosition::from(*replica.published_state().watch_progress().borrow());
+        let position = WatchPosition::from(*replica.published_state().watch_apply_progress().borrow());
         let index = self.after_index.unwrap_or(position.index);
         if self.should_retain {
             let changes_pin = replica.published_state().pin_changes_after(index);
@@ -96,7 +96,7 @@ impl Query for CheckAndRetainChangesQuery {
                 drop(changes_pin);
             });
         }
-        let has_all_changes = replica.published_state().has_changes_after(index);
+        let has_all_changes = replica.published_state().buffers_all_changes_after(index);
         replica.check_open()?;
         Ok(RetainedChanges { position, has_all_changes })
     }
@@ -133,7 +133,7 @@ impl Query for ListPageQuery {
         let page = replica.read_local(|rows| read::list(rows, &query, Cursor::from_bytes(&self.after)))?;
         Ok(MatchingTriggers {
             triggers: page.items.into_iter().map(|view| trigger_to_proto(replica, view)).collect(),
-            next: page.next.map(|cursor| cursor.to_bytes().to_vec()).unwrap_or_default(),
+            next: page.next_cursor.map(|cursor| cursor.to_bytes().to_vec()).unwrap_or_default(),
         })
     }
 }
@@ -171,7 +171,7 @@ pub(super) struct WaitForChangesQuery {
     pub after: WatchPosition,
     /// Whether the watch runs on another node.
     #[prost(bool, tag = "3")]
-    pub is_remote: bool,
+    pub is_from_other_node: bool,
 }
 
 #[derive(Message)]
@@ -188,7 +188,7 @@ impl Query for WaitForChangesQuery {
 
     async fn run(&self, replica: &Replica) -> Result<ChangedIds, Error> {
         let reader = SelectionReader::new(replica, &self.selection);
-        let mut progress = replica.published_state().watch_progress();
+        let mut progress = replica.published_state().watch_apply_progress();
         let started = Instant::now();
         let mut position = self.after;
         loop {
@@ -200,10 +200,10 @@ impl Query for WaitForChangesQuery {
                 // which means that the watch cannot continue from its position.
                 replica.check_open()?;
                 let changes = ChangedIds { ids: ids?, position: applied };
-                if self.is_remote && changes.encoded_len() > RESPONSE_BYTES_MAX {
+                if self.is_from_other_node && changes.encoded_len() > RESPONSE_BYTES_MAX {
                     return Err(Error::StaleCursor);
                 }
-                if !changes.ids.is_empty() || !self.is_remote {
+                if !changes.ids.is_empty() || !self.is_from_other_node {
                     return Ok(changes);
                 }
                 position = applied;
@@ -233,7 +233,7 @@ impl<'a> SelectionReader<'a> {
 
     fn get(&self, id: &str) -> Result<Option<TriggerView>, Error> {
         let now = self.replica.time_for_expiry_checks();
-        self.replica.small_read_local(|rows| read::get_if_retained_at(rows, &self.query.namespace, id, now))
+        self.replica.read_few_rows_local(|rows| read::get_if_retained_at(rows, &self.query.namespace, id, now))
     }
 
     /// Returns the triggers that a command changed between two positions, or that fired between them.
@@ -244,8 +244,10 @@ impl<'a> SelectionReader<'a> {
             // The exception is a change in what blocks the trigger, such as its dependencies. That leaves the receipt
             // as it is.
             let is_this_trigger = |kind: &ChangeKind| match kind {
-                ChangeKind::Trigger { namespace, id: changed } => changed == id && **namespace == self.query.namespace,
-                ChangeKind::Released { .. } => false,
+                ChangeKind::TriggerChanged { namespace, id: changed } => {
+                    changed == id && **namespace == self.query.namespace
+                }
+                ChangeKind::OverdueTriggersFired { .. } => false,
             };
             // `changes_after` returns `None` if the buffer has dropped some of the changes.
             let may_have_new_obstacles = |view: &TriggerView| {
@@ -260,8 +262,8 @@ impl<'a> SelectionReader<'a> {
             return Ok(Vec::from_iter(self.get(id)?.filter(is_changed).map(|view| view.id)));
         }
         let concerns_namespace = |kind: &ChangeKind| match kind {
-            ChangeKind::Trigger { namespace, .. } => **namespace == self.query.namespace,
-            ChangeKind::Released { .. } => true,
+            ChangeKind::TriggerChanged { namespace, .. } => **namespace == self.query.namespace,
+            ChangeKind::OverdueTriggersFired { .. } => true,
         };
         let mut ids = BTreeSet::new();
         let mut released = BTreeMap::new();
@@ -269,10 +271,10 @@ impl<'a> SelectionReader<'a> {
             self.replica.published_state().changes_after(from.index, concerns_namespace).ok_or(Error::StaleCursor)?
         {
             match change.kind {
-                ChangeKind::Trigger { id, .. } => drop(ids.insert(id)),
+                ChangeKind::TriggerChanged { id, .. } => drop(ids.insert(id)),
                 // A paused or rate-limited lane has let the triggers past `after` fire. Keep the lane's first such
                 // change, because it has the earliest position.
-                ChangeKind::Released { lane, after } => drop(released.entry(lane).or_insert(after)),
+                ChangeKind::OverdueTriggersFired { lane, after } => drop(released.entry(lane).or_insert(after)),
             }
         }
         if to.watermark_ms > from.watermark_ms || !released.is_empty() {
@@ -312,7 +314,7 @@ impl<'a> SelectionReader<'a> {
                         usize::MAX,
                     )?;
                     ids.extend(page.rows.into_iter().map(|row| row.id));
-                    after = page.next;
+                    after = page.next_after;
                 }
             }
         }
@@ -320,6 +322,7 @@ impl<'a> SelectionReader<'a> {
     }
 
     fn matches(&self, view: &TriggerView) -> bool {
-        self.query.topic.as_ref().is_none_or(|topic| *topic == view.topic) && self.query.matches(view)
+        self.query.topic.as_ref().is_none_or(|topic| *topic == view.topic)
+            && self.query.matches_except_namespace_and_topic(view)
     }
 }

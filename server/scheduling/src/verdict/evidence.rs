@@ -82,7 +82,7 @@ pub(super) struct TopicEvidence {
     #[prost(uint64, tag = "11")]
     pub due_undispatched: u64,
     #[prost(uint64, tag = "12")]
-    pub longest_wait_ms: u64,
+    pub longest_undispatched_ms: u64,
     /// The blocked triggers that are due in the next 24 hours or before, and for how long the oldest has been due.
     #[prost(uint64, tag = "13")]
     pub blocked: u64,
@@ -116,12 +116,12 @@ pub(super) struct DueCell {
     pub certain_count: u64,
     /// The number of triggers that may come in addition.
     #[prost(uint64, tag = "4")]
-    pub possible_count: u64,
+    pub possible_extra_count: u64,
 }
 
 impl DueCell {
     pub fn worst_case_count(&self) -> u64 {
-        self.certain_count + self.possible_count
+        self.certain_count + self.possible_extra_count
     }
 }
 
@@ -139,7 +139,7 @@ impl WheelCounts {
         let until = Timestamp::from_millis(now + LOOKAHEAD_MS);
         WheelCounts {
             deliverable_slots: wheel.count_by_slot(until, |lane| lane.class().is_deliverable()),
-            not_due_by_lane: wheel.pending_by_lane().iter().collect(),
+            not_due_by_lane: wheel.not_yet_due_by_lane().iter().collect(),
             blocked_slots: wheel.count_by_slot(until, |lane| lane.class() == Class::Blocked),
         }
     }
@@ -170,7 +170,7 @@ impl Query for EvidenceQuery {
         }
         Ok(PartitionEvidence {
             topics: evidence.into_values().collect(),
-            has_new_leader: dispatch_state.dispatcher.in_failover_grace,
+            has_new_leader: dispatch_state.dispatcher_snapshot.in_failover_grace,
         })
     }
 }
@@ -238,7 +238,7 @@ impl EvidenceQuery {
 
 /// Adds the credit and the handlers of each executor to the topics that it subscribes to.
 fn add_executors(evidence: &mut BTreeMap<NamespacedTopic, TopicEvidence>, dispatch_state: &DispatchStatus) {
-    for session in dispatch_state.dispatcher.sessions.iter().filter(|session| !session.draining) {
+    for session in dispatch_state.dispatcher_snapshot.sessions.iter().filter(|session| !session.draining) {
         for (topic, handlers) in session.subscribed_topics.iter().zip(&session.handler_count_per_topic) {
             if let Some(topic_evidence) = evidence.get_mut(&(session.namespace.to_string(), topic.to_string())) {
                 *topic_evidence.credit_by_executor.entry(session.executor.to_string()).or_default() +=
@@ -273,8 +273,8 @@ fn read_topic_evidence(
                 + wheel_counts.blocked_slots.get(&topic.id).into_iter().flatten().map(|(.., count)| count).sum::<u64>();
         } else if unfinished > 0 && class.is_deliverable() {
             evidence.lane_class_bits |= 1 << class as u32;
-            let status = dispatch_state.dispatcher.lanes.iter().find(|status| status.lane == lane);
-            let in_flight = status.map_or(0, |status| status.dispatched_unfinished as u64);
+            let status = dispatch_state.dispatcher_snapshot.lanes.iter().find(|status| status.lane == lane);
+            let in_flight = status.map_or(0, |status| status.unfinished_delivery_count as u64);
             evidence.running += in_flight;
             // Without a status, the dispatcher has finished this work since the snapshot.
             let Some(status) = status.filter(|_| due > in_flight) else { continue };
@@ -284,9 +284,9 @@ fn read_topic_evidence(
                 None => oldest_waiting_due_from_rows(rows, lane, in_flight, now)?,
             };
             let from = oldest.unwrap_or(now).min(now);
-            evidence.cells.push(DueCell { from, to: now, certain_count: due - in_flight, possible_count: 0 });
+            evidence.cells.push(DueCell { from, to: now, certain_count: due - in_flight, possible_extra_count: 0 });
             evidence.due_undispatched = evidence.due_undispatched + due - in_flight;
-            evidence.longest_wait_ms = evidence.longest_wait_ms.max(now - from);
+            evidence.longest_undispatched_ms = evidence.longest_undispatched_ms.max(now - from);
         }
     }
     let slots = wheel_counts.deliverable_slots.get(&topic.id).into_iter().flatten();
@@ -294,7 +294,7 @@ fn read_topic_evidence(
         from: from.max(now).min(to),
         to,
         certain_count: certain,
-        possible_count: 0,
+        possible_extra_count: 0,
     }));
     Ok(evidence)
 }
@@ -319,7 +319,7 @@ fn oldest_waiting_due_from_rows(
     }
     // In a paused or rate-limited lane, triggers also wait after the released mark.
     let Some(released) = read::lane_marks(rows, lane)?.released else { return Ok(None) };
-    first_due(rows, lane, released.next(), end)
+    first_due(rows, lane, released.next_possible(), end)
 }
 
 /// Makes the time spans of the fullest cells more exact. Beyond the next hour the wheel counts by minute, so many

@@ -40,12 +40,14 @@ pub(super) fn estimate_triggers_per_gift(
     if topic.name != GIFT_SEND_TOPIC {
         return Ok(triggers_per_gift);
     }
-    let Some(fullest) = cells.iter().rev().max_by_key(|cell| cell.certain_count) else { return Ok(triggers_per_gift) };
+    let Some(busiest_cell) = cells.iter().rev().max_by_key(|cell| cell.certain_count) else {
+        return Ok(triggers_per_gift);
+    };
     let query = ListQuery {
         namespace: topic.namespace.clone(),
         topic: Some(topic.name.clone()),
         states: vec![TriggerStatus::Scheduled, TriggerStatus::Fired],
-        due_from: Some(Timestamp::from_millis(fullest.from)),
+        due_from: Some(Timestamp::from_millis(busiest_cell.from)),
         due_to: cells.iter().map(|cell| Timestamp::from_millis(cell.to + 1)).max(),
         limit: SAMPLED_GIFTS,
         ..ListQuery::default()
@@ -75,39 +77,40 @@ pub(super) fn estimate_sale_triggers(
     is_wanted_namespace: impl Fn(&str) -> bool,
     now: u64,
 ) -> Result<Vec<(NamespacedTopic, DueCell)>, StoreError> {
-    let is_near =
+    let is_open_within_lookahead =
         |sale: &Sale| sale.opens_at <= now + LOOKAHEAD_MS && now.max(sale.opens_at) < sale.effective_closes_at();
     let mut work = Vec::new();
-    for (namespace, id) in sale::find_in_all_namespaces(rows, is_near, SALES_MAX)?
+    for (namespace, id) in sale::find_in_all_namespaces(rows, is_open_within_lookahead, SALES_MAX)?
         .into_iter()
         .filter(|(name, _)| is_wanted_namespace(name))
     {
-        let Some(sale::Answer { sale: Some(sale), items, .. }) = sale::get(rows, &namespace, &id)? else { continue };
+        let Some(sale::Answer { sale: Some(sale), items, .. }) = sale::get_with_items(rows, &namespace, &id)? else {
+            continue;
+        };
         let opens = sale.opens_at.max(now);
         let mut orders = BTreeMap::<&str, u64>::new();
-        for stocked in &items {
-            let is_on_sale = stocked.availability(&sale, Timestamp::from_millis(opens)) == Availability::OnSale;
-            let Some(item) = stocked.item.as_ref().filter(|_| is_on_sale) else { continue };
+        for item_with_counts in &items {
+            let is_on_sale =
+                item_with_counts.availability(&sale, Timestamp::from_millis(opens)) == Availability::OnSale;
+            let Some(item) = item_with_counts.item.as_ref().filter(|_| is_on_sale) else { continue };
             let needs_provider = item.price_won > 0 && item.providers != [WALLET_PROVIDER];
             // `item.topic` receives the events of orders. An empty name means that there is no such trigger.
             for topic in [if needs_provider { PAYMENT_CONFIRM_TOPIC } else { "" }, &item.approval_topic, &item.topic] {
-                *orders.entry(topic).or_default() += u64::from(stocked.free_units());
+                *orders.entry(topic).or_default() += u64::from(item_with_counts.free_units());
             }
         }
         let admitted_buyers_max = sale.line.as_ref().map_or(u64::MAX, |line| line.active_max.into());
         for (topic, orders) in orders.into_iter().filter(|(topic, _)| !topic.is_empty()) {
             let name = (namespace.clone(), topic.to_owned());
-            work.push((name.clone(), DueCell { from: opens, to: opens, certain_count: 1, possible_count: 0 }));
+            work.push((name.clone(), DueCell { from: opens, to: opens, certain_count: 1, possible_extra_count: 0 }));
             let rush_orders = if opens > now { orders.min(admitted_buyers_max).saturating_sub(1) } else { 0 };
             for second in 0..OPENING_RUSH_SECONDS {
                 let at = opens + second * 1_000;
                 let possible =
                     rush_orders * (second + 1) / OPENING_RUSH_SECONDS - rush_orders * second / OPENING_RUSH_SECONDS;
-                work.extend(
-                    (possible > 0).then(|| {
-                        (name.clone(), DueCell { from: at, to: at, certain_count: 0, possible_count: possible })
-                    }),
-                );
+                work.extend((possible > 0).then(|| {
+                    (name.clone(), DueCell { from: at, to: at, certain_count: 0, possible_extra_count: possible })
+                }));
             }
         }
     }

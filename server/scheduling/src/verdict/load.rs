@@ -35,7 +35,7 @@ pub(super) struct ClusterLoad {
     pub loads: BTreeMap<NamespacedTopic, TopicLoad>,
     pub partition_count: usize,
     /// The partitions whose work or executors are unknown.
-    pub partitions_lacking_evidence: Vec<usize>,
+    pub partitions_with_unknown_load: Vec<usize>,
     pub is_activity_incomplete: bool,
 }
 
@@ -55,10 +55,10 @@ pub(super) struct TopicLoad {
     /// Its work is in several lanes, so that later work may overtake earlier work.
     pub has_several_lanes: bool,
     /// Some of its triggers are created when gifts are sent, such as notifications.
-    pub has_gift_follow_on_work: bool,
+    pub has_work_from_sent_gifts: bool,
     pub running: u64,
     pub due_undispatched: u64,
-    pub longest_wait_ms: u64,
+    pub longest_undispatched_ms: u64,
     pub blocked: u64,
     pub longest_blocked_ms: u64,
     pub dead_or_retrying: u64,
@@ -78,12 +78,12 @@ pub(super) struct TopicLoad {
 /// hours, or `None` if they cannot be calculated.
 pub(super) fn combine(
     ClusterEvidence { now, by_partition, recent_activity: mut recent, is_activity_incomplete }: ClusterEvidence,
-    default_target: Duration,
+    default_lateness_target: Duration,
     mut occurrences_of: impl FnMut(&str, &Series) -> Option<Vec<u64>>,
 ) -> ClusterLoad {
     let is_unknown = |number: &usize| by_partition[*number].as_ref().is_none_or(|part| part.has_new_leader);
-    let partitions = by_partition.len();
-    let unknown = (0..by_partition.len()).filter(is_unknown).collect();
+    let partition_count = by_partition.len();
+    let partitions_lacking_evidence = (0..by_partition.len()).filter(is_unknown).collect();
     let mut topics = BTreeMap::<NamespacedTopic, Vec<TopicEvidence>>::new();
     for part in by_partition.into_iter().flatten() {
         for topic in part.topics {
@@ -105,16 +105,17 @@ pub(super) fn combine(
         };
         add_series(&mut load, series, &mut dates, now);
         merge_cells(&mut load.cells);
-        load.lateness_target_ms = targets::lateness_target(&name.1, &load.settings, default_target).as_millis();
-        load.has_gift_follow_on_work = follow_on_topics.contains(&name);
+        load.lateness_target_ms =
+            targets::lateness_target(&name.1, &load.settings, default_lateness_target).as_millis();
+        load.has_work_from_sent_gifts = follow_on_topics.contains(&name);
         load.recent_activity = recent.remove(&name).unwrap_or_default();
         loads.insert(name, load);
     }
     ClusterLoad {
         now,
         loads,
-        partition_count: partitions,
-        partitions_lacking_evidence: unknown,
+        partition_count,
+        partitions_with_unknown_load: partitions_lacking_evidence,
         is_activity_incomplete,
     }
 }
@@ -127,7 +128,7 @@ fn merge_cells(cells: &mut Vec<DueCell>) {
         let is_same = (next.from, next.to) == (cell.from, cell.to);
         if is_same {
             cell.certain_count += next.certain_count;
-            cell.possible_count += next.possible_count;
+            cell.possible_extra_count += next.possible_extra_count;
         }
         is_same
     });
@@ -159,7 +160,7 @@ fn sum_topic(parts: Vec<TopicEvidence>) -> (TopicLoad, Vec<SeriesGroup>) {
         load.cells.append(&mut part.cells);
         load.running += part.running;
         load.due_undispatched += part.due_undispatched;
-        load.longest_wait_ms = load.longest_wait_ms.max(part.longest_wait_ms);
+        load.longest_undispatched_ms = load.longest_undispatched_ms.max(part.longest_undispatched_ms);
         load.blocked += part.blocked;
         load.longest_blocked_ms = load.longest_blocked_ms.max(part.longest_blocked_ms);
         load.dead_or_retrying += part.dead_or_retrying;
@@ -169,7 +170,7 @@ fn sum_topic(parts: Vec<TopicEvidence>) -> (TopicLoad, Vec<SeriesGroup>) {
             lane_class_bits |= 1 << group.series.settings.template.priority;
             let add = |sum: &mut SeriesGroup| {
                 sum.series_count += group.series_count;
-                sum.overdue_count += group.overdue_count;
+                sum.overdue_series_count += group.overdue_series_count;
             };
             series.entry(group.series.encode_to_vec()).and_modify(add).or_insert(group);
         }
@@ -186,7 +187,7 @@ fn add_series(
     now: u64,
 ) {
     let mut minutes = BTreeMap::new();
-    for SeriesGroup { series, series_count: count, overdue_count } in series {
+    for SeriesGroup { series, series_count: count, overdue_series_count: overdue_count } in series {
         let timestamps = occurrences_of(&series);
         load.has_uncounted_series |= timestamps.is_none();
         // Overdue occurrences may run at any moment.
@@ -194,7 +195,7 @@ fn add_series(
             from: now,
             to: now,
             certain_count: 0,
-            possible_count: overdue_count,
+            possible_extra_count: overdue_count,
         }));
         for (number, at) in timestamps.into_iter().flatten().enumerate() {
             let cell = minutes.entry(at / 60_000).or_insert(DueCell { from: at, ..DueCell::default() });
@@ -202,7 +203,7 @@ fn add_series(
             cell.to = cell.to.max(at);
             // The overlap policy may skip any occurrence after the first.
             if number > 0 && series.settings.overlap() != OverlapPolicy::Allow {
-                cell.possible_count += count;
+                cell.possible_extra_count += count;
                 load.non_overlapping_series_triggers += count;
             } else {
                 cell.certain_count += count;
@@ -241,7 +242,7 @@ fn add_follow_on(topics: &mut BTreeMap<NamespacedTopic, Vec<TopicEvidence>>, now
                         from,
                         to: from.max(cell.to),
                         certain_count: certain,
-                        possible_count: count - certain,
+                        possible_extra_count: count - certain,
                     }));
                 }
                 busy_until = start + work_ms;

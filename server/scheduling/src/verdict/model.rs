@@ -81,20 +81,20 @@ pub(super) fn judge(cluster: &ClusterLoad) -> GetVerdictResponse {
                 }
             }
             // The notifications of gifts only repeat the peak of the gifts.
-            if !topic.load.has_gift_follow_on_work {
+            if !topic.load.has_work_from_sent_gifts {
                 let mut peaks = topic.find_peaks();
                 peaks.sort_by_key(|burst| Reverse(burst.count));
                 largest_peaks.extend(peaks.into_iter().take(PEAKS_OF_TOPIC_MAX).map(|burst| (burst, topic, group)));
             }
         }
     }
-    if !cluster.partitions_lacking_evidence.is_empty() || cluster.is_activity_incomplete {
+    if !cluster.partitions_with_unknown_load.is_empty() || cluster.is_activity_incomplete {
         let kind = Kind::Unavailable.into();
-        let count = cluster.partitions_lacking_evidence.len() as u64;
+        let count = cluster.partitions_with_unknown_load.len() as u64;
         verdict.doubts.push(Finding {
             kind,
             count,
-            text: text::describe_unavailable(&cluster.partitions_lacking_evidence),
+            text: text::describe_unavailable(&cluster.partitions_with_unknown_load),
             ..Finding::default()
         });
     }
@@ -231,14 +231,15 @@ impl<'a> TopicModel<'a> {
         let is_between_polls =
             load.handlers_by_executor.is_empty() && load.running == 0 && load.lateness_target_ms < POLL_PAUSE_MS;
         let is_connecting =
-            self.stop_reason() != Some(Kind::NoExecutor) && !self.cluster.partitions_lacking_evidence.is_empty();
+            self.stop_reason() != Some(Kind::NoExecutor) && !self.cluster.partitions_with_unknown_load.is_empty();
         if expected_triggers > 0 && (load.partitions_without_executor > 0 || is_between_polls) && !is_connecting {
             findings.push((has_certain_work && load.partitions_with_executor == 0, about_all_work(Kind::NoExecutor)));
         }
         if let Some(finding) = self.certain_delay() {
             findings.push((true, finding));
-        } else if self.stop_reason().is_none() && load.longest_wait_ms > load.lateness_target_ms {
-            findings.push((true, self.overdue_finding(Kind::Late, load.due_undispatched, load.longest_wait_ms)));
+        } else if self.stop_reason().is_none() && load.longest_undispatched_ms > load.lateness_target_ms {
+            findings
+                .push((true, self.overdue_finding(Kind::Late, load.due_undispatched, load.longest_undispatched_ms)));
         } else if findings.is_empty() {
             findings.extend(self.possible_delay(executor_delay).map(|finding| (false, finding)));
         }
@@ -324,13 +325,15 @@ impl<'a> TopicModel<'a> {
 
     /// Describes the longest of these delays.
     fn longest_delay(&self, missed: impl Iterator<Item = (Kind, MissedTarget)>) -> Option<Finding> {
-        let (kind, missed) = missed.max_by(|one, other| one.1.late_ms.total_cmp(&other.1.late_ms))?;
+        let (kind, missed) =
+            missed.max_by(|one, other| one.1.worst_lateness_ms.total_cmp(&other.1.worst_lateness_ms))?;
         let limit = match kind {
             Kind::RateLimit => self.load.settings.rate_per_second_total.into(),
             Kind::ConcurrencyLimit => self.load.settings.concurrency_total.into(),
             _ => self.expected_rate.unwrap_or(0.0),
         };
-        let late_by = proto_duration(missed.late_ms).filter(|_| missed.late_ms < UNKNOWN_AS_VERY_LONG_MS);
+        let late_by =
+            proto_duration(missed.worst_lateness_ms).filter(|_| missed.worst_lateness_ms < UNKNOWN_AS_VERY_LONG_MS);
         Some(Finding {
             at: timestamp_field_from_ms(missed.first_due),
             late_by,
@@ -418,9 +421,10 @@ impl<'a> TopicModel<'a> {
             latest - earliest + group.iter().filter(|other| other.name != self.name).map(delay_ms).sum::<f64>();
         let allowed_ms = FINISH_UNCERTAINTY_ALLOWED_MS
             .max((earliest - start.max(self.cluster.now) as f64) * (MEASUREMENT_MARGIN - 1.0));
-        let is_incomplete = !self.cluster.partitions_lacking_evidence.is_empty() || self.load.has_uncounted_series;
-        let no_finish_reason = self.stop_reason().or(is_incomplete.then_some(Kind::Unavailable));
-        let obstacle = no_finish_reason.or((uncertainty_ms > allowed_ms).then_some(Kind::UnknownSpeed));
+        let is_incomplete = !self.cluster.partitions_with_unknown_load.is_empty() || self.load.has_uncounted_series;
+        let stop_or_incomplete_reason = self.stop_reason().or(is_incomplete.then_some(Kind::Unavailable));
+        let unknown_finish_reason =
+            stop_or_incomplete_reason.or((uncertainty_ms > allowed_ms).then_some(Kind::UnknownSpeed));
         let limit = self.speed_limits.first().map(|(kind, _)| *kind);
         let (namespace, topic) = self.name.clone();
         Peak {
@@ -428,11 +432,11 @@ impl<'a> TopicModel<'a> {
             topic,
             start: timestamp_field_from_ms(start),
             count,
-            finish: obstacle
+            finish: unknown_finish_reason
                 .map_or_else(|| timestamp_field_from_ms((latest + self.run_ms.unwrap_or(0.0)) as u64), |_| None),
             // The limit that decides `finish`, or the reason why there is no finish time.
-            bound: obstacle.or(limit).unwrap_or(Kind::SlowExecutors).into(),
-            not_before: obstacle.and(limit).and(timestamp_field_from_ms(earliest as u64)),
+            bound: unknown_finish_reason.or(limit).unwrap_or(Kind::SlowExecutors).into(),
+            not_before: unknown_finish_reason.and(limit).and(timestamp_field_from_ms(earliest as u64)),
         }
     }
 }
@@ -518,7 +522,7 @@ mod tests {
             lateness_target_ms: 1_000,
             cells: dues
                 .into_iter()
-                .map(|(at, certain)| DueCell { from: at, to: at, certain_count: certain, possible_count: 0 })
+                .map(|(at, certain)| DueCell { from: at, to: at, certain_count: certain, possible_extra_count: 0 })
                 .collect(),
             partitions_with_executor: 1,
             handlers_by_executor: [(executor.to_owned(), 4)].into(),
@@ -539,7 +543,7 @@ mod tests {
             now: 0,
             loads,
             partition_count: 1,
-            partitions_lacking_evidence: Vec::new(),
+            partitions_with_unknown_load: Vec::new(),
             is_activity_incomplete: false,
         })
     }
@@ -559,7 +563,7 @@ mod tests {
     fn work_that_is_due_together_may_wait_for_the_other_topic_of_its_executor() {
         // Either topic alone fits into the slots, and only the urgent one can miss its target.
         let doubts = |name, (from, to), (other_at, other_count)| {
-            let cells = vec![DueCell { from, to, certain_count: 4, possible_count: 0 }];
+            let cells = vec![DueCell { from, to, certain_count: 4, possible_extra_count: 0 }];
             let urgent = TopicLoad { lateness_target_ms: 50, cells, ..load("w", Some((100.0, true)), []) };
             let patient =
                 TopicLoad { lateness_target_ms: 3_600_000, ..load("w", Some((10.0, true)), [(other_at, other_count)]) };
@@ -648,7 +652,7 @@ mod tests {
     #[test]
     fn the_notifications_of_gifts_are_not_a_second_peak() {
         let gifts = load("gifts", Some((2.0, true)), [(60_000, 100)]);
-        let news = TopicLoad { has_gift_follow_on_work: true, ..load("news", Some((100.0, true)), [(60_000, 100)]) };
+        let news = TopicLoad { has_work_from_sent_gifts: true, ..load("news", Some((100.0, true)), [(60_000, 100)]) };
         let peaks = verdict([("gift.send", gifts), ("notify.sms", news)]).peaks;
         assert_eq!(peaks.iter().map(|peak| peak.finish).collect::<Vec<_>>(), [timestamp_field_from_ms(110_040)]);
     }

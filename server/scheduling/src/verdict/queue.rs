@@ -39,14 +39,14 @@ pub(super) struct MissedTarget {
     /// The due time of the first such work.
     pub first_due: u64,
     pub count: u64,
-    pub late_ms: f64,
+    pub worst_lateness_ms: f64,
 }
 
 impl MissedTarget {
     fn add(sum: &mut Option<MissedTarget>, at: u64, count: u64, late_ms: f64) {
-        let sum = sum.get_or_insert(MissedTarget { first_due: at, count: 0, late_ms });
+        let sum = sum.get_or_insert(MissedTarget { first_due: at, count: 0, worst_lateness_ms: late_ms });
         sum.count += count;
-        sum.late_ms = sum.late_ms.max(late_ms);
+        sum.worst_lateness_ms = sum.worst_lateness_ms.max(late_ms);
     }
 }
 

@@ -80,7 +80,7 @@ impl ClusterService for AdminHandler {
         if has_replica_count {
             let survey = report::survey_all_nodes(&self.node, report::LONG_SURVEY_TIMEOUT).await;
             // Move the node's replicas to the other nodes first.
-            if !has_lost_data(&survey, node) {
+            if !runs_with_empty_data_dir(&survey, node) {
                 self.rebalance_until_done(v1::RebalanceRequest { without: node, ..Default::default() }).await?;
             }
         }
@@ -134,7 +134,7 @@ impl AdminHandler {
     /// Runs a membership change. It continues if the caller disconnects, so that it is not left half done.
     pub(super) async fn run_membership_change<F>(&self, change: impl FnOnce(Node) -> F) -> Result<(), Error>
     where
-        F: Future<Output = Result<(), raft::ChangeError>> + Send + 'static,
+        F: Future<Output = Result<(), raft::GroupChangeError>> + Send + 'static,
     {
         let change = tokio::spawn(change(self.node.clone()));
         match tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, change).await {
@@ -153,20 +153,20 @@ fn is_host_and_port(address: &str) -> bool {
 }
 
 /// Returns whether a member runs with an empty data directory.
-pub(super) fn has_lost_data(survey: &Survey, member: u64) -> bool {
+pub(super) fn runs_with_empty_data_dir(survey: &Survey, member: u64) -> bool {
     matches!(survey.get(&member), Some(Ok(report)) if report.has_no_data())
 }
 
-pub(super) fn membership_change_error(partition: u32, error: raft::ChangeError) -> Error {
-    use raft::ChangeError;
+pub(super) fn membership_change_error(partition: u32, error: raft::GroupChangeError) -> Error {
+    use raft::GroupChangeError;
     match error {
-        ChangeError::NotLeader { leader } => {
+        GroupChangeError::NotLeader { leader } => {
             Error::NotLeader { partition, leader: leader.map(|leader| leader.client_endpoint) }
         }
-        ChangeError::Busy => Error::MembershipBusy { reason: "another membership change is in progress".into() },
-        ChangeError::UnknownNode(node) => Error::UnknownNode { node },
-        ChangeError::Refused(reason) | ChangeError::TimedOut(reason) => Error::MembershipBusy { reason },
-        ChangeError::Permanent(reason) => wrong_state_error(partition, reason),
-        ChangeError::Unavailable(reason) => Error::NoQuorum { partition, reason },
+        GroupChangeError::Busy => Error::MembershipBusy { reason: "another membership change is in progress".into() },
+        GroupChangeError::UnknownNode(node) => Error::UnknownNode { node },
+        GroupChangeError::Refused(reason) | GroupChangeError::TimedOut(reason) => Error::MembershipBusy { reason },
+        GroupChangeError::Permanent(reason) => wrong_state_error(partition, reason),
+        GroupChangeError::Unavailable(reason) => Error::NoQuorum { partition, reason },
     }
 }

@@ -16,7 +16,7 @@ pub(super) async fn fetch_from_leaders(node: &Node, call: CallContext) -> Vec<Pa
         return Vec::new();
     }
     let remote_groups =
-        node.raft().groups().iter().filter(|group| !group.has_usable_replica() && group.has_live_leader());
+        node.raft().groups().iter().filter(|group| !group.has_member_replica_with_data() && group.has_live_leader());
     let leaders: BTreeMap<u64, String> = remote_groups
         .filter_map(|group| group.status().leadership.leader)
         .map(|leader| (leader.node, leader.client_endpoint))
@@ -43,7 +43,7 @@ pub(super) fn fill_remote_partitions(
 ) {
     // The members of each group come from the health report that knows them best.
     for (local_status, group) in partitions.iter_mut().zip(report::group_statuses(node, survey)) {
-        if node.raft().groups()[local_status.partition as usize].has_usable_replica() {
+        if node.raft().groups()[local_status.partition as usize].has_member_replica_with_data() {
             continue;
         }
         if let Some(leader_status) =

@@ -20,7 +20,7 @@ use scheduler::read::TopicCounts;
 use scheduler::time::{Delay, Timestamp};
 use scheduler::upgrade::max_supported_level;
 
-use super::{has_lost_data, remote_status};
+use super::{remote_status, runs_with_empty_data_dir};
 use crate::admin::{AdminHandler, counts, executors, scrub};
 
 /// The fields of a partition's status that need a running replica on this node.
@@ -55,13 +55,13 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             let partitions = self.local_status().await;
             return Ok(v1::StatusResponse { node: own_id, partitions, ..Default::default() });
         }
-        let ((partitions, survey), (executors, partitions_that_reported_executors), erased_data, ()) = tokio::join!(
+        let ((partitions, survey), (executors, partitions_that_reported_executors), unscrubbed_nodes, ()) = tokio::join!(
             self.status_with_survey(call),
             executors::collect_from_leaders(&self.node),
-            scrub::nodes_with_unscrubbed_data(&self.node),
+            scrub::query_nodes_with_erased_data(&self.node),
             self.node.raft().refresh_is_removed()
         );
-        if !self.node.is_member() {
+        if !self.node.is_cluster_member() {
             return Ok(self.status_of_non_member());
         }
         let is_led_here =
@@ -83,7 +83,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
                 false => self.node.cluster().feature_levels.reported_by(member.node).unwrap_or(0),
             },
             zone: self.node.cluster().layout.zone(member.node).unwrap_or_default(),
-            lost_data: has_lost_data(&survey, member.node),
+            lost_data: runs_with_empty_data_dir(&survey, member.node),
             unfit: match self.node.fitness().unfit_cause_of(member.node) {
                 // A bad connection between two nodes does not show which of them is at fault.
                 None | Some(UnfitCause::ConnectionToPeer(_)) => String::new(),
@@ -100,7 +100,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             warnings: [
                 node::health::warnings::about_drained_nodes(&survey),
                 node::health::placement::warnings(&self.node, &survey),
-                scrub::overdue_warnings(&erased_data, self.node.current_time()),
+                scrub::overdue_warnings(&unscrubbed_nodes, self.node.current_time()),
                 scheduling::topic_warnings(&self.node).await,
                 node::health::warnings::for_cluster(
                     &self.node,
@@ -119,7 +119,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             // The replicas that are being filled from a snapshot.
             copies: survey.values().flatten().flat_map(|report| report.snapshot_copies.clone()).collect(),
             not_member: false,
-            erased_data,
+            erased_data: unscrubbed_nodes,
         })
     }
 }
@@ -212,8 +212,9 @@ fn partition_status(
     now: Timestamp,
 ) -> v1::PartitionStatus {
     let status = partition.raft_group().status();
-    let backlog =
-        dispatcher_state.map(|state| Backlog::of_partition(partition, &state.dispatcher, now)).unwrap_or_default();
+    let backlog = dispatcher_state
+        .map(|state| Backlog::of_partition(partition, &state.dispatcher_snapshot, now))
+        .unwrap_or_default();
     let is_running = status.health == raft::Health::Running;
     // A partition that is not open has no counts, but the rest of its status is still returned.
     let counts = counts.filter(|_| is_running);

@@ -40,7 +40,7 @@ const WAIT_MAX: Duration = Duration::from_secs(20);
 pub(crate) fn background_task(node: &Node, calls: &[Arc<CallHandler>]) -> BoxFuture<'static, ()> {
     let control = Arc::new(ScrubControl::default());
     node.queries().register_node_query::<ScrubQuery>((node.downgrade(), control.clone()));
-    schedule::run(node.clone(), control, peak::register_query_and_get_forecast(node, calls)).boxed()
+    schedule::run(node.clone(), control, peak::register_and_find_forecast_handler(node, calls)).boxed()
 }
 
 /// Asks a node for its [`ScrubReport`].
@@ -48,10 +48,10 @@ pub(crate) fn background_task(node: &Node, calls: &[Arc<CallHandler>]) -> BoxFut
 struct ScrubQuery {
     /// Makes the node remove at once the data that was erased until this time, unless that is 0.
     #[prost(uint64, tag = "1")]
-    force_until_ms: u64,
+    scrub_erasures_until_ms: u64,
     /// For each partition, an index that the node's replica must have applied in order to know all erasures.
     #[prost(uint64, repeated, tag = "2")]
-    required_indexes: Vec<u64>,
+    required_applied_indexes: Vec<u64>,
 }
 
 #[derive(Message)]
@@ -84,9 +84,9 @@ impl NodeQuery for ScrubQuery {
     async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<ScrubReport, Error> {
         let (node, control) = &*state;
         let node = node.upgrade().ok_or(Error::ShuttingDown)?;
-        control.force_scrub_up_to(Timestamp::from_millis(self.force_until_ms));
+        control.request_immediate_scrub_up_to(Timestamp::from_millis(self.scrub_erasures_until_ms));
         let applied_indexes = node.applied_indexes();
-        let pending = PendingScrubs::read(&node, self.required_indexes).await;
+        let pending = PendingScrubs::read(&node, self.required_applied_indexes).await;
         let erased_at_ms = pending.oldest_erasure().map(Timestamp::as_millis);
         Ok(ScrubReport {
             oldest_erasure_ms: erased_at_ms,
@@ -140,7 +140,7 @@ fn nodes_with_erased_data(reports: Vec<(u64, ScrubReport)>, until: Timestamp) ->
 }
 
 /// Returns the nodes whose files may have erased data.
-pub(super) async fn nodes_with_unscrubbed_data(node: &Node) -> Vec<ErasedData> {
+pub(super) async fn query_nodes_with_erased_data(node: &Node) -> Vec<ErasedData> {
     nodes_with_erased_data(collect_reports(node, &ScrubQuery::default(), SHORT_SURVEY_TIMEOUT).await, Timestamp::MAX)
 }
 
@@ -165,7 +165,7 @@ pub(crate) async fn write_metric(page: &mut MetricsPage, node: &Node) {
     if let Ok(pending) = tokio::time::timeout(LONG_SURVEY_TIMEOUT, PendingScrubs::read(node, Vec::new())).await {
         let overdue = pending
             .oldest_erasure()
-            .map_or(Delay::ZERO, |time| node.current_time().since(time.after(erase_within(node))));
+            .map_or(Delay::ZERO, |time| node.current_time().saturating_since(time.after(erase_within(node))));
         page.add_sample(&[], overdue.as_millis() as f64 / 1_000.0);
     }
 }
@@ -182,7 +182,7 @@ impl AnyNodeHandler<ScrubRequest> for AdminHandler {
             .erased_until
             .map_or(Timestamp::MAX, |time| wire::timestamp_from_proto(&mut violations, "erased_until", &time));
         violations.into_result(())?;
-        if !self.node.is_member() {
+        if !self.node.is_cluster_member() {
             return Err(Error::NotMember);
         }
         let deadline = Instant::now() + WAIT_MAX.min(call.time_left() / 2);
@@ -200,7 +200,8 @@ impl AnyNodeHandler<ScrubRequest> for AdminHandler {
                 .for_each(|(highest, index)| *highest = index.max(*highest));
         }
         let until = requested_until.min(now);
-        let query = ScrubQuery { force_until_ms: until.as_millis(), required_indexes };
+        let query =
+            ScrubQuery { scrub_erasures_until_ms: until.as_millis(), required_applied_indexes: required_indexes };
         loop {
             let remaining = nodes_with_erased_data(collect_reports(&self.node, &query, node_timeout).await, until);
             if remaining.is_empty() || Instant::now() + POLL_INTERVAL >= deadline {

@@ -65,7 +65,7 @@ impl PendingScrubs {
             let age = system_time().duration_since(file_time).unwrap_or_default();
             Timestamp::from_millis(node.current_time().as_millis().saturating_sub(age.as_millis() as u64))
         });
-        let Some(store) = group.store() else {
+        let Some(store) = group.store_if_open() else {
             self.partitions.extend(abandoned_at.map(|since| UnscrubbedPartition {
                 partition: number,
                 oldest_erasure: since,

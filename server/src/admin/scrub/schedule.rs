@@ -42,7 +42,8 @@ const AGE_TO_JOIN: u64 = 2;
 const AGE_TO_START: u64 = 4;
 const AGE_TO_IGNORE_PEAKS: u64 = 6;
 const AGE_TO_IGNORE_MIDNIGHT: u64 = 7;
-/// The age given to an erasure that [`ScrubControl::force_scrub_up_to`] covers, so that its scrub waits for nothing.
+/// The age given to an erasure that [`ScrubControl::request_immediate_scrub_up_to`] covers, so that its scrub waits for
+/// nothing.
 const AGE_FORCED: u64 = u64::MAX;
 
 /// The state that the task shares with the queries about it.
@@ -55,7 +56,7 @@ pub(super) struct ScrubControl {
 
 impl ScrubControl {
     /// Makes the task remove at once what was erased until this time.
-    pub fn force_scrub_up_to(&self, until: Timestamp) {
+    pub fn request_immediate_scrub_up_to(&self, until: Timestamp) {
         if self.forced_until_ms.fetch_max(until.as_millis(), Ordering::Relaxed) < until.as_millis() {
             self.force_requested.notify_one();
         }
@@ -160,7 +161,7 @@ impl ScrubTask {
     }
 
     fn is_urgent(&self, erased_at: Timestamp) -> bool {
-        let time_left = erased_at.after(erase_within(&self.node)).since(self.node.current_time());
+        let time_left = erased_at.after(erase_within(&self.node)).saturating_since(self.node.current_time());
         time_left < URGENT_WITHIN || self.age_in_eighths(erased_at) == AGE_FORCED
     }
 
@@ -169,12 +170,13 @@ impl ScrubTask {
         if erased_at.as_millis() <= self.control.forced_until_ms.load(Ordering::Relaxed) {
             return AGE_FORCED;
         }
-        self.node.current_time().since(erased_at).as_millis() / (erase_within(&self.node).as_millis() / 8).max(1)
+        self.node.current_time().saturating_since(erased_at).as_millis()
+            / (erase_within(&self.node).as_millis() / 8).max(1)
     }
 }
 
 async fn must_wait(age: u64, now: Timestamp, has_peak: impl Future<Output = bool>) -> bool {
-    let hour = now.since(KoreanDay::containing(now).start()).as_millis() / 3_600_000;
+    let hour = now.saturating_since(KoreanDay::containing(now).start()).as_millis() / 3_600_000;
     (age < AGE_TO_IGNORE_MIDNIGHT && !LOW_LOAD_HOURS.contains(&hour)) || (age < AGE_TO_IGNORE_PEAKS && has_peak.await)
 }
 

@@ -210,5 +210,5 @@ pub async fn assert_sound(dir: &Path) {
         report => Some(report.expect("it can be verified")),
     });
     let report = report.await;
-    assert!(report.is_fine(), "{}", report.text());
+    assert!(report.is_intact_and_consistent(), "{}", report.text());
 }

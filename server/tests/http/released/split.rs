@@ -106,7 +106,7 @@ async fn limits_are_divided_calendars_are_copied_and_old_watches_are_stale() {
 
     restore_in(&root, "data", "split", PLANNED, END + 60_000).expect("restored");
     let shares = each_partition(&root.join("split"), |rows| {
-        let settings = read::find_topic(rows, "default", "carts").expect("readable").expect("a topic").settings;
+        let settings = read::topic_by_name(rows, "default", "carts").expect("readable").expect("a topic").settings;
         (settings.rate_milli_per_second, settings.concurrency_per_partition)
     });
     assert_eq!(shares.iter().map(|(rate, _)| rate).sum::<u64>(), 100_000, "{shares:?}");

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use checkers::convert;
 use checkers::history::Event as Recorded;
 use domain::triggers;
-use leader::driver::{Driver, LEADER_LEASE_RECHECK, Proposal};
+use leader::driver::{DispatcherProposal, Driver, LEADER_LEASE_RECHECK};
 use leader::due_times::AppliedEntry;
 use leader::rows::StoreAsRowSource;
 use proto::v1;
 use proto::v1::work_response::Message;
 use scheduler::command::{Abort, CommandKind};
 use scheduler::dispatcher::{
-    Action, Config, ExecutorLeaseRef, OutcomeSender, ProposalResult, ReportedOutcome, SessionId, TermStart,
+    Action, Config, ExecutorLeaseRef, OutcomeReporterId, ProposalResult, ReportedOutcome, SessionId, TermStart,
 };
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
@@ -41,7 +41,7 @@ pub struct Desk {
     streams: BTreeMap<u64, (SessionId, Arc<str>)>,
     fed: VecDeque<AppliedEntry>,
     /// Decisions in order, each with the time at which the dispatcher receives it.
-    decisions: VecDeque<(Micros, Proposal, ProposalResult)>,
+    decisions: VecDeque<(Micros, DispatcherProposal, ProposalResult)>,
     inbox: VecDeque<Heard>,
     /// The node's internal session, for triggers that only change state. Only runs with gifts or sales have one.
     internal: Option<SessionId>,
@@ -71,7 +71,7 @@ enum Heard {
     Close(u64),
     /// The flag is `not_started`.
     Extend(u64, Vec<ExecutorLeaseRef>, bool),
-    Abort(OutcomeSender, Abort, Generation),
+    Abort(OutcomeReporterId, Abort, Generation),
     Report(u64, Vec<ReportedOutcome>),
     /// The outcomes of the node's internal session.
     Internal(Vec<ReportedOutcome>),
@@ -95,8 +95,7 @@ impl World {
             first_index: leading.first_index + 1,
             watermark_at_start: watermark,
         };
-        let mut driver =
-            Driver::new(Config { rows_per_floor_raise: 64, ..Config::default() }, begins, now, self.elapsed());
+        let mut driver = Driver::new(Config { rows_per_removal: 64, ..Config::default() }, begins, now, self.elapsed());
         driver.start_with_topics(now, watermark, node.machine.topics().iter().cloned());
         let mut desk = Desk {
             driver,
@@ -174,7 +173,7 @@ impl World {
         if injected_bugs::is_enabled(Bug::DispatchesAborted)
             && fed.effects.iter().any(|one| matches!(one, Effect::Aborted { .. }))
         {
-            fed.effects.retain(|effect| !matches!(effect, Effect::Ended { .. }));
+            fed.effects.retain(|effect| !matches!(effect, Effect::FiredRowEndedOrMoved { .. }));
         }
         let lag = self.swarm.feed_lag;
         let wait = if lag == 0 { 0 } else { self.rng.below(lag) };
@@ -193,12 +192,12 @@ impl World {
         };
         desk.aborts_made += 1;
         desk.aborts.insert(desk.aborts_made, call);
-        desk.inbox.push_back(Heard::Abort(OutcomeSender::Call(desk.aborts_made), command, generation));
+        desk.inbox.push_back(Heard::Abort(OutcomeReporterId::Call(desk.aborts_made), command, generation));
         self.turn_in(number, 0);
     }
 
     /// Queues the result of one of the dispatcher's proposals. `None` means that it must be proposed again.
-    pub fn decided(&mut self, number: usize, proposal: Proposal, how: Option<(u64, Timestamp, Reply)>) {
+    pub fn decided(&mut self, number: usize, proposal: DispatcherProposal, how: Option<(u64, Timestamp, Reply)>) {
         let decision = match how {
             Some((index, time, reply)) => ProposalResult::Applied { index, time, reply },
             None => ProposalResult::ProposeAgain,
@@ -320,7 +319,7 @@ impl World {
                     outcomes.iter().for_each(|outcome| self.withdraw_payment(number, desk, &outcome.lease));
                     desk.driver.dispatcher.report_outcomes(
                         now,
-                        OutcomeSender::Session(session),
+                        OutcomeReporterId::Session(session),
                         &triggers::INTERNAL_TOPIC.into(),
                         outcomes,
                     );
@@ -332,7 +331,7 @@ impl World {
                     let executor = triggers::REMOTE_STEP_TOPIC.into();
                     desk.driver.dispatcher.report_outcomes(
                         now,
-                        OutcomeSender::Session(session),
+                        OutcomeReporterId::Session(session),
                         &executor,
                         vec![outcome],
                     );
@@ -346,7 +345,7 @@ impl World {
                         self.end_deferral(number);
                     }
                     let node = &self.nodes[number];
-                    let from = OutcomeSender::Session(session);
+                    let from = OutcomeReporterId::Session(session);
                     desk.may_defer = node.rounds.allows_deferral(now.time)
                         && matches!(
                             dispatcher.may_defer_commit(from, &outcomes, &StoreAsRowSource(&node.store)),
@@ -382,7 +381,7 @@ impl World {
         if let Some(open) = self.streams.get(&stream) {
             self.handovers.greeted(open.worker, stream);
         }
-        let held = |desk: &Desk| desk.driver.dispatcher.status(now).dispatched_unfinished;
+        let held = |desk: &Desk| desk.driver.dispatcher.status(now).unfinished_delivery_count;
         let held_before = held(desk);
         let executor: Arc<str> = hello.executor.as_str().into();
         let hello = v1::Hello { accepts_offers: self.nodes[number].build >= LEVEL_0_5, ..hello };
@@ -435,7 +434,7 @@ impl World {
                 self.send_down(stream, Message::Deliveries(v1::Deliveries { deliveries }));
             }
             Action::Propose { ticket, command } => {
-                let proposal = Proposal::new(ticket, &command);
+                let proposal = DispatcherProposal::new(ticket, &command);
                 match &command {
                     CommandKind::Retry(retry) if retry.lease_expired => self.coverage.leases_expired += 1,
                     CommandKind::Retry(retry) if retry.error.starts_with("exceeded") => self.coverage.overran += 1,
@@ -449,7 +448,7 @@ impl World {
                     self.propose_internal(number, command, proposal);
                 }
             }
-            Action::Results { to: OutcomeSender::Session(session), results } => {
+            Action::SendVerdicts { to: OutcomeReporterId::Session(session), results } => {
                 if let Some(&stream) = desk.sessions.get(&session) {
                     let results = results.into_iter().map(wire::result).collect();
                     self.send_down(stream, Message::Results(v1::OutcomeResults { results }));
@@ -462,13 +461,13 @@ impl World {
                     self.send_down(stream, Message::Extended(v1::ExtendResults { extended: Vec::new(), lost }));
                 }
             }
-            Action::Results { to: OutcomeSender::Call(origin), mut results } => {
+            Action::SendVerdicts { to: OutcomeReporterId::Call(origin), mut results } => {
                 if let Some((call, result)) = desk.aborts.remove(&origin).zip(results.pop()) {
                     self.answer_caller(number, call.caller, call.number, call.attempt, wire::aborted(result));
                 }
             }
             // Shard assignments are only informational.
-            Action::Assigned { .. } => {}
+            Action::SendShardAssignment { .. } => {}
         }
     }
 
@@ -500,7 +499,7 @@ impl World {
 
     /// Closes the dispatcher at the end of a term, and redirects its executors to the new leader.
     pub fn close_desk(&mut self, number: usize, desk: Desk, leader: Option<usize>) {
-        let holds = desk.driver.dispatcher.status(Now::default()).dispatched_unfinished > 0;
+        let holds = desk.driver.dispatcher.status(Now::default()).unfinished_delivery_count > 0;
         self.coverage.leader_lost_with_leases += u64::from(holds);
         for call in desk.aborts.into_values() {
             self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::outcome_unknown()));

@@ -339,7 +339,7 @@ impl World {
             self.nodes[number].dues.wheel().check_invariants();
         }
         for counting in self.nodes[number].dues.begin_splits() {
-            match counting.count_due_triggers(&self.nodes[number].store) {
+            match counting.count_triggers_in_slot(&self.nodes[number].store) {
                 Ok(counts) => {
                     // A slow count on a follower may be overtaken by a snapshot.
                     let is_slow = self.nodes[number].office.is_none() && self.rng.chance(250_000);
@@ -394,7 +394,7 @@ impl World {
                 outcome: State::Retrying | State::DeadLettered,
                 generation,
                 attempt,
-                token,
+                fencing_token: token,
                 ..
             }) = reply
             {
@@ -426,7 +426,8 @@ impl World {
                 _ => {}
             }
         }
-        let floors = applied.effects.iter().filter(|effect| matches!(effect, Effect::LaneChanged { .. })).count();
+        let floors =
+            applied.effects.iter().filter(|effect| matches!(effect, Effect::LaneOrTopicChanged { .. })).count();
         coverage.lanes_changed += floors as u64;
         if number == 0 {
             coverage.entries += 1;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use leader::driver::Proposal;
+use leader::driver::DispatcherProposal;
 use leader::due_times::NextEntry;
 use leader::entry::{self, EncodedCommands};
 use leader::queue::{Limits, QueuedCommands};
@@ -45,7 +45,7 @@ pub enum ReplyTo {
         until: Micros,
     },
     /// The dispatcher of the term.
-    Dispatcher(Proposal),
+    Dispatcher(DispatcherProposal),
     /// A task of the leader that sees the result in the rows.
     Nobody,
 }
@@ -150,7 +150,7 @@ impl World {
     /// Returns the time until entries can have the timestamp `at`, but at most [`LOOK_AGAIN`]. Returns zero if they can
     /// now.
     pub fn until(&mut self, number: usize, at: Timestamp) -> Micros {
-        let left = at.since(self.stamp(number)).as_millis() * MS;
+        let left = at.saturating_since(self.stamp(number)).as_millis() * MS;
         self.nodes[number].clock.lasts(left.min(LOOK_AGAIN))
     }
 
@@ -366,17 +366,17 @@ impl World {
     }
 
     /// Queues a command of the dispatcher.
-    pub fn propose_internal(&mut self, number: usize, kind: CommandKind, proposal: Proposal) {
-        self.enqueue(number, EncodedCommands::of(kind), ReplyTo::Dispatcher(proposal));
+    pub fn propose_internal(&mut self, number: usize, kind: CommandKind, proposal: DispatcherProposal) {
+        self.enqueue(number, EncodedCommands::from_command(kind), ReplyTo::Dispatcher(proposal));
     }
 
     /// Queues a command of the dispatcher that starts no round.
-    pub fn propose_deferred(&mut self, number: usize, kind: CommandKind, proposal: Proposal) {
+    pub fn propose_deferred(&mut self, number: usize, kind: CommandKind, proposal: DispatcherProposal) {
         let now = self.elapsed();
         let node = &mut self.nodes[number];
-        node.queue.push(EncodedCommands::of(kind), ReplyTo::Dispatcher(proposal));
+        node.queue.push(EncodedCommands::from_command(kind), ReplyTo::Dispatcher(proposal));
         if node.queue.try_join_round() {
-            node.rounds.defer(now, ());
+            node.rounds.join_deferred(now, ());
             self.coverage.deferred += 1;
         }
     }
@@ -384,14 +384,14 @@ impl World {
     /// Lets a deferred success be proposed now.
     pub fn end_deferral(&mut self, number: usize) {
         let node = &mut self.nodes[number];
-        if !node.rounds.take_deferred().is_empty() {
+        if !node.rounds.take_deferred_partitions().is_empty() {
             node.queue.admit_to_round();
         }
     }
 
     /// Proposes a command whose reply nobody waits for.
     pub fn propose_unawaited(&mut self, number: usize, kind: CommandKind) {
-        self.enqueue(number, EncodedCommands::of(kind), ReplyTo::Nobody);
+        self.enqueue(number, EncodedCommands::from_command(kind), ReplyTo::Nobody);
         self.propose_soon(number);
     }
 
@@ -433,7 +433,7 @@ impl World {
                     self.answer_before_commit(number, &call, kind.clone());
                 }
                 let held = self.nodes[number].office.as_ref().is_some_and(|office| office.hold);
-                let commands = EncodedCommands::of(kind);
+                let commands = EncodedCommands::from_command(kind);
                 if held && commands.has_relative_due_time() {
                     let error = wire::clock_held();
                     return self.answer_caller(number, call.caller, call.number, call.attempt, Err(error));

@@ -108,7 +108,7 @@ impl World {
 
     /// Starts an attempt for a delivery of the topic of steps.
     pub fn begin_step(&mut self, node: usize, delivery: Delivery) {
-        let payload = Trigger::decode(delivery.row.value.clone()).unwrap_or_default().payload;
+        let payload = Trigger::decode(delivery.row.encoded_trigger.clone()).unwrap_or_default().payload;
         let Some(step) = Step::from_trigger(&delivery.row.id, &payload) else {
             return self.broke(format!("{} is not a step", &*delivery.row.id));
         };
@@ -213,7 +213,7 @@ impl World {
         let node = &self.nodes[number];
         let mut machine = machine_of(node.build);
         machine.reload_from_store(&node.store).expect("the rows can be read");
-        let payload = entry::encode(machine.watermark(), [EncodedCommands::of(kind)].iter(), node.build);
+        let payload = entry::encode(machine.watermark(), [EncodedCommands::from_command(kind)].iter(), node.build);
         let applied = machine.apply(node.applied + 1, payload, &mut Overlay::new(&node.store));
         if let Some(reply) = applied.ok().and_then(|mut applied| applied.replies.pop()) {
             self.answer_caller(number, call.caller, call.number, call.attempt, wire::said(reply));

@@ -36,7 +36,7 @@ impl Domain for Changed {
     fn apply(&self, cx: &mut DomainContext<'_, '_, '_>, _: &str, body: &Bytes) -> Result<Bytes, DomainError> {
         let level = if injected_bugs::is_enabled(Bug::GatesOnBuild) { self.build } else { cx.feature_level() };
         let row = if level >= NEW { b'n' } else { b'o' };
-        cx.put(&[keys::FIRST_DOMAIN_TAG, row], cx.log_index().to_be_bytes().to_vec())?;
+        cx.put(&[keys::FIRST_DOMAIN_TABLE_TAG, row], cx.log_index().to_be_bytes().to_vec())?;
         Ok(body.clone())
     }
 }
@@ -100,6 +100,6 @@ impl World {
             false => level_to_write(node.machine.feature_level(), node.build, others),
         };
         self.coverage.levels_held_back += u64::from(level < node.build);
-        (level, Some(EncodedCommands::of(added)))
+        (level, Some(EncodedCommands::from_command(added)))
     }
 }

@@ -59,7 +59,7 @@ fn token_of(token: Option<v1::FencingToken>) -> FencingToken {
 /// Converts a delivery to its message.
 #[must_use]
 pub fn delivery(delivery: Delivery) -> v1::Delivery {
-    let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
+    let record = Trigger::decode(delivery.row.encoded_trigger.clone()).unwrap_or_default();
     let inherited = delivery.is_in_doubt_only_by_failover(record.attempt_history.as_ref());
     let no_earlier_effect = delivery.has_no_earlier_effect(record.attempt_history.as_ref());
     let Delivery {
@@ -115,7 +115,7 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
 /// Returns the outcome of an internal trigger, whose payload is the command that completes it.
 #[must_use]
 pub fn run_internal(delivery: Delivery) -> ReportedOutcome {
-    let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
+    let record = Trigger::decode(delivery.row.encoded_trigger.clone()).unwrap_or_default();
     ReportedOutcome {
         sequence: delivery.row.position.generation.number(),
         result: WorkResult::success(record.payload),
@@ -294,7 +294,7 @@ pub fn receipt(receipt: &Receipt) -> v1::Receipt {
         decided: Some(moment(receipt.decided_at)),
         executor: receipt.executor.clone(),
         attempt: receipt.attempt,
-        token: receipt.token.map(token),
+        token: receipt.fencing_token.map(token),
     }
 }
 

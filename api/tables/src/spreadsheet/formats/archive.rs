@@ -10,7 +10,7 @@ use std::rc::Rc;
 use zip::ZipArchive;
 
 use super::damaged_file_error;
-use crate::message::{Audience, Message};
+use crate::message::{Audience, LocalizedMessage};
 use crate::spreadsheet::budget::{BUFFERED_ITEM_BYTES_MAX, FileReadBudget, check_buffered_item_size};
 
 const PARTS_MAX: u64 = 65_535;
@@ -27,7 +27,7 @@ pub struct Archive<'a> {
 }
 
 impl<'a> Archive<'a> {
-    pub fn open(bytes: &'a [u8], budget: &'a FileReadBudget) -> Result<Self, Message> {
+    pub fn open(bytes: &'a [u8], budget: &'a FileReadBudget) -> Result<Self, LocalizedMessage> {
         let too_many = || {
             message!(
                 "expected at most {PARTS_MAX} parts in its archive: copy the table to a new file",
@@ -64,12 +64,12 @@ impl<'a> Archive<'a> {
         self.parts.get(&normalize_name(name.as_bytes())).copied()
     }
 
-    pub fn require_part_index(&self, name: &str) -> Result<usize, Message> {
+    pub fn require_part_index(&self, name: &str) -> Result<usize, LocalizedMessage> {
         self.find_part_index(name).ok_or_else(|| damaged_file_error("a workbook", format!("{name} is missing")))
     }
 
     /// Returns the name of the format if the archive is clearly no workbook.
-    pub fn non_workbook_format(&self) -> Option<Message> {
+    pub fn non_workbook_format(&self) -> Option<LocalizedMessage> {
         if self.has_part("Index/Document.iwa") {
             Some(message!("a Numbers document", "Numbers 문서"))
         } else if self.has_part("word/document.xml") {
@@ -80,7 +80,7 @@ impl<'a> Archive<'a> {
         }
     }
 
-    pub fn open_part(&mut self, index: usize) -> Result<BufReader<Part<'_>>, Message> {
+    pub fn open_part(&mut self, index: usize) -> Result<BufReader<Part<'_>>, LocalizedMessage> {
         let file = self.zip.by_index(index).map_err(|error| damaged_file_error("a workbook", error))?;
         self.budget.charge_cpu_work(WORK_PER_PACKED_BYTE * file.compressed_size().min(self.file_bytes) as usize)?;
         Ok(BufReader::new(Part { file: Box::new(file), budget: self.budget, buffered_item_bytes: 0 }))
@@ -96,7 +96,7 @@ pub struct Part<'a> {
 
 impl Part<'_> {
     /// Marks the start of a tag, text or record, whose size is limited.
-    pub fn start_buffered_item(&mut self) {
+    pub fn restart_item_size_count(&mut self) {
         self.buffered_item_bytes = 0;
     }
 }
@@ -116,7 +116,7 @@ impl Read for Part<'_> {
 
 /// The limit that a [`Part`] has exceeded, as the content of an I/O error.
 #[derive(Debug)]
-struct BudgetExceeded(Message);
+struct BudgetExceeded(LocalizedMessage);
 
 impl std::fmt::Display for BudgetExceeded {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -127,7 +127,7 @@ impl std::fmt::Display for BudgetExceeded {
 impl std::error::Error for BudgetExceeded {}
 
 /// Returns the message for an error of a [`Part`].
-pub fn read_error_message(error: &io::Error) -> Message {
+pub fn read_error_message(error: &io::Error) -> LocalizedMessage {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(BudgetExceeded(message)) => message.clone(),
         None => damaged_file_error("a workbook", error),

@@ -1,6 +1,6 @@
 //! Chooses the sheet that holds the table. Of the other sheets, only the first rows are read.
 
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::budget::FileReadBudget;
 use crate::spreadsheet::sheet::{HEADER_SEARCH_ROWS, HeaderScorer, Sheet};
 
@@ -14,7 +14,7 @@ pub struct BestSheetChooser<'a> {
     /// The limits on the resources that reading the file may use.
     pub budget: &'a FileReadBudget,
     /// Whether the file is known to have several visible sheets before they are read.
-    pub has_several_visible: bool,
+    pub has_several_visible_sheets: bool,
     wanted_name: Option<&'a str>,
     /// Returns the number of known columns in the best header among some rows.
     score_header: HeaderScorer<'a>,
@@ -40,7 +40,7 @@ impl<'a> BestSheetChooser<'a> {
     ) -> Self {
         BestSheetChooser {
             budget,
-            has_several_visible: false,
+            has_several_visible_sheets: false,
             wanted_name,
             score_header,
             rows_max,
@@ -58,7 +58,7 @@ impl<'a> BestSheetChooser<'a> {
     pub fn start_sheet(&mut self, name: &str, is_hidden: bool) -> Sheet<'a> {
         let name = truncate_name(name);
         let has_candidate = self.sheets.iter().any(|sheet| sheet.is_candidate);
-        let may_be_only_visible = !self.has_several_visible && self.sheets.iter().all(|sheet| sheet.is_hidden);
+        let may_be_only_visible = !self.has_several_visible_sheets && self.sheets.iter().all(|sheet| sheet.is_hidden);
         if !is_hidden && !has_candidate {
             // A sheet without a header is chosen only if no other one is visible.
             self.best = None;
@@ -80,13 +80,13 @@ impl<'a> BestSheetChooser<'a> {
     }
 
     /// Takes a sheet that has been read, and keeps it if it is the best so far.
-    pub fn finish_sheet(&mut self, sheet: Sheet<'a>) -> Result<(), Message> {
+    pub fn finish_sheet(&mut self, sheet: Sheet<'a>) -> Result<(), LocalizedMessage> {
         check_sheet_count(self.sheets.len() + 1)?;
         // Comparing a text with the known headers takes longer than storing it, so it costs more of the budget than its
         // length in bytes.
         let head = sheet.rows.iter().take(HEADER_SEARCH_ROWS).flat_map(|row| row.filled_cells());
         self.budget.charge_cpu_work(head.map(|text| 16 + 4 * text.len().min(1_000)).sum())?;
-        self.budget.check_work_left()?;
+        self.budget.check_unpack_and_cpu_limits()?;
         let is_hidden = sheet.is_hidden;
         let is_empty = sheet.rows.is_empty() && sheet.error.is_none();
         let is_candidate =
@@ -100,7 +100,7 @@ impl<'a> BestSheetChooser<'a> {
     }
 
     /// Returns the sheet with the table. Fails if the user has to choose among several.
-    pub fn choose(self) -> Result<Sheet<'a>, Message> {
+    pub fn choose(self) -> Result<Sheet<'a>, LocalizedMessage> {
         let names = |keep: &dyn Fn(&SheetSummary) -> bool| -> Vec<&str> {
             self.sheets.iter().filter(|sheet| keep(sheet)).map(|sheet| sheet.name.as_str()).collect()
         };
@@ -145,7 +145,7 @@ impl<'a> BestSheetChooser<'a> {
 }
 
 /// Fails if a file has too many sheets.
-pub fn check_sheet_count(sheets: usize) -> Result<(), Message> {
+pub fn check_sheet_count(sheets: usize) -> Result<(), LocalizedMessage> {
     if sheets > SHEETS_MAX {
         return Err(message!(
             "expected at most {SHEETS_MAX} sheets: copy the table to a new file",
@@ -159,11 +159,11 @@ pub fn truncate_name(name: &str) -> &str {
     name.char_indices().nth(NAME_CHARS_MAX).map_or(name, |(end, _)| &name[..end])
 }
 
-fn list_names(names: &[&str]) -> Message {
+fn list_names(names: &[&str]) -> LocalizedMessage {
     let first = &names[..names.len().min(SHEETS_SHOWN_MAX)];
     let omitted = names.len().saturating_sub(SHEETS_SHOWN_MAX);
     match omitted {
-        0 => Message::for_all_audiences(format!("{first:?}")),
+        0 => LocalizedMessage::untranslated(format!("{first:?}")),
         _ => message!("{first:?} and {omitted} more", "{first:?} 외 {omitted}개"),
     }
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use csv_core::ReadFieldResult;
 
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::budget::{BUFFERED_ITEM_BYTES_MAX, FileReadBudget};
 use crate::spreadsheet::row::{CellContent, Row, trim_or_empty_if_invisible};
 use crate::spreadsheet::sheet::{HEADER_SEARCH_ROWS, HeaderScorer, Sheet};
@@ -18,7 +18,7 @@ pub fn read<'a>(
     rows_max: usize,
     score_header: HeaderScorer<'_>,
     budget: &'a FileReadBudget,
-) -> Result<Sheet<'a>, Message> {
+) -> Result<Sheet<'a>, LocalizedMessage> {
     let first_rows =
         |separator: u8| rows(text, separator).take(HEADER_SEARCH_ROWS).map_while(Result::ok).collect::<Vec<_>>();
     // In a tie the last one wins, so the comma is preferred.
@@ -31,7 +31,7 @@ pub fn read<'a>(
     Ok(sheet)
 }
 
-fn rows(text: &str, separator: u8) -> impl Iterator<Item = Result<Row, Message>> {
+fn rows(text: &str, separator: u8) -> impl Iterator<Item = Result<Row, LocalizedMessage>> {
     let parser = csv_core::ReaderBuilder::new().delimiter(separator).build();
     let mut reader = CsvRowReader { parser, rest: text.as_bytes(), buffer: vec![0; 256], row_number: 0 };
     std::iter::from_fn(move || reader.next_row().map_err(|error| error.with_row_number(reader.row_number)).transpose())
@@ -48,7 +48,7 @@ struct CsvRowReader<'a> {
 
 impl CsvRowReader<'_> {
     /// Returns the next row that is not empty.
-    fn next_row(&mut self) -> Result<Option<Row>, Message> {
+    fn next_row(&mut self) -> Result<Option<Row>, LocalizedMessage> {
         loop {
             // The parser skips empty lines, but a spreadsheet counts them.
             self.row_number += 1 + self.rest.iter().take_while(|byte| **byte == b'\n').count() as u32;
@@ -81,7 +81,7 @@ impl CsvRowReader<'_> {
 
     /// Reads a cell into the buffer. Returns its length and whether it is the last of its row, or `None` at the end of
     /// the text.
-    fn read_cell(&mut self, length_max: usize) -> Result<Option<(usize, bool)>, Message> {
+    fn read_cell(&mut self, length_max: usize) -> Result<Option<(usize, bool)>, LocalizedMessage> {
         let mut length = 0;
         loop {
             let (result, read, written) = self.parser.read_field(self.rest, &mut self.buffer[length..]);

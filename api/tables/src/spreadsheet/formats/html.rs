@@ -3,7 +3,7 @@
 use super::chooser::BestSheetChooser;
 use super::unsupported_format_error;
 use super::xml::unescaped;
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::sheet::{COLUMNS_MAX, Sheet};
 
 /// The named entities that exports use, besides those of XML. Others stay as they are written.
@@ -13,7 +13,7 @@ const ENTITIES: [(&str, &str); 12] = [
     ("&rdquo;", "”"), ("&ndash;", "–"), ("&mdash;", "—"), ("&times;", "×"), ("&copy;", "©"), ("&reg;", "®"),
 ];
 
-pub fn read(page: &str, chooser: &mut BestSheetChooser<'_>) -> Result<(), Message> {
+pub fn read(page: &str, chooser: &mut BestSheetChooser<'_>) -> Result<(), LocalizedMessage> {
     // The same text at the same offsets, for matching names.
     let lowercase_page = page.to_ascii_lowercase();
     let mut offset = 0;
@@ -124,7 +124,7 @@ struct OpenCell {
 }
 
 impl OpenTable {
-    fn handle_tag(&mut self, name: &str, tag: &str, sheet: &mut Sheet<'_>) -> Result<(), Message> {
+    fn handle_tag(&mut self, name: &str, tag: &str, sheet: &mut Sheet<'_>) -> Result<(), LocalizedMessage> {
         // End tags are optional.
         if matches!(name, "tr" | "td" | "th" | "/tr" | "/td" | "/th") {
             self.end_cell(sheet)?;
@@ -140,7 +140,7 @@ impl OpenTable {
             // Exports often forget to escape text such as <VIP>. A browser would hide it.
             (_, Some(cell)) if !is_formatting(name) => {
                 let row = cell.position.0 + 1;
-                let name = input::text::truncate(name, 20);
+                let name = input::text::truncate_to_code_points(name, 20);
                 return Err(message!(
                     "row {row}: a cell has the unknown tag <{name}>: write its < as &lt;",
                     "{row}행: 셀에 알 수 없는 태그(<{name}>)가 있습니다. < 기호를 &lt;로 바꾸세요.",
@@ -151,7 +151,7 @@ impl OpenTable {
         Ok(())
     }
 
-    fn start_cell(&mut self, tag: &str, sheet: &mut Sheet<'_>) -> Result<(), Message> {
+    fn start_cell(&mut self, tag: &str, sheet: &mut Sheet<'_>) -> Result<(), LocalizedMessage> {
         self.rows = self.rows.max(1);
         let row = self.rows - 1;
         while self.first_free_rows.get(self.column as usize).is_some_and(|first_free_row| *first_free_row > row) {
@@ -163,14 +163,14 @@ impl OpenTable {
             self.first_free_rows.resize(COLUMNS_MAX as usize, 0);
             let covered = self.first_free_rows.iter_mut().take(end as usize).skip(self.column as usize);
             covered.for_each(|first_free_row| *first_free_row = row + rows);
-            sheet.record_merged_area(position, row + rows - 1)?;
+            sheet.record_vertical_merge(position, row + rows - 1)?;
         }
         self.cell = Some(OpenCell { position, text: String::new() });
         self.column = end;
         Ok(())
     }
 
-    fn end_cell(&mut self, sheet: &mut Sheet<'_>) -> Result<(), Message> {
+    fn end_cell(&mut self, sheet: &mut Sheet<'_>) -> Result<(), LocalizedMessage> {
         let Some(OpenCell { position: (row, column), text }) = self.cell.take() else { return Ok(()) };
         sheet.put_cell(row, column, &text)
     }

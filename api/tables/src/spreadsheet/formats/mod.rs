@@ -14,7 +14,7 @@ mod xml;
 
 use super::budget::FileReadBudget;
 use super::sheet::{HeaderScorer, Sheet};
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use archive::Archive;
 use chooser::BestSheetChooser;
 
@@ -25,7 +25,7 @@ pub fn read<'a>(
     rows_max: usize,
     score_header: HeaderScorer<'a>,
     budget: &'a FileReadBudget,
-) -> Result<Sheet<'a>, Message> {
+) -> Result<Sheet<'a>, LocalizedMessage> {
     let mut chooser = BestSheetChooser::new(sheet_name, rows_max, score_header, budget);
     // xlsx, xlsb and ods files start with the signature of a zip archive, and xls files with that of a compound file.
     if bytes.starts_with(b"PK\x03\x04") {
@@ -76,7 +76,7 @@ pub fn read<'a>(
     chooser.choose()
 }
 
-fn password_error() -> Message {
+fn password_error() -> LocalizedMessage {
     message!(
         cli: "it has a password: save it without one",
         "the file has a password: save it without one",
@@ -84,7 +84,7 @@ fn password_error() -> Message {
     )
 }
 
-fn unsupported_format_error(name: Message) -> Message {
+fn unsupported_format_error(name: LocalizedMessage) -> LocalizedMessage {
     message!(
         [name] cli: "it is {name}, which cannot be read: save the table as xlsx or CSV",
         "the file is {name}, which cannot be read: save the table as xlsx or CSV",
@@ -92,10 +92,10 @@ fn unsupported_format_error(name: Message) -> Message {
     )
 }
 
-fn damaged_file_error(format: &str, error: impl std::fmt::Display) -> Message {
+fn damaged_file_error(format: &str, error: impl std::fmt::Display) -> LocalizedMessage {
     // The error may quote the file.
     let error = error.to_string();
-    let error = input::text::truncate(&error, 200);
+    let error = input::text::truncate_to_code_points(&error, 200);
     message!(
         cli: "it cannot be read as {format} ({error}): save it as xlsx or CSV, without a password",
         "the file is damaged, or is not a spreadsheet: save it as xlsx or CSV, without a password",

@@ -9,7 +9,7 @@ use super::archive::Archive;
 use super::chooser::BestSheetChooser;
 use super::excel::{format_hh_mm_ss, number_text};
 use super::xml::{self, XmlEvent, attribute};
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::cell::UNCALCULATED_FORMULA_TEXT;
 use crate::spreadsheet::row::trim_or_empty_if_invisible;
 use crate::spreadsheet::sheet::{COLUMNS_MAX, Sheet};
@@ -33,7 +33,7 @@ pub fn is_encrypted(archive: &mut Archive<'_>) -> bool {
 }
 
 /// Passes each sheet of the file to `chooser`, which keeps only the one to import.
-pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Result<(), Message> {
+pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Result<(), LocalizedMessage> {
     let mut style = None;
     let mut hidden_styles = BTreeSet::new();
     let mut open_sheet = None::<(Sheet<'_>, SheetReader)>;
@@ -88,7 +88,7 @@ struct SheetReader {
 }
 
 impl SheetReader {
-    fn visit(&mut self, event: XmlEvent<'_>, sheet: &mut Sheet<'_>) -> Result<(), Message> {
+    fn visit(&mut self, event: XmlEvent<'_>, sheet: &mut Sheet<'_>) -> Result<(), LocalizedMessage> {
         match event {
             XmlEvent::Start(..) if self.skipped_depth > 0 => self.skipped_depth += 1,
             XmlEvent::End(_) if self.skipped_depth > 0 => self.skipped_depth -= 1,
@@ -99,7 +99,7 @@ impl SheetReader {
             }
             XmlEvent::End("table-row") => {
                 let end = self.row.saturating_add(self.row_repeats);
-                sheet.repeat_row(std::mem::replace(&mut self.row, end), end)?;
+                sheet.repeat_row_until(std::mem::replace(&mut self.row, end), end)?;
             }
             XmlEvent::Start("table-cell" | "covered-table-cell", cell) => {
                 self.cell = Some(cell.clone().into_owned());
@@ -130,7 +130,7 @@ impl SheetReader {
         Ok(())
     }
 
-    fn end_cell(&mut self, sheet: &mut Sheet<'_>) -> Result<(), Message> {
+    fn end_cell(&mut self, sheet: &mut Sheet<'_>) -> Result<(), LocalizedMessage> {
         let Some(cell) = self.cell.take() else { return Ok(()) };
         // A formula that was calculated has a value type or a paragraph, even if its result is empty.
         let has_result = !self.displayed_text.is_empty() || attribute(&cell, "value-type").is_some();
@@ -147,7 +147,7 @@ impl SheetReader {
             }
             (self.column..end).try_for_each(|column| sheet.put_cell(self.row, column, text))?;
             let last_row = self.row.saturating_add(count_attribute(&cell, "number-rows-spanned").saturating_sub(1));
-            sheet.record_merged_area((self.row, self.column), last_row)?;
+            sheet.record_vertical_merge((self.row, self.column), last_row)?;
         }
         self.column = end;
         Ok(())

@@ -6,7 +6,7 @@ use quick_xml::events::{BytesStart, Event};
 
 use super::archive::{Archive, read_error_message};
 use super::damaged_file_error;
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 
 /// The parser keeps the name of each open element in memory, so the depth and the names are limited.
 const DEPTH_MAX: usize = 1_000;
@@ -28,8 +28,8 @@ pub enum XmlEvent<'a> {
 pub fn walk(
     archive: &mut Archive<'_>,
     part_index: usize,
-    mut visit: impl FnMut(XmlEvent<'_>) -> Result<(), Message>,
-) -> Result<(), Message> {
+    mut visit: impl FnMut(XmlEvent<'_>) -> Result<(), LocalizedMessage>,
+) -> Result<(), LocalizedMessage> {
     let mut open_choices = 0;
     let mut visit = |event: XmlEvent<'_>| {
         match event {
@@ -48,7 +48,7 @@ pub fn walk(
     loop {
         buffer.clear();
         // The size limit applies to each tag or text, so restart its count.
-        reader.get_mut().get_mut().start_buffered_item();
+        reader.get_mut().get_mut().restart_item_size_count();
         match reader.read_event_into(&mut buffer) {
             Ok(Event::Start(element)) => {
                 depth += 1;

@@ -7,7 +7,7 @@
 use input::lunar_formats;
 use input::text::{fold_lookalikes_and_trim, to_nfc};
 
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::{Row, normalize_header};
 
 /// Words for dates that people keep in the lunar calendar, such as birthdays. They are removed from a header in this
@@ -65,9 +65,9 @@ pub enum MarkerSubject {
     /// Whether a date is in a leap month, as under 윤달여부 (leap month or not).
     Leap,
     /// The calendar of a date, solar or lunar, as under 양/음.
-    Calendar,
+    SolarOrLunar,
     /// The kind of month, ordinary or leap, as under 평/윤.
-    Month,
+    OrdinaryOrLeap,
     /// No question: the header is unrelated or neutral, such as 구분 (type) or 비고 (remarks), and only some of its values
     /// may be marks.
     Remark,
@@ -124,9 +124,9 @@ impl MarkerColumn {
         let values = || rows.iter().map(|row| row.cell(index)).filter(|text| !text.is_empty());
         let is_sign = |text: &str| text.len() <= 3 && matches!(fold_lookalikes_and_trim(text).as_str(), "+" | "-");
         let has_plus = || values().any(|text| matches!(text, "+" | "＋"));
-        let has_signs = || values().all(is_sign) && has_plus();
-        let has_letters = || values().all(|text| matches!(text, "L" | "S" | "l" | "s"));
-        let normalized = normalize_header(input::text::truncate(header, MARKER_BYTES_MAX));
+        let has_only_plus_and_minus = || values().all(is_sign) && has_plus();
+        let has_only_l_and_s = || values().all(|text| matches!(text, "L" | "S" | "l" | "s"));
+        let normalized = normalize_header(input::text::truncate_to_code_points(header, MARKER_BYTES_MAX));
         let remaining_words = subject_words(&normalized, date_header);
         // A column without a header is named by its letter, as in "column C".
         let is_neutral =
@@ -136,28 +136,34 @@ impl MarkerColumn {
         let header_subject = parse_calendar_words(&remaining_words)
             .filter(|_| !matches!(normalized.as_str(), "양" | "평"))
             .and_then(|calendar_words| subject_of(&calendar_words));
-        let (subject, fit) = match header_subject {
+        let (subject, likelihood) = match header_subject {
             Some(subject) => (subject, MarkerLikelihood::Likely),
-            None if is_user_mapped && has_plus() => (MarkerSubject::Calendar, MarkerLikelihood::Likely),
+            None if is_user_mapped && has_plus() => (MarkerSubject::SolarOrLunar, MarkerLikelihood::Likely),
             None if is_user_mapped => {
                 (mentioned_subject(&normalized).unwrap_or(MarkerSubject::Lunar), MarkerLikelihood::Likely)
             }
             None if !SURNAME_HEADERS.contains(&normalized.as_str()) && has_lunar_words(values) => {
                 let is_clear = || mentioned_subject(&normalized).is_some() || values().any(mentions_lunar);
-                let fit = if is_neutral {
+                let likelihood = if is_neutral {
                     MarkerLikelihood::Likely
                 } else if is_clear() {
                     MarkerLikelihood::Doubtful
                 } else {
                     MarkerLikelihood::Unlikely
                 };
-                (MarkerSubject::Remark, fit)
+                (MarkerSubject::Remark, likelihood)
             }
-            None if is_neutral && (is_personal_date(header) || is_personal_date(date_header)) && has_signs() => {
-                (MarkerSubject::Calendar, MarkerLikelihood::Likely)
+            None if is_neutral
+                && (is_personal_date_header(header) || is_personal_date_header(date_header))
+                && has_only_plus_and_minus() =>
+            {
+                (MarkerSubject::SolarOrLunar, MarkerLikelihood::Likely)
             }
-            None if is_neutral && (normalized.contains("calendar") || normalized.contains("달력")) && has_letters() => {
-                (MarkerSubject::Calendar, MarkerLikelihood::Likely)
+            None if is_neutral
+                && (normalized.contains("calendar") || normalized.contains("달력"))
+                && has_only_l_and_s() =>
+            {
+                (MarkerSubject::SolarOrLunar, MarkerLikelihood::Likely)
             }
             None => (
                 mentioned_subject(&normalized).filter(|_| values().any(|text| parse_yes_or_no(text) == Some(true)))?,
@@ -165,16 +171,16 @@ impl MarkerColumn {
             ),
         };
         let dash_mark = match subject {
-            MarkerSubject::Calendar if has_plus() => {
+            MarkerSubject::SolarOrLunar if has_plus() => {
                 Some(CalendarMark { is_lunar: Some(true), ..CalendarMark::default() })
             }
-            MarkerSubject::Calendar => has_lunar_words(values).then(CalendarMark::default),
+            MarkerSubject::SolarOrLunar => has_lunar_words(values).then(CalendarMark::default),
             _ => Some(CalendarMark::default()),
         };
         // A column 양력 with dates is an ordinary column.
         let has_dates = || values().any(|text| text.bytes().filter(u8::is_ascii_digit).count() > 1);
         let is_marker = subject != MarkerSubject::Solar || is_user_mapped || !has_dates();
-        is_marker.then(|| MarkerColumn { index, header: header.to_owned(), subject, likelihood: fit, dash_mark })
+        is_marker.then(|| MarkerColumn { index, header: header.to_owned(), subject, likelihood, dash_mark })
     }
 
     /// Returns the meaning of a cell, or `None` if it has none or several.
@@ -189,29 +195,29 @@ impl MarkerColumn {
         match (self.subject, fold_lookalikes_and_trim(text).to_lowercase().as_str()) {
             (_, "-") => self.dash_mark,
             (MarkerSubject::Remark, _) => (!mentions_lunar(text)).then(CalendarMark::default),
-            (MarkerSubject::Calendar, "+") | (MarkerSubject::Calendar | MarkerSubject::Lunar, "s") => {
+            (MarkerSubject::SolarOrLunar, "+") | (MarkerSubject::SolarOrLunar | MarkerSubject::Lunar, "s") => {
                 Some(lunar(false))
             }
-            (MarkerSubject::Calendar | MarkerSubject::Lunar, "l") => Some(lunar(true)),
+            (MarkerSubject::SolarOrLunar | MarkerSubject::Lunar, "l") => Some(lunar(true)),
             (MarkerSubject::Lunar, _) => parse_yes_or_no(text).map(lunar).or_else(|| mark_of_date(text)),
             (MarkerSubject::Solar, _) => parse_yes_or_no(text).map(|is_solar| lunar(!is_solar)),
             (MarkerSubject::Leap, _) => {
                 parse_yes_or_no(text).map(|is_leap| CalendarMark { is_leap: Some(is_leap), ..CalendarMark::default() })
             }
-            (MarkerSubject::Calendar | MarkerSubject::Month, _) => None,
+            (MarkerSubject::SolarOrLunar | MarkerSubject::OrdinaryOrLeap, _) => None,
         }
     }
 
     /// Describes the values that the column may have.
-    pub fn expected_values(&self) -> Message {
+    pub fn expected_values(&self) -> LocalizedMessage {
         match self.subject {
             MarkerSubject::Lunar => message!(
                 "음력 or 양력, Y or N, or a lunar date such as 2027-08-15",
                 "음력, 양력, Y, N 또는 2027-08-15 같은 음력 날짜",
             ),
             MarkerSubject::Leap => message!("윤달 or 평달, or Y or N", "윤달, 평달, Y, N"),
-            MarkerSubject::Month => message!("윤달 or 평달", "윤달, 평달"),
-            MarkerSubject::Solar | MarkerSubject::Calendar | MarkerSubject::Remark => {
+            MarkerSubject::OrdinaryOrLeap => message!("윤달 or 평달", "윤달, 평달"),
+            MarkerSubject::Solar | MarkerSubject::SolarOrLunar | MarkerSubject::Remark => {
                 message!("음력, 음력(윤달) or 양력", "음력, 음력(윤달), 양력")
             }
         }
@@ -219,8 +225,8 @@ impl MarkerColumn {
 }
 
 /// Returns whether a header names a date that people keep in the lunar calendar, such as a birthday.
-pub fn is_personal_date(header: &str) -> bool {
-    let normalized = normalize_header(input::text::truncate(header, MARKER_BYTES_MAX));
+pub fn is_personal_date_header(header: &str) -> bool {
+    let normalized = normalize_header(input::text::truncate_to_code_points(header, MARKER_BYTES_MAX));
     PERSONAL_DATE_WORDS.iter().any(|word| normalized.contains(word))
 }
 
@@ -246,8 +252,8 @@ fn subject_of(calendar_words: &[Word]) -> Option<MarkerSubject> {
         [true, false, false, false] => Some(MarkerSubject::Lunar),
         [false, true, false, false] => Some(MarkerSubject::Solar),
         [false, false, true, false] => Some(MarkerSubject::Leap),
-        [false, false, _, true] | [true, false, true, _] => Some(MarkerSubject::Month),
-        _ => Some(MarkerSubject::Calendar),
+        [false, false, _, true] | [true, false, true, _] => Some(MarkerSubject::OrdinaryOrLeap),
+        _ => Some(MarkerSubject::SolarOrLunar),
     }
 }
 

@@ -21,9 +21,9 @@ use input::lunar;
 use input::lunar_formats::{self, is_lunar_header};
 
 use super::{Column, Field, Row, RowByField, Table, cell, normalize_header};
-use crate::message::{Message, warning_with_list};
+use crate::message::{LocalizedMessage, warning_with_list};
 use crate::text::{escape_controls, truncate_to_width};
-use marker::{CalendarMark, MarkerColumn, MarkerLikelihood, MarkerSubject, is_personal_date, mentions_lunar};
+use marker::{CalendarMark, MarkerColumn, MarkerLikelihood, MarkerSubject, is_personal_date_header, mentions_lunar};
 
 /// The prefixes that make a date lunar for [`lunar_formats`].
 const LUNAR_PREFIX: &str = "lunar ";
@@ -45,17 +45,17 @@ pub struct LunarColumns {
 /// An error in a column that marks lunar dates.
 pub struct MarkerError {
     pub header: String,
-    pub text: Box<Message>,
+    pub text: Box<LocalizedMessage>,
     /// Whether the column could be applied, if the user confirmed that it belongs to the dates.
-    pub needs_confirmation: bool,
+    pub is_usable_if_user_confirms: bool,
 }
 
 impl MarkerError {
-    fn new(marker: &MarkerColumn, text: Message) -> MarkerError {
-        MarkerError { header: marker.header.clone(), text: text.into(), needs_confirmation: false }
+    fn new(marker: &MarkerColumn, text: LocalizedMessage) -> MarkerError {
+        MarkerError { header: marker.header.clone(), text: text.into(), is_usable_if_user_confirms: false }
     }
 
-    pub(crate) fn message(&self) -> Message {
+    pub(crate) fn message(&self) -> LocalizedMessage {
         let header = escape_controls(&truncate_to_width(&self.header, 60));
         let text = &self.text;
         // The macro takes the English and the Korean text. The arguments in brackets are themselves messages.
@@ -134,7 +134,7 @@ impl LunarColumns {
                         "it may or may not make the dates in {dates:?} lunar",
                         "이 열이 {dates:?} 열의 음력 여부를 나타내는지 분명하지 않습니다.",
                     );
-                    return Err(MarkerError { needs_confirmation: true, ..MarkerError::new(&marker, text) });
+                    return Err(MarkerError { is_usable_if_user_confirms: true, ..MarkerError::new(&marker, text) });
                 }
             }
         }
@@ -176,7 +176,7 @@ impl LunarColumns {
                 );
                 return Err(MarkerError::new(marker, text));
             }
-            is_calendar_stated |= matches!(marker.subject, MarkerSubject::Lunar | MarkerSubject::Calendar)
+            is_calendar_stated |= matches!(marker.subject, MarkerSubject::Lunar | MarkerSubject::SolarOrLunar)
                 || has_mark(Some(true))
                 || has_mark(Some(false));
             leap_marker = leap_marker.or(marks.iter().any(|mark| mark.is_leap.is_some()).then_some(marker));
@@ -203,7 +203,7 @@ impl LunarColumns {
         self.warning().into_iter().map(String::from).collect()
     }
 
-    pub(crate) fn warning(&self) -> Option<Message> {
+    pub(crate) fn warning(&self) -> Option<LocalizedMessage> {
         let dates = truncate_to_width(&self.date_header, 60);
         let text = message!(
             "columns that mention lunar dates, but do not change {dates:?}",
@@ -214,7 +214,7 @@ impl LunarColumns {
 
     /// Returns the prefix that [`lunar_formats`] needs to read a date in the right calendar, and the text of the date.
     /// The prefix is empty for a solar date, and both are empty if there is no date.
-    pub fn prefix_and_date<'a, F: Field>(
+    pub fn calendar_prefix_and_date_text<'a, F: Field>(
         &self,
         record: &RowByField<'a, F>,
         field: F,
@@ -225,7 +225,7 @@ impl LunarColumns {
         Ok(self.prefix_and_date_in_cell(record.row, column)?)
     }
 
-    /// Does the same as [`prefix_and_date`](Self::prefix_and_date) for a row and a column.
+    /// Does the same as [`calendar_prefix_and_date_text`](Self::calendar_prefix_and_date_text) for a row and a column.
     pub fn prefix_and_date_in_cell<'a, F>(
         &self,
         row: &'a Row,
@@ -307,7 +307,7 @@ fn marker_target<F>(marker: &MarkerColumn, date: &Column<F>, others: &[&Column<F
     let right = others.get(after).copied();
     let is_beside = |predicate: &dyn Fn(&Column<F>) -> bool| left.into_iter().chain(right).any(predicate);
     let is_date = |column: &Column<F>| column.index == date.index;
-    let is_other_personal_date = |column: &Column<F>| !is_date(column) && is_personal_date(&column.header);
+    let is_other_personal_date = |column: &Column<F>| !is_date(column) && is_personal_date_header(&column.header);
     let has_dates = |column: &Column<F>| {
         column.field.is_none() && rows.iter().any(|row| cell::parse_date_and_time(row.cell(column.index), None).is_ok())
     };
@@ -320,8 +320,8 @@ fn marker_target<F>(marker: &MarkerColumn, date: &Column<F>, others: &[&Column<F
     let is_solar = ["양력", "solar"].iter().any(|word| date_name.contains(word))
         && !["음", "lunar"].iter().any(|word| date_name.contains(word));
     // A personal date is one that people keep in the lunar calendar, such as a birthday.
-    let is_date_personal = is_personal_date(&date.header);
-    let names_other_date = is_personal_date(&marker.header) && !is_date_personal;
+    let is_date_personal = is_personal_date_header(&date.header);
+    let names_other_date = is_personal_date_header(&marker.header) && !is_date_personal;
     // In a table that also has birthdays, the lunar date is the birthday. The date of sending was calculated from it,
     // and is already solar.
     let is_send_date = ["due", "send", "발송", "예약", "전송"].iter().any(|word| date_name.contains(word));

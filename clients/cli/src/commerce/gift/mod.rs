@@ -16,12 +16,12 @@ use proto::gift::v1::{
     CancelGiftRequest, EditGiftRequest, GetGiftRequest, Gift, GiftReceipt, GiftState, ListAttentionRequest,
     ListGiftsRequest, OpenGiftRequest, ResolveGiftRequest, SearchGiftsRequest, WatchGiftRequest,
 };
-use tables::events::to_plain_english;
+use tables::events::stored_text_to_english;
 
 use crate::common::failure::Failure;
 use crate::common::output::{Format, LABEL_WIDTH, warn};
 use crate::common::table::{escape_controls, truncate_to_width};
-use crate::common::{Confirm, Context, json, money, paging, timestamp, when};
+use crate::common::{ConfirmOption, Context, json, money, paging, timestamp, when};
 
 #[derive(Subcommand)]
 pub enum GiftSubcommand {
@@ -117,7 +117,7 @@ pub enum GiftSubcommand {
         #[arg(long, value_name = "NAME")]
         operator: String,
         #[command(flatten)]
-        confirm: Confirm,
+        confirm: ConfirmOption,
     },
     /// Erases a sender or a recipient from all gifts. Gifts that have not ended are erased when they end.
     Erase(privacy::EraseOptions),
@@ -185,7 +185,7 @@ pub async fn run(context: &mut Context, subcommand: GiftSubcommand) -> Result<u8
         }
         GiftSubcommand::List { sender, shop, day, limit } => {
             let time_on_day =
-                |time: &str| day.map(|day| when::resolve_timestamp("--day", &format!("{day} {time}"))).transpose();
+                |time: &str| day.map(|day| when::parse_as_timestamp("--day", &format!("{day} {time}"))).transpose();
             let request = SearchGiftsRequest {
                 sender_id: sender.unwrap_or_default(),
                 shop: shop.unwrap_or_default(),
@@ -269,7 +269,7 @@ async fn cancel(context: &mut Context, request: CancelGiftRequest) -> Result<u8,
 }
 
 async fn edit(context: &mut Context, options: EditOptions) -> Result<u8, Failure> {
-    let recipient = options.recipient.into_party();
+    let recipient = options.recipient.into_party_if_given();
     let send = options.at.as_deref().map(people::parse_send_time).transpose()?;
     if recipient.is_none() && options.message.is_none() && send.is_none() {
         let hint = "--at 2027-02-14, --message TEXT or --to-phone NUMBER";
@@ -310,11 +310,11 @@ async fn watch(context: &mut Context, id: String, sender: SenderCheck, count: u6
         let Some(gift) = gift else { break };
         updates += 1;
         if context.out.format != Format::Table {
-            context.out.stream_json_line(&json::to_value(&gift)?)?;
+            context.out.write_json_line_and_flush(&json::to_value(&gift)?)?;
             continue;
         }
         let last_event = gift.events.last().cloned().unwrap_or_default();
-        let event_text = truncate_to_width(&escape_controls(&to_plain_english(&last_event.what)), 100);
+        let event_text = truncate_to_width(&escape_controls(&stored_text_to_english(&last_event.what)), 100);
         let line = format!("{:<20} {:<15} {event_text}", timestamp::format(last_event.at), show::state_name(&gift));
         context.out.write_line(line.trim_end())?;
         context.out.flush()?;

@@ -32,7 +32,7 @@ pub struct RecipientOptions {
 
 impl RecipientOptions {
     /// Returns the protocol message, or `None` if no option was given.
-    pub fn into_party(self) -> Option<Party> {
+    pub fn into_party_if_given(self) -> Option<Party> {
         let values = [&self.to_name, &self.to_phone, &self.to_kakao, &self.to_email, &self.to_zone, &self.to_language];
         if values.iter().all(|value| value.is_none()) {
             return None;
@@ -88,8 +88,8 @@ mod tests {
 
     #[test]
     fn a_recipient_needs_at_least_one_option() {
-        assert_eq!(RecipientOptions::default().into_party(), None);
+        assert_eq!(RecipientOptions::default().into_party_if_given(), None);
         let value = RecipientOptions { to_phone: Some("010-1234-5678".into()), ..RecipientOptions::default() };
-        assert_eq!(value.into_party().map(|party| party.phone).as_deref(), Some("010-1234-5678"));
+        assert_eq!(value.into_party_if_given().map(|party| party.phone).as_deref(), Some("010-1234-5678"));
     }
 }

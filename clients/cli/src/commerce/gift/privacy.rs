@@ -7,7 +7,7 @@ use clap::Args;
 use proto::gift::v1::{EraseGiftDataRequest, EraseGiftDataResponse, GetGiftRetentionRequest, SetGiftRetentionRequest};
 
 use crate::common::failure::Failure;
-use crate::common::{Confirm, Context};
+use crate::common::{ConfirmOption, Context};
 
 #[derive(Args)]
 pub struct EraseOptions {
@@ -17,7 +17,7 @@ pub struct EraseOptions {
     #[arg(long)]
     reason: Option<String>,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 #[derive(Args)]
@@ -43,7 +43,7 @@ pub struct RetentionOptions {
     #[arg(long, conflicts_with = "keep_days")]
     forever: bool,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 pub async fn erase(context: &mut Context, options: EraseOptions) -> Result<u8, Failure> {

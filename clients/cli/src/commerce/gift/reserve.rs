@@ -80,7 +80,7 @@ pub async fn run(context: &mut Context, options: ReserveOptions) -> Result<u8, F
             gift_id: options.id,
             product_id: options.product,
             sender: Some(sender),
-            recipient: options.recipient.into_party(),
+            recipient: options.recipient.into_party_if_given(),
             message: options.message,
             send: Some(send_time),
             payment: Some(payment),

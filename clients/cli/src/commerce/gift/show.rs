@@ -1,7 +1,7 @@
 //! Formats gifts as text.
 
 use proto::gift::v1::{Gift, GiftEvent, Party};
-use tables::events::to_plain_english;
+use tables::events::stored_text_to_english;
 
 use crate::commerce::channel_name;
 use crate::common::table::{Table, escape_controls, truncate_to_width};
@@ -41,7 +41,7 @@ pub fn review_table(gifts: &[Gift]) -> Table {
             state_name(gift),
             money::format_won(price),
             channel_name(gift.channel().as_str_name()),
-            truncate_to_width(&escape_controls(&to_plain_english(&gift.trouble)), 100),
+            truncate_to_width(&escape_controls(&stored_text_to_english(&gift.trouble)), 100),
         ]);
     }
     table
@@ -66,7 +66,7 @@ pub fn detail_fields(gift: &Gift) -> Vec<(&'static str, String)> {
         ("EXPIRES", timestamp::format_with_korean_time(gift.expires_at)),
         ("PASSED ON", if gift.transferred { "yes".to_owned() } else { String::new() }),
         ("SHOP", escape_controls(&gift.shop)),
-        ("TROUBLE", escape_controls(&to_plain_english(&gift.trouble))),
+        ("TROUBLE", escape_controls(&stored_text_to_english(&gift.trouble))),
         ("CREATED", timestamp::format(gift.created)),
         ("VERSION", gift.version.to_string()),
     ]
@@ -80,7 +80,7 @@ pub fn history_table(events: &[GiftEvent]) -> Table {
         table.add_row([
             timestamp::format(event.at),
             event.state().as_str_name().trim_start_matches("GIFT_STATE_").to_owned(),
-            truncate_to_width(&escape_controls(&to_plain_english(&event.what)), 100),
+            truncate_to_width(&escape_controls(&stored_text_to_english(&event.what)), 100),
             event.log_index.to_string(),
             truncate_to_width(&escape_controls(&event.what), 60),
         ]);

@@ -8,7 +8,7 @@ use crate::common::{Context, when};
 
 pub async fn run(context: &mut Context, day: jiff::civil::Date) -> Result<u8, Failure> {
     // The day is that of Asia/Seoul. `--due` is the option that an error names.
-    let time_on_day = |time: &str| when::resolve_timestamp("--due", &format!("{day} {time}")).map(Some);
+    let time_on_day = |time: &str| when::parse_as_timestamp("--due", &format!("{day} {time}")).map(Some);
     let mut request = SummarizeGiftsRequest {
         send_from: time_on_day("00:00")?,
         send_to: time_on_day("24:00")?,

@@ -6,7 +6,7 @@ use proto::gift::v1::{FindGiftsRequest, RefundGiftRequest, ResendGiftRequest};
 use super::{format_log_position, show};
 use crate::common::failure::{Failure, UPGRADE_HINT};
 use crate::common::table::escape_controls;
-use crate::common::{Confirm, Context, money, paging};
+use crate::common::{ConfirmOption, Context, money, paging};
 
 #[derive(Args)]
 pub struct FindOptions {
@@ -44,7 +44,7 @@ pub struct RefundOptions {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 pub async fn find(context: &mut Context, FindOptions { phone, limit }: FindOptions) -> Result<u8, Failure> {

@@ -25,16 +25,17 @@ use crate::common::{Context, text_file, when};
 const CONCURRENT_READS: usize = 32;
 
 /// The name of a difference, and what to do about it.
-type Difference = (&'static str, &'static str);
+type DifferenceKind = (&'static str, &'static str);
 
-const CAPTURE_MISSING: Difference = ("CAPTURE_MISSING", "refund it at the provider");
-const SALE_MISSING: Difference = ("SALE_MISSING", "refund it, unless the sale is in another namespace");
+const CAPTURE_MISSING: DifferenceKind = ("CAPTURE_MISSING", "refund it at the provider");
+const SALE_MISSING: DifferenceKind = ("SALE_MISSING", "refund it, unless the sale is in another namespace");
 /// The order id is not recognized as that of a gift or an order, or the payment is in another currency.
-const FOREIGN_ORDER_ID: Difference = ("FOREIGN_ORDER_ID", "find out what it paid for; do not refund a wallet charge");
+const FOREIGN_ORDER_ID: DifferenceKind =
+    ("FOREIGN_ORDER_ID", "find out what it paid for; do not refund a wallet charge");
 /// Its advice depends on the gift or order, and comes from [`repair`].
-const REFUND_MISSING: Difference = ("REFUND_MISSING", "");
-const AMOUNTS_DIFFER: Difference = ("AMOUNTS_DIFFER", "look it up at the provider");
-const CAPTURE_NOT_LISTED: Difference = ("CAPTURE_NOT_LISTED", "use a list that starts earlier, or --since");
+const REFUND_MISSING: DifferenceKind = ("REFUND_MISSING", "");
+const AMOUNTS_DIFFER: DifferenceKind = ("AMOUNTS_DIFFER", "look it up at the provider");
+const CAPTURE_NOT_LISTED: DifferenceKind = ("CAPTURE_NOT_LISTED", "use a list that starts earlier, or --since");
 
 /// The source of the provider's list, and the order ids that belong to gifts.
 #[derive(Args, Debug)]
@@ -165,7 +166,7 @@ async fn load_statement(options: &CompareOptions) -> Result<Statement, Failure> 
         }
         (None, Some(since), Some(key_file)) => {
             // A time in the future would give an empty list, which looks like agreement.
-            let since = SystemTime::try_from(when::resolve_timestamp("--since", since)?).ok();
+            let since = SystemTime::try_from(when::parse_as_timestamp("--since", since)?).ok();
             let since = since.filter(|since| *since <= SystemTime::now());
             let since = since.ok_or_else(|| Failure::usage("--since", "is in the future", "the time of the backup"))?;
             let url = options.toss_url.as_deref().unwrap_or(executor::providers::toss::BASE_URL);
@@ -203,7 +204,7 @@ impl<'a> OrderIdOwnership<'a> {
     }
 
     /// Returns the difference to report for a capture that is not in the ledger.
-    fn classify_unknown_capture(&self, id: &str) -> Difference {
+    fn classify_unknown_capture(&self, id: &str) -> DifferenceKind {
         let has_prefix = self.gift_prefixes.iter().any(|prefix| id.starts_with(prefix.as_str()));
         match sale_of(id) {
             _ if self.owns_all => CAPTURE_MISSING,
@@ -241,16 +242,20 @@ async fn ledger_payment(client: &Client, id: &str) -> Result<Option<Payment>, Fa
 
 /// Returns the provider's amounts and the difference, if any. `if_missing` is the difference to report for a capture
 /// that the ledger lacks.
-fn compare(at_provider: ListedPayment, in_ledger: &Payment, if_missing: Difference) -> Option<(Amounts, Difference)> {
+fn compare(
+    at_provider: ListedPayment,
+    in_ledger: &Payment,
+    if_missing: DifferenceKind,
+) -> Option<(Amounts, DifferenceKind)> {
     let at_provider = match at_provider {
         ListedPayment::FullHistory(amounts) => amounts,
         // The provider's list starts after the capture, so it has only refunds.
-        ListedPayment::RefundsOnly { won, is_full: true } => {
+        ListedPayment::RefundsOnly { won, is_fully_refunded: true } => {
             let captured = won.max(in_ledger.captured_won);
             Amounts { captured, refunded: captured }
         }
         // Earlier refunds may be missing from the list too, so equal sums would prove nothing.
-        ListedPayment::RefundsOnly { won, is_full: false } => {
+        ListedPayment::RefundsOnly { won, is_fully_refunded: false } => {
             let difference = if if_missing == FOREIGN_ORDER_ID { if_missing } else { CAPTURE_NOT_LISTED };
             return Some((Amounts { captured: 0, refunded: won }, difference));
         }
@@ -262,7 +267,7 @@ fn compare(at_provider: ListedPayment, in_ledger: &Payment, if_missing: Differen
 
 /// Compares the amounts of one payment. A capture that is still in progress or unknown in the ledger is not reported,
 /// because executors will get its result from the provider.
-fn find_difference(at_provider: Amounts, in_ledger: &Payment) -> Option<Difference> {
+fn find_difference(at_provider: Amounts, in_ledger: &Payment) -> Option<DifferenceKind> {
     if matches!(in_ledger.state(), PaymentState::InProgress | PaymentState::Unknown) {
         (at_provider.refunded > 0).then_some(REFUND_MISSING)
     } else if in_ledger.captured_won == 0 {
@@ -312,7 +317,8 @@ mod tests {
             (4, false, &partly, Some(CAPTURE_NOT_LISTED)),
             (4, false, &absent, Some(CAPTURE_NOT_LISTED)),
         ] {
-            let found = compare(ListedPayment::RefundsOnly { won, is_full }, in_ledger, CAPTURE_MISSING);
+            let found =
+                compare(ListedPayment::RefundsOnly { won, is_fully_refunded: is_full }, in_ledger, CAPTURE_MISSING);
             assert_eq!(found.map(|(_, difference)| difference), expected, "{won} {is_full} {in_ledger:?}");
         }
     }

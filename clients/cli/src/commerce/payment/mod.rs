@@ -20,7 +20,7 @@ use proto::payment::v1::{
 
 use crate::common::failure::{self, Failure};
 use crate::common::table::{Table, escape_controls};
-use crate::common::{Confirm, Context, money, timestamp, when};
+use crate::common::{ConfirmOption, Context, money, timestamp, when};
 
 #[derive(Subcommand)]
 pub enum PaymentSubcommand {
@@ -66,7 +66,7 @@ pub enum PaymentSubcommand {
         #[arg(long, value_name = "NAME")]
         operator: String,
         #[command(flatten)]
-        confirm: Confirm,
+        confirm: ConfirmOption,
     },
     /// Records that you pay a failed refund by other means. Not for wallet payments.
     ///
@@ -82,7 +82,7 @@ pub enum PaymentSubcommand {
         #[arg(long, value_name = "NAME")]
         operator: String,
         #[command(flatten)]
-        confirm: Confirm,
+        confirm: ConfirmOption,
     },
     /// Retries a refund that the provider rejected, or that failed because the provider was unreachable.
     RetryRefund {
@@ -174,7 +174,7 @@ fn refund_state_name(payment: &Payment) -> Option<&'static str> {
 }
 
 async fn reconcile(context: &mut Context, as_of: Option<String>, shows_days: bool) -> Result<u8, Failure> {
-    let as_of = as_of.map(|text| when::resolve_timestamp("--as-of", &text)).transpose()?;
+    let as_of = as_of.map(|text| when::parse_as_timestamp("--as-of", &text)).transpose()?;
     let mut report = context.client.reconcile(ReconcileRequest { as_of, ..Default::default() }).await?;
     if !shows_days {
         report.days.clear();

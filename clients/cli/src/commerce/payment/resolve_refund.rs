@@ -5,12 +5,12 @@ use proto::payment::v1::{GetPaymentRequest, Payment, ResolveRefundRequest};
 use crate::common::failure::{self, Failure};
 use crate::common::output::{print_note, warn};
 use crate::common::table::escape_controls;
-use crate::common::{Confirm, Context, money};
+use crate::common::{ConfirmOption, Context, money};
 
 pub(super) async fn run(
     context: &Context,
     request: ResolveRefundRequest,
-    confirm: Confirm,
+    confirm: ConfirmOption,
 ) -> Result<Payment, Failure> {
     let id = escape_controls(&request.id);
     let format = context.out.format;

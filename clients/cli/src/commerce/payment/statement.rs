@@ -25,8 +25,9 @@ pub struct Amounts {
 pub enum ListedPayment {
     /// The capture and all refunds.
     FullHistory(Amounts),
-    /// Refunds of a payment that was captured before the list starts. `is_full` means that nothing is left of it.
-    RefundsOnly { won: u64, is_full: bool },
+    /// Refunds of a payment that was captured before the list starts. `is_fully_refunded` means that nothing is left of
+    /// it.
+    RefundsOnly { won: u64, is_fully_refunded: bool },
     /// A payment that is not in won and has not been refunded in full.
     OtherCurrency,
 }
@@ -113,7 +114,8 @@ pub fn parse(bytes: &[u8], sheet: Option<&str>) -> Result<Statement, String> {
         }
     }
     let used_fields = [vec![StatementField::OrderId, StatementField::Status], amount_fields, other_fields].concat();
-    let warnings = table.warnings(|column| column.field.is_some_and(|field| used_fields.contains(&field)));
+    let warnings =
+        table.warnings_given_used_columns(|column| column.field.is_some_and(|field| used_fields.contains(&field)));
     Ok(Statement { warnings, ..statement })
 }
 

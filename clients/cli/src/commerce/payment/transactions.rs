@@ -77,7 +77,7 @@ fn to_payment(sum: &OrderTotals) -> ListedPayment {
         _ if sum.is_other_currency && !sum.is_fully_refunded => ListedPayment::OtherCurrency,
         // The payment was captured before the list starts.
         Amounts { captured: 0, refunded } => {
-            ListedPayment::RefundsOnly { won: refunded, is_full: sum.is_fully_refunded }
+            ListedPayment::RefundsOnly { won: refunded, is_fully_refunded: sum.is_fully_refunded }
         }
         Amounts { captured, .. } if sum.is_fully_refunded => {
             ListedPayment::FullHistory(Amounts { captured, refunded: captured })
@@ -114,12 +114,12 @@ mod tests {
             (page(&[part, capture]), whole(900, 200)),
             (page(&[capture, part]) + "\n" + &page(&[part]), whole(900, 200)),
             (page(&[capture, part, rest]), whole(900, 900)),
-            (page(&[part]), Some(ListedPayment::RefundsOnly { won: 200, is_full: false })),
-            (page(&[rest]), Some(ListedPayment::RefundsOnly { won: 700, is_full: true })),
+            (page(&[part]), Some(ListedPayment::RefundsOnly { won: 200, is_fully_refunded: false })),
+            (page(&[rest]), Some(ListedPayment::RefundsOnly { won: 700, is_fully_refunded: true })),
             (page(&[dollars]), Some(ListedPayment::OtherCurrency)),
             (
                 page(&[dollars, ("e", "CANCELED", "USD", 9.5)]),
-                Some(ListedPayment::RefundsOnly { won: 0, is_full: true }),
+                Some(ListedPayment::RefundsOnly { won: 0, is_fully_refunded: true }),
             ),
             (page(&[("f", "WAITING_FOR_DEPOSIT", "KRW", 900.0)]), None),
         ] {

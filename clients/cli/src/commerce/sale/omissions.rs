@@ -125,15 +125,15 @@ fn without_derived(mut stored: Sale, request: &Sale) -> Sale {
 impl ExplicitSettings {
     /// Describes an omission, unless the put sets the default on purpose.
     fn describe_omission(&self, omission: &Omission) -> Option<OmittedSetting> {
-        let item = omission.item.as_deref();
+        let item_id = omission.item_id.as_deref();
         let path = omission.path.as_str();
         let field = path.split('.').next().unwrap_or(path);
         // A part of an item's safeguard, such as `cancelTerms.feeWon`, is a safeguard too, unless a file names the
         // enclosing field.
         let inherits_safeguard =
-            item.is_some() && !(matches!(self, ExplicitSettings::File(_)) && self.mentions(item, field));
+            item_id.is_some() && !(matches!(self, ExplicitSettings::File(_)) && self.mentions(item_id, field));
         let is_safeguard = SAFEGUARDS.contains(&path) || (inherits_safeguard && SAFEGUARDS.contains(&field));
-        if self.mentions(item, path) || (path == "validUntil" && self.mentions(item, "validDays")) {
+        if self.mentions(item_id, path) || (path == "validUntil" && self.mentions(item_id, "validDays")) {
             return None;
         }
         let option = option_for(path).filter(|_| matches!(self, ExplicitSettings::Options(_)));
@@ -142,7 +142,7 @@ impl ExplicitSettings {
     }
 
     /// Returns whether the user wrote this setting explicitly, even if with its default value.
-    fn mentions(&self, item: Option<&str>, path: &str) -> bool {
+    fn mentions(&self, item_id: Option<&str>, path: &str) -> bool {
         match self {
             // The stock and the line's size cannot be left out by accident: `--stock` is required without seats, and a
             // missing `--line` is reported as the omission of the whole `line`.
@@ -150,7 +150,7 @@ impl ExplicitSettings {
             ExplicitSettings::Options(options) => {
                 option_for(path).is_some_and(|option| options.contains(&option.as_str()))
             }
-            ExplicitSettings::File(file) => has_path(file, item, path),
+            ExplicitSettings::File(file) => has_path(file, item_id, path),
         }
     }
 }
@@ -168,8 +168,8 @@ fn option_for(path: &str) -> Option<String> {
 }
 
 /// Returns whether the sale in a file, or one of its items, has a field. A `null` counts for all fields within it.
-fn has_path(file: &Value, item: Option<&str>, path: &str) -> bool {
-    let object = match item {
+fn has_path(file: &Value, item_id: Option<&str>, path: &str) -> bool {
+    let object = match item_id {
         Some(id) => file["items"].as_array().and_then(|items| items.iter().find(|item| item["id"] == id)),
         None => Some(file),
     };

@@ -5,7 +5,7 @@ use proto::sale::v1::{
     GetOrderRequest, ListOrdersRequest, Order, OrderEvent, OrderState, PayOrderRequest, PlaceOrderRequest, Voucher,
     WatchOrderRequest,
 };
-use tables::events::to_plain_english;
+use tables::events::stored_text_to_english;
 pub(super) use tables::orders::{is_voucher_used, order_state_name};
 
 use super::{export, print_note_if_truncated, refund};
@@ -63,7 +63,7 @@ pub enum OrderSubcommand {
     /// Cancels an order or some of its units, and refunds them according to the order's terms.
     Cancel(refund::CancelOptions),
     /// Shows what `order cancel` would refund now. Changes nothing.
-    Quote(refund::Cancellation),
+    Quote(refund::CancellationArgs),
     /// Refunds a chosen amount, for operators. Tickets and coupons stay valid; a gift card's balance is reduced.
     Refund(refund::RefundOptions),
     /// Prints each change of an order until it has failed, or has been cancelled and any refund is done.
@@ -191,12 +191,12 @@ async fn watch(context: &mut Context, sale_id: String, order_id: String) -> Resu
     let mut changes = context.client.watch_order(WatchOrderRequest { sale_id, order_id, ..Default::default() });
     while let Some(order) = changes.next().await? {
         if context.out.is_json() {
-            context.out.stream_json_line(&json::to_value(&order)?)?;
+            context.out.write_json_line_and_flush(&json::to_value(&order)?)?;
         } else {
             let (time, event_text) =
                 order.events.last().map_or((order.placed, "placed"), |event| (event.at, &event.what));
             let reason = if order.rejection.is_empty() { String::new() } else { format!(": {}", order.rejection) };
-            let event_text = escape_controls(&format!("{}{reason}", to_plain_english(event_text)));
+            let event_text = escape_controls(&format!("{}{reason}", stored_text_to_english(event_text)));
             context.out.write_line(&format!(
                 "{} {}: {event_text}",
                 timestamp::format(time),
@@ -272,7 +272,7 @@ fn print_text(context: &mut Context, order: &Order) -> Result<(), Failure> {
 fn history_table(events: &[OrderEvent]) -> Table {
     let mut table = Table::new(&["AT", "WHAT"]);
     for event in events {
-        table.add_row([timestamp::format(event.at), to_plain_english(&event.what)]);
+        table.add_row([timestamp::format(event.at), stored_text_to_english(&event.what)]);
     }
     table
 }

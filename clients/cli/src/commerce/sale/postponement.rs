@@ -10,11 +10,11 @@ use proto::v1::LocalTime;
 use crate::common::failure::Failure;
 use crate::common::output::Format;
 use crate::common::table::escape_controls;
-use crate::common::{Confirm, timestamp, when};
+use crate::common::{ConfirmOption, timestamp, when};
 
 /// Asks only on a terminal. A script gets the server's warning afterwards.
 pub(super) fn ask_to_confirm_postponement(
-    confirm: Confirm,
+    confirm: ConfirmOption,
     format: Format,
     before: &Sale,
     after: &Sale,
@@ -56,7 +56,7 @@ fn describe_postponements(before: &Sale, after: &Sale) -> Vec<String> {
 fn resolve_time(at: Option<Timestamp>, local: Option<&LocalTime>) -> Option<Timestamp> {
     at.or_else(|| {
         // The option name is empty, because it appears only in the error, which is discarded.
-        local.and_then(|time| when::resolve_timestamp("", &format!("{} {}", time.date_time, time.time_zone)).ok())
+        local.and_then(|time| when::parse_as_timestamp("", &format!("{} {}", time.date_time, time.time_zone)).ok())
     })
 }
 

@@ -7,10 +7,10 @@ use proto::sale::v1::{Item, PutSaleRequest, Sale};
 
 use super::omissions::{ExplicitSettings, find_omitted_settings};
 use super::settings::{ItemOptions, SaleOptions};
-use super::update::warn_about_change;
+use super::update::print_server_and_reopening_warnings;
 use crate::common::failure::{Failure, none_if_not_found};
 use crate::common::output::Format;
-use crate::common::{Confirm, Context, omissions, text_file};
+use crate::common::{ConfirmOption, Context, omissions, text_file};
 
 #[derive(Args)]
 #[command(
@@ -38,8 +38,8 @@ pub struct PutOptions {
     #[arg(long, conflicts_with = "expected")]
     create_only: bool,
     /// Removes the settings that are left out without asking, even if the sale has orders.
-    // This is not a `Confirm`, which assumes yes if the environment variable `CI` is set. A deployment script that
-    // omits the price would then give tickets away.
+    // This is not a `ConfirmOption`, which assumes yes if the environment variable `CI` is set. A deployment script
+    // that omits the price would then give tickets away.
     #[arg(short, long)]
     yes: bool,
 }
@@ -51,11 +51,11 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
     // A put replaces the whole sale, so it drops the stored settings that it leaves out.
     let omitted = if create_only { Vec::new() } else { find_omitted_settings(&before, &sale, &explicit_settings)? };
     let update_hint = "`bosingak sale update`, which changes only what it names";
-    let dropped =
-        omissions::confirm_dropping_if_interactive(Confirm::new(yes), context.out.format, &omitted, update_hint)?;
+    let dropped_settings =
+        omissions::confirm_dropping_if_interactive(ConfirmOption::new(yes), context.out.format, &omitted, update_hint)?;
     // A confirmation holds only for the version that was shown, so the put must then expect that version.
-    let expected_version = dropped.version_to_require(expected, before.version);
-    if !dropped.is_confirmed_at_prompt
+    let expected_version = dropped_settings.version_to_require(expected, before.version);
+    if !dropped_settings.is_confirmed_at_prompt
         && !yes
         && is_in_use(&before)
         && omitted.iter().any(|setting| setting.needs_confirmation_if_in_use)
@@ -66,12 +66,12 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
         return Err(Failure::usage("--yes", message, hint));
     }
     if !create_only {
-        super::postponement::ask_to_confirm_postponement(Confirm::new(yes), context.out.format, &before, &sale)?;
+        super::postponement::ask_to_confirm_postponement(ConfirmOption::new(yes), context.out.format, &before, &sale)?;
     }
     let request = PutSaleRequest { sale: Some(sale), expected_version, create_only, ..Default::default() };
     let after = context.client.send(request).await?.sale.unwrap_or_default();
-    dropped.warn(context.out.format);
-    warn_about_change(context, &before, &after);
+    dropped_settings.warn_unless_confirmed(context.out.format);
+    print_server_and_reopening_warnings(context, &before, &after);
     Ok(after)
 }
 

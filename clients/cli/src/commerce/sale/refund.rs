@@ -11,11 +11,11 @@ use crate::common::failure::Failure;
 use crate::common::operation_id::{RequestIdOption, warn_of_reused_id};
 use crate::common::output::warn;
 use crate::common::table::escape_controls;
-use crate::common::{Confirm, Context, money};
+use crate::common::{ConfirmOption, Context, money};
 
 /// The units to cancel, and the terms to apply.
 #[derive(Args)]
-pub struct Cancellation {
+pub struct CancellationArgs {
     /// The id of the sale.
     sale: String,
     /// The id of the order.
@@ -38,7 +38,7 @@ pub struct Cancellation {
 #[derive(Args)]
 pub struct CancelOptions {
     #[command(flatten)]
-    cancellation: Cancellation,
+    cancellation: CancellationArgs,
     /// Cancels only if the refund is this sum in won, as `order quote` printed it.
     #[arg(long, value_name = "WON", value_parser = money::parse)]
     expect: Option<u64>,
@@ -71,11 +71,11 @@ pub struct RefundOptions {
     #[command(flatten)]
     id: RequestIdOption,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 pub(super) async fn cancel(context: &Context, options: CancelOptions) -> Result<Order, Failure> {
-    let Cancellation { sale, id, units, seats, vouchers, in_full } = options.cancellation;
+    let CancellationArgs { sale, id, units, seats, vouchers, in_full } = options.cancellation;
     let request = CancelOrderRequest {
         sale_id: sale,
         order_id: id,
@@ -91,8 +91,8 @@ pub(super) async fn cancel(context: &Context, options: CancelOptions) -> Result<
     Ok(context.client.send(request).await?.order.unwrap_or_default())
 }
 
-pub(super) async fn print_cancel_quote(context: &mut Context, cancellation: Cancellation) -> Result<(), Failure> {
-    let Cancellation { sale: sale_id, id: order_id, units, seats, vouchers, in_full } = cancellation;
+pub(super) async fn print_cancel_quote(context: &mut Context, cancellation: CancellationArgs) -> Result<(), Failure> {
+    let CancellationArgs { sale: sale_id, id: order_id, units, seats, vouchers, in_full } = cancellation;
     let units = units.unwrap_or_default();
     let request = QuoteCancelRequest { sale_id, order_id, units, seats, vouchers, in_full, ..Default::default() };
     let quote = context.client.send(request).await?;

@@ -13,7 +13,7 @@ use super::order::is_voucher_used;
 use super::update;
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
-use crate::common::{Confirm, Context, money, plural};
+use crate::common::{ConfirmOption, Context, money, plural};
 
 /// The number of cancellations in flight.
 const CONCURRENT_CANCELLATIONS: usize = 16;
@@ -34,7 +34,7 @@ pub struct RefundAllOptions {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 /// A count of orders, and the sum of their refunds.
@@ -135,9 +135,9 @@ async fn cancel_all(context: &Context, sale: &str, items: &[String], reason: &st
         let mut pages = std::pin::pin!(super::order_pages(client, sale));
         while let Some(mut page) = pages.try_next().await? {
             page.retain(|order| must_cancel(order, items));
-            let before = total.orders;
+            let cancelled_before_page = total.orders;
             cancel_orders(client, page, reason, &mut total).await?;
-            if total.orders > before {
+            if total.orders > cancelled_before_page {
                 last_progress = Instant::now();
                 print_note(context.out.format, &format!("{} cancelled", total.orders));
             }
@@ -162,8 +162,8 @@ async fn cancel_orders(
             reason: reason.to_owned(),
             ..Default::default()
         };
-        let after = client.send(request).await?.order.unwrap_or_default();
-        Ok::<_, client::Error>(after.refund_won.saturating_sub(order.refund_won))
+        let cancelled_order = client.send(request).await?.order.unwrap_or_default();
+        Ok::<_, client::Error>(cancelled_order.refund_won.saturating_sub(order.refund_won))
     });
     let mut responses = calls.buffer_unordered(CONCURRENT_CANCELLATIONS);
     while let Some(response) = responses.next().await {

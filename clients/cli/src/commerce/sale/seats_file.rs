@@ -48,7 +48,7 @@ fn parse_blocks(table: &Table<SeatField>) -> Result<(Vec<SeatBlock>, Vec<String>
         return Err("expected blocks below the header, got none".to_owned());
     };
     // The closure selects the columns that are used: those with a known header.
-    let mut warnings = table.warnings(|column| column.field.is_some());
+    let mut warnings = table.warnings_given_used_columns(|column| column.field.is_some());
     // A row of totals may have an unknown label, or none. So the first and the last row are compared with the sums of
     // the others.
     for (index, block, others) in [(0, first, after_first), (before_last.len(), last, before_last)] {

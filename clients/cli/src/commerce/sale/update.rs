@@ -11,7 +11,7 @@ use super::settings::{ItemOptions, SaleOptions};
 use crate::common::failure::Failure;
 use crate::common::output::warn;
 use crate::common::table::escape_controls;
-use crate::common::{Confirm, Context, timestamp};
+use crate::common::{ConfirmOption, Context, timestamp};
 
 /// The maximum number of attempts while other callers change the sale concurrently.
 const ATTEMPTS_MAX: u32 = 10;
@@ -37,7 +37,7 @@ pub struct UpdateOptions {
     #[arg(long, value_name = "SETTINGS", value_delimiter = ',')]
     remove: Vec<OptionalSetting>,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 /// The optional settings, named like their options.
@@ -80,7 +80,7 @@ pub(super) async fn run(context: &Context, mut options: UpdateOptions) -> Result
         postponement::ask_to_confirm_postponement(options.confirm, context.out.format, &before, &after)?;
     }
     let (before, after) = read_modify_write(&context.client, &options.id, |sale| options.apply(sale)).await?;
-    warn_about_change(context, &before, &after);
+    print_server_and_reopening_warnings(context, &before, &after);
     Ok(after)
 }
 
@@ -111,7 +111,7 @@ pub(super) async fn read_modify_write(
 }
 
 /// Prints the server's warnings about a change, and warns if it has reopened the sale.
-pub(super) fn warn_about_change(context: &Context, before: &Sale, after: &Sale) {
+pub(super) fn print_server_and_reopening_warnings(context: &Context, before: &Sale, after: &Sale) {
     after.warnings.iter().for_each(|warning| warn(context.out.format, &escape_controls(warning)));
     let new_state = match (before.state(), after.state()) {
         (SaleState::Closed, SaleState::Open) => "is open again".to_owned(),

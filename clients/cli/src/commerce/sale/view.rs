@@ -105,10 +105,10 @@ fn item_table(items: &[Item]) -> Table {
         "ITEM", "PRICE", "FREE", "HELD", "SOLD", "STOCK", "USED", "SPENT", "REQUESTS", "REPEATED", "REFUSED",
     ]);
     for item in items {
-        let results = item.results.clone().unwrap_or_default();
+        let order_outcomes = item.results.clone().unwrap_or_default();
         // `refused` counts the rejected order requests by reason, and `repeated` the retries of existing orders.
         let rejections: Vec<String> =
-            results.refused.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
+            order_outcomes.refused.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
         let obstacle = if item.on_sale() { unavailable_reason(item.availability()) } else { Some("off sale") };
         let obstacle = obstacle.filter(|_| item.availability() != Availability::SoldOut);
         let free = obstacle.map_or_else(|| item.free.to_string(), |obstacle| format!("{} ({obstacle})", item.free));
@@ -122,8 +122,8 @@ fn item_table(items: &[Item]) -> Table {
             // The vouchers that were redeemed, in full or in part.
             item.used.to_string(),
             format_gift_card_spending(item),
-            results.requests.to_string(),
-            results.repeated.to_string(),
+            order_outcomes.requests.to_string(),
+            order_outcomes.repeated.to_string(),
             rejections.join(", "),
         ]);
     }
@@ -138,8 +138,8 @@ fn describe_terms(item: &Item) -> String {
         item.refund_steps.iter().map(|step| format!("{}={}", step.days_before, step.percent)).collect();
     let approval = || {
         let within = duration::from_proto(item.approve_within.or(item.pay_within)).unwrap_or_default();
-        let rejected = item.results.as_ref().map_or(0, |results| results.rejected);
-        format!("approval by {} within {} ({rejected} rejected)", item.approval_topic, duration::format(within))
+        let denied_approvals = item.results.as_ref().map_or(0, |results| results.rejected);
+        format!("approval by {} within {} ({denied_approvals} rejected)", item.approval_topic, duration::format(within))
     };
     let parts = [
         (!item.show.is_empty()).then(|| format!("show {}", item.show)),

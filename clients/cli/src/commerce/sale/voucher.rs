@@ -16,7 +16,7 @@ use crate::common::failure::Failure;
 use crate::common::operation_id::warn_of_reused_id;
 use crate::common::paging::collect_pages;
 use crate::common::table::{Table, escape_controls};
-use crate::common::{Confirm, Context, json, money, timestamp};
+use crate::common::{ConfirmOption, Context, json, money, timestamp};
 
 /// Codes are read from standard input, because other users can see a command line.
 #[derive(Subcommand)]
@@ -103,7 +103,7 @@ pub struct ExtendOptions {
     #[arg(long, value_name = "NAME")]
     operator: String,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 #[derive(Args)]
@@ -125,7 +125,7 @@ pub struct ReissueOptions {
     #[arg(long, alias = "request-id", value_parser = NonEmptyStringValueParser::new())]
     id: Option<String>,
     #[command(flatten)]
-    confirm: Confirm,
+    confirm: ConfirmOption,
 }
 
 /// Runs a subcommand, and returns the exit code.
@@ -135,7 +135,12 @@ pub async fn run(context: &mut Context, subcommand: VoucherSubcommand) -> Result
     match subcommand {
         VoucherSubcommand::Get => {
             let response = context.client.send(GetVoucherRequest { code, ..Default::default() }).await?;
-            print(context, &response, name_or_id(&response.item_name, &response.item_id), response.voucher.as_ref())
+            print_voucher_response(
+                context,
+                &response,
+                name_or_id(&response.item_name, &response.item_id),
+                response.voucher.as_ref(),
+            )
         }
         VoucherSubcommand::Use(options) => use_voucher(context, code, options).await,
         VoucherSubcommand::Return { id, number } => {
@@ -144,7 +149,12 @@ pub async fn run(context: &mut Context, subcommand: VoucherSubcommand) -> Result
             let use_number = number.unwrap_or_default();
             let request = ReturnVoucherRequest { code, use_id, use_number, ..Default::default() };
             let response = context.client.send(request).await?;
-            print(context, &response, name_or_id(&response.item_name, &response.item_id), response.voucher.as_ref())
+            print_voucher_response(
+                context,
+                &response,
+                name_or_id(&response.item_name, &response.item_id),
+                response.voucher.as_ref(),
+            )
         }
         VoucherSubcommand::Uses { limit } => list_uses(context, code, limit).await,
         VoucherSubcommand::List { user, limit } => list(context, user, limit).await,
@@ -175,7 +185,12 @@ async fn use_voucher(context: &mut Context, code: String, options: UseOptions) -
     if amount.is_some() && !context.out.is_json() {
         context.out.write_line(&use_label)?;
     }
-    print(context, &response, name_or_id(&response.item_name, &response.item_id), response.voucher.as_ref())
+    print_voucher_response(
+        context,
+        &response,
+        name_or_id(&response.item_name, &response.item_id),
+        response.voucher.as_ref(),
+    )
 }
 
 async fn list_uses(context: &mut Context, code: String, limit: usize) -> Result<(), Failure> {
@@ -276,7 +291,7 @@ async fn reissue(context: &mut Context, options: ReissueOptions) -> Result<(), F
 }
 
 /// Prints a response as JSON, or its voucher as one line.
-fn print(
+fn print_voucher_response(
     context: &mut Context,
     response: &impl prost::Name,
     item: &str,

@@ -17,7 +17,7 @@ use serde_json::json;
 use tls::ApiKey;
 use tls::folder::{API_KEYS_FILE, GIFT_KEY_FILE, OPERATOR_KEY_ID, SecretsFolder};
 
-use self::node::Node;
+use self::node::PlannedNode;
 use self::plan::SetupPlan;
 use crate::common::failure::Failure;
 use crate::common::output::Output;
@@ -31,8 +31,8 @@ pub struct SetupOptions {
     folder: PathBuf,
     /// A node's number, its address, and other names that callers use for it. PORT (default: 7300) is for clients, and
     /// the next two ports are for peers and metrics. Can be repeated.
-    #[arg(long = "node", value_name = "N=HOST[:PORT][,NAME...]", value_parser = Node::parse)]
-    nodes: Vec<Node>,
+    #[arg(long = "node", value_name = "N=HOST[:PORT][,NAME...]", value_parser = PlannedNode::parse)]
+    nodes: Vec<PlannedNode>,
     /// A node's number and its zone, such as a rack or an availability zone. Can be repeated.
     #[arg(long = "zone", value_name = "N=ZONE", value_parser = node::parse_zone)]
     zones: Vec<(u64, String)>,

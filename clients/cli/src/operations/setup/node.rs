@@ -11,7 +11,7 @@ const PORTS_PER_NODE: u16 = 3;
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub struct Node {
+pub struct PlannedNode {
     pub id: u64,
     /// The names in the node's certificate. The first is its advertised address.
     pub hosts: Vec<String>,
@@ -35,9 +35,9 @@ pub fn parse_zone(text: &str) -> Result<(u64, String), String> {
     Ok((id, zone.to_owned()))
 }
 
-impl Node {
+impl PlannedNode {
     /// Parses `N=HOST[:PORT][,NAME...]`.
-    pub fn parse(text: &str) -> Result<Node, String> {
+    pub fn parse(text: &str) -> Result<PlannedNode, String> {
         let text = input::text::fold_lookalikes_and_trim(text).to_ascii_lowercase();
         let (id, hosts) = text.split_once('=').ok_or("expected N=HOST, as in 1=10.0.0.1")?;
         let id = id.trim().parse().map_err(|_| format!("expected the number of a node before =, got {id:?}"))?;
@@ -50,7 +50,7 @@ impl Node {
             _ => (main_host, DEFAULT_PORT),
         };
         let hosts = [main_host].into_iter().chain(hosts).map(|host| host.trim_matches(['[', ']', '.']).to_owned());
-        let node = Node { id, hosts: hosts.collect(), port, joins: false, zone: String::new() };
+        let node = PlannedNode { id, hosts: hosts.collect(), port, joins: false, zone: String::new() };
         node.check().map(|()| node)
     }
 
@@ -95,12 +95,12 @@ impl Node {
     }
 
     /// Returns whether `other` is a different node on the same host.
-    pub fn shares_host(&self, other: &Node) -> bool {
+    pub fn shares_host(&self, other: &PlannedNode) -> bool {
         self.id != other.id && self.hosts[0] == other.hosts[0]
     }
 
     /// Returns whether the two nodes need the same port.
-    pub fn has_port_conflict(&self, other: &Node) -> bool {
+    pub fn has_port_conflict(&self, other: &PlannedNode) -> bool {
         self.shares_host(other) && self.port.abs_diff(other.port) < PORTS_PER_NODE
     }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tls::folder::{API_KEYS_FILE, GIFT_KEY_FILE, TLS_OPTIONS_AND_FILES};
 use toml::Value;
 
-use super::{EXAMPLE_COMMAND, Node, SetupOptions, not_set_up_failure};
+use super::{EXAMPLE_COMMAND, PlannedNode, SetupOptions, not_set_up_failure};
 use crate::common::failure::Failure;
 
 /// The name of the plan's file in the folder.
@@ -29,7 +29,7 @@ pub struct SetupPlan {
     /// Absent in a folder of release 0.2.0, whose nodes use the default of `cluster.partitions`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     partitions: Option<u32>,
-    pub nodes: Vec<Node>,
+    pub nodes: Vec<PlannedNode>,
     /// Whether an earlier run has created the keys. The plan is written after them, so its file proves this.
     #[serde(skip)]
     pub has_earlier_run: bool,
@@ -52,7 +52,7 @@ impl SetupPlan {
         if plan.nodes.is_empty() {
             return Err(file_error("nodes: expected at least one".into()));
         }
-        plan.nodes.iter().try_for_each(Node::check).map_err(file_error)?;
+        plan.nodes.iter().try_for_each(PlannedNode::check).map_err(file_error)?;
         Ok(Some(SetupPlan { has_earlier_run: true, ..plan }))
     }
 
@@ -116,7 +116,7 @@ impl SetupPlan {
         })
     }
 
-    fn add_node(&mut self, node: &Node, renew: bool) -> Result<(), Failure> {
+    fn add_node(&mut self, node: &PlannedNode, renews_certificates: bool) -> Result<(), Failure> {
         if let Some(other) = self.nodes.iter().find(|other| other.has_port_conflict(node)) {
             let message = format!("nodes {} and {} share a host: expected ports at least 3 apart", other.id, node.id);
             let hint = format!("--node 1=HOST:7300 --node 2=HOST:7310; delete a node that is gone from {PLAN_FILE}");
@@ -125,10 +125,10 @@ impl SetupPlan {
         match self.nodes.iter_mut().find(|existing| existing.id == node.id) {
             None => {
                 self.added.push(node.id);
-                self.nodes.push(Node { joins: self.has_earlier_run, ..node.clone() });
+                self.nodes.push(PlannedNode { joins: self.has_earlier_run, ..node.clone() });
             }
-            Some(existing) if renew => {
-                *existing = Node { joins: existing.joins, zone: existing.zone.clone(), ..node.clone() }
+            Some(existing) if renews_certificates => {
+                *existing = PlannedNode { joins: existing.joins, zone: existing.zone.clone(), ..node.clone() }
             }
             Some(existing) if (&existing.hosts, existing.port) == (&node.hosts, node.port) => {}
             Some(existing) => {
@@ -160,8 +160,8 @@ impl SetupPlan {
 
     /// Returns whether this run adds a node that gets replicas only from a rebalance.
     pub fn needs_rebalance(&self) -> bool {
-        let has_more_nodes = self.replicas.is_some_and(|replicas| self.nodes.len() > replicas as usize);
-        self.has_earlier_run && !self.added.is_empty() && has_more_nodes
+        let has_more_nodes_than_replicas = self.replicas.is_some_and(|replicas| self.nodes.len() > replicas as usize);
+        self.has_earlier_run && !self.added.is_empty() && has_more_nodes_than_replicas
     }
 
     pub fn node_ids(&self) -> Vec<u64> {
@@ -180,7 +180,7 @@ impl SetupPlan {
     }
 
     /// Returns the content of a node's configuration file.
-    pub fn node_config_text(&self, node: &Node) -> String {
+    pub fn node_config_text(&self, node: &PlannedNode) -> String {
         // A node that `joins` was added after the cluster's bootstrap.
         let initial_members = self.nodes.iter().filter(|member| !member.joins);
         let members: Vec<_> = initial_members

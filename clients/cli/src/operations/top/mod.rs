@@ -74,7 +74,7 @@ async fn print_snapshots(mut context: Context, mut poller: Poller, options: &Top
         match context.out.format {
             Format::Table => report::print_text(&snapshot, &mut context.out)?,
             Format::Json => context.out.write_json(&report::to_json(&snapshot, round.unix_time_s))?,
-            Format::Jsonl => context.out.stream_json_line(&report::to_json(&snapshot, round.unix_time_s))?,
+            Format::Jsonl => context.out.write_json_line_and_flush(&report::to_json(&snapshot, round.unix_time_s))?,
         }
         context.out.flush()?;
         previous_at = round.since_start;

@@ -9,7 +9,7 @@ use input::number::format_with_commas;
 use prost_types::Timestamp;
 use serde_json::{Value, json};
 
-use super::snapshot::{ClusterSnapshot, ExecutorSummary, NodeSummary, PartitionSummary, text_or_question_mark};
+use super::snapshot::{ClusterSnapshot, ExecutorSummary, NodeSummary, PartitionSummary, question_mark_unless_known};
 use crate::common::failure::Failure;
 use crate::common::output::Output;
 use crate::common::table::{Table, escape_controls};
@@ -27,8 +27,8 @@ pub fn to_json(snapshot: &ClusterSnapshot, now_s: i64) -> Value {
         "intervalMs": to_millis(snapshot.since_previous_poll),
         "current": snapshot.has_current_counts(),
         "fromLeaders": snapshot.all_leaders_responded(),
-        "pending": snapshot.sum(|partition| partition.pending),
-        "overdue": snapshot.sum(|partition| partition.overdue),
+        "pending": snapshot.sum(|partition| partition.unfired),
+        "overdue": snapshot.sum(|partition| partition.fired_unfinished),
         "oldestOverdueMs": to_millis(snapshot.oldest_overdue_age()),
         "inFlight": snapshot.sum(|partition| partition.in_flight),
         "deadLettered": snapshot.sum(|partition| partition.dead_letters),
@@ -65,13 +65,13 @@ fn node_json(node: &NodeSummary) -> Value {
 fn partition_json(partition: &PartitionSummary) -> Value {
     json!({
         "partition": partition.partition,
-        "leader": partition.leader,
+        "leader": partition.leader_node_id,
         "term": partition.term,
         "appliedIndex": partition.applied_index,
         "lag": partition.follower_lag_entries,
         "current": partition.has_current_counts,
-        "pending": partition.pending,
-        "overdue": partition.overdue,
+        "pending": partition.unfired,
+        "overdue": partition.fired_unfinished,
         "oldestOverdueMs": to_millis(partition.oldest_overdue_age),
         "inFlight": partition.in_flight,
         "deadLettered": partition.dead_letters,
@@ -113,25 +113,34 @@ pub fn print_text(snapshot: &ClusterSnapshot, out: &mut Output) -> Result<(), Fa
     let has_current_counts = snapshot.has_current_counts();
     let all_leaders_responded = snapshot.all_leaders_responded();
     sums.add_row([
-        text_or_question_mark(has_current_counts, format_with_commas(snapshot.sum(|partition| partition.pending))),
-        text_or_question_mark(has_current_counts, format_with_commas(snapshot.sum(|partition| partition.overdue))),
-        text_or_question_mark(all_leaders_responded, format_duration(snapshot.oldest_overdue_age())),
-        text_or_question_mark(has_current_counts, format_with_commas(snapshot.sum(|partition| partition.dead_letters))),
-        text_or_question_mark(has_current_counts, rate(snapshot.total_rate(|partition| partition.fired_per_s))),
-        text_or_question_mark(has_current_counts, rate(snapshot.total_rate(|partition| partition.completed_per_s))),
-        text_or_question_mark(all_leaders_responded, format_duration(snapshot.lateness.p50)),
-        text_or_question_mark(all_leaders_responded, format_duration(snapshot.lateness.p99)),
+        question_mark_unless_known(has_current_counts, format_with_commas(snapshot.sum(|partition| partition.unfired))),
+        question_mark_unless_known(
+            has_current_counts,
+            format_with_commas(snapshot.sum(|partition| partition.fired_unfinished)),
+        ),
+        question_mark_unless_known(all_leaders_responded, format_duration(snapshot.oldest_overdue_age())),
+        question_mark_unless_known(
+            has_current_counts,
+            format_with_commas(snapshot.sum(|partition| partition.dead_letters)),
+        ),
+        question_mark_unless_known(has_current_counts, rate(snapshot.total_rate(|partition| partition.fired_per_s))),
+        question_mark_unless_known(
+            has_current_counts,
+            rate(snapshot.total_rate(|partition| partition.completed_per_s)),
+        ),
+        question_mark_unless_known(all_leaders_responded, format_duration(snapshot.lateness.p50)),
+        question_mark_unless_known(all_leaders_responded, format_duration(snapshot.lateness.p99)),
     ]);
     let mut partitions = Table::new(&["PARTITION", "LEADER", "TERM", "APPLIED", "LAG", "PENDING", "OVERDUE", "HEALTH"]);
     for partition in &snapshot.partitions {
         partitions.add_row([
             partition.partition.to_string(),
-            partition.leader.to_string(),
+            partition.leader_node_id.to_string(),
             partition.term.to_string(),
             partition.applied_index.to_string(),
-            text_or_question_mark(partition.is_from_leader, partition.follower_lag_entries.to_string()),
-            text_or_question_mark(partition.has_current_counts, format_with_commas(partition.pending)),
-            text_or_question_mark(partition.has_current_counts, format_with_commas(partition.overdue)),
+            question_mark_unless_known(partition.is_from_leader, partition.follower_lag_entries.to_string()),
+            question_mark_unless_known(partition.has_current_counts, format_with_commas(partition.unfired)),
+            question_mark_unless_known(partition.has_current_counts, format_with_commas(partition.fired_unfinished)),
             partition.health.label(),
         ]);
     }

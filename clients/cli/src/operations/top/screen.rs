@@ -40,7 +40,7 @@ pub async fn run(mut poller: Poller, interval: Duration) -> Result<u8, Failure> 
     let mut interrupted = signal(SignalKind::interrupt())?;
     let mut terminated = signal(SignalKind::terminate())?;
     let mut screen = Screen::enter()?;
-    let colour = crate::common::output::wants_colour();
+    let uses_colour = crate::common::output::wants_colour();
     let mut view = View::new(interval);
     let mut terminal_events = EventStream::new();
     let mut ticks = tokio::time::interval(interval);
@@ -56,14 +56,14 @@ pub async fn run(mut poller: Poller, interval: Duration) -> Result<u8, Failure> 
         }
     });
     let code = loop {
-        screen.0.draw(|frame| draw::draw(&view, colour, frame))?;
+        screen.0.draw(|frame| draw::draw(&view, uses_colour, frame))?;
         if view.has_quit() {
             break 0;
         }
         tokio::select! {
             // Skip the tick if a refresh is already queued.
             _ = ticks.tick(), if !view.paused => drop(refresh_sender.try_send(())),
-            Some(round) = rounds.recv() => view.handle_event(Event::RoundFinished(Box::new(round))),
+            Some(round) = rounds.recv() => view.handle_event(Event::PollRoundFinished(Box::new(round))),
             input = terminal_events.next() => match input {
                 Some(Ok(input)) => if let Some(key) = to_key(&input) { view.handle_event(Event::Key(key)) },
                 Some(Err(error)) => return Err(error.into()),

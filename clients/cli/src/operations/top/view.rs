@@ -7,7 +7,7 @@ use super::snapshot::{ClusterSnapshot, PartitionSummary, PollRound};
 #[derive(Clone, Debug)]
 pub enum Event {
     /// A polling round has finished.
-    RoundFinished(Box<PollRound>),
+    PollRoundFinished(Box<PollRound>),
     Key(Key),
 }
 
@@ -125,7 +125,7 @@ impl View {
     /// Applies an event.
     pub fn handle_event(&mut self, event: Event) {
         match event {
-            Event::RoundFinished(round) => self.apply_round(&round),
+            Event::PollRoundFinished(round) => self.apply_round(&round),
             Event::Key(key) => self.handle_key(key),
         }
     }
@@ -182,11 +182,10 @@ impl View {
         // The sort is stable, so ties stay in order of number.
         match self.sort {
             SortOrder::Number => {}
-            SortOrder::Leader => partitions.sort_by_key(|partition| partition.leader),
-            SortOrder::Pending => partitions.sort_by_key(|partition| std::cmp::Reverse(partition.pending)),
-            SortOrder::Overdue => {
-                partitions.sort_by_key(|partition| std::cmp::Reverse((partition.oldest_overdue_age, partition.overdue)))
-            }
+            SortOrder::Leader => partitions.sort_by_key(|partition| partition.leader_node_id),
+            SortOrder::Pending => partitions.sort_by_key(|partition| std::cmp::Reverse(partition.unfired)),
+            SortOrder::Overdue => partitions
+                .sort_by_key(|partition| std::cmp::Reverse((partition.oldest_overdue_age, partition.fired_unfinished))),
             SortOrder::Fired => partitions.sort_by(|partition, other| fired(other).total_cmp(&fired(partition))),
             SortOrder::PartitionHealth => {
                 partitions.sort_by_key(|partition| std::cmp::Reverse(partition.health.clone()))

@@ -61,7 +61,7 @@ impl DayCollector {
                     SUPPORTED_YEARS.end()
                 ));
             }
-            for day in days_between(first, last) {
+            for day in days_between_inclusive(first, last) {
                 let names = self.names.entry(day).or_default();
                 if !name.is_empty() && names.len() < NAMES_PER_DAY_MAX && !names.contains(&name) {
                     names.push(name.clone());
@@ -85,7 +85,7 @@ impl DayCollector {
     }
 
     /// Adds a row or an event to the list in the warning with this text.
-    pub fn add_to_warning(&mut self, text: &'static str, name: &str, day: Date) {
+    pub fn list_day_in_warning(&mut self, text: &'static str, name: &str, day: Date) {
         let list = self.warning_lists.entry(text).or_default();
         let name = truncate_to_width(&input::text::normalize_single_line(name), 40);
         match list.named.iter().position(|item| item.name == name) {
@@ -103,8 +103,8 @@ impl DayCollector {
         for (date, names) in std::mem::take(&mut self.names) {
             let mut name = names.join(", ");
             if input::text::grapheme_count(&name) > NAME_CHARS_MAX || name.chars().count() > NAME_CODE_POINTS_MAX {
-                name = format!("{}…", input::text::truncate(&name, NAME_CHARS_MAX - 1));
-                self.add_to_warning("names are cut to 50 characters", &name, date);
+                name = format!("{}…", input::text::truncate_to_code_points(&name, NAME_CHARS_MAX - 1));
+                self.list_day_in_warning("names are cut to 50 characters", &name, date);
             }
             // Only the server sets `built_in`, for the public holidays that it knows.
             days.push(CalendarDay { date: date.to_string(), name, built_in: false });
@@ -130,7 +130,7 @@ impl DayCollector {
 }
 
 /// Returns the days from `first` to `last`, including both.
-pub fn days_between(first: Date, last: Date) -> impl Iterator<Item = Date> {
+pub fn days_between_inclusive(first: Date, last: Date) -> impl Iterator<Item = Date> {
     std::iter::successors(Some(first), |day| day.tomorrow().ok()).take_while(move |day| *day <= last)
 }
 
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn a_warning_lists_few_names() {
         let mut days = DayCollector::default();
-        (0..100).for_each(|number| days.add_to_warning("odd", &(number / 2).to_string(), date(2027, 1, 1)));
+        (0..100).for_each(|number| days.list_day_in_warning("odd", &(number / 2).to_string(), date(2027, 1, 1)));
         let warning = days.into_days_and_warnings().1.concat();
         assert!(warning.starts_with("odd: 0 (2027-01-01 and 1 more), 1 (") && warning.ends_with(", 40 others"));
     }

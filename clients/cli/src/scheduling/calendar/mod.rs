@@ -20,7 +20,7 @@ use proto::series::v1::{
 use crate::common::failure::Failure;
 use crate::common::output::Output;
 use crate::common::table::{Table, escape_controls};
-use crate::common::{Confirm, Context, omissions, plural};
+use crate::common::{ConfirmOption, Context, omissions, plural};
 
 #[derive(Subcommand)]
 pub enum CalendarSubcommand {
@@ -36,7 +36,7 @@ pub enum CalendarSubcommand {
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
         expected: u64,
         #[command(flatten)]
-        confirm: Confirm,
+        confirm: ConfirmOption,
     },
     /// Adds days to a calendar, such as a temporary holiday to kr-holidays.
     Add {
@@ -74,7 +74,7 @@ pub async fn run(context: &mut Context, subcommand: CalendarSubcommand) -> Resul
     let out = &mut context.out;
     match subcommand {
         CalendarSubcommand::Put { id, days, expected, confirm } => {
-            let days = days.read(out.format)?;
+            let days = days.read_and_print_warnings(out.format)?;
             // A put replaces all days. Read the stored ones first, to ask before any of them is dropped.
             let result = client.send(GetCalendarRequest { id: id.clone(), ..Default::default() }).await;
             let stored =
@@ -89,16 +89,21 @@ pub async fn run(context: &mut Context, subcommand: CalendarSubcommand) -> Resul
             // A confirmation holds only for the version that was read, so the put must then expect that version.
             let expected_version = dropped.version_to_require(expected, stored.version);
             let response = client.send(PutCalendarRequest { id, days, expected_version, ..Default::default() }).await?;
-            dropped.warn(out.format);
+            dropped.warn_unless_confirmed(out.format);
             print_change(out, response.calendar, response.replayed)?;
         }
         CalendarSubcommand::Add { id, days } => {
-            let response =
-                client.send(UpdateCalendarRequest { id, add: days.read(out.format)?, ..Default::default() }).await?;
+            let response = client
+                .send(UpdateCalendarRequest {
+                    id,
+                    add: days.read_and_print_warnings(out.format)?,
+                    ..Default::default()
+                })
+                .await?;
             print_change(out, response.calendar, response.replayed)?;
         }
         CalendarSubcommand::Remove { id, days } => {
-            let remove = days.read(out.format)?.into_iter().map(|day| day.date).collect();
+            let remove = days.read_and_print_warnings(out.format)?.into_iter().map(|day| day.date).collect();
             let response = client.send(UpdateCalendarRequest { id, remove, ..Default::default() }).await?;
             print_change(out, response.calendar, response.replayed)?;
         }

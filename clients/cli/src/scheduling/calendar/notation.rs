@@ -82,8 +82,8 @@ impl DateNotation {
             Some(month) => (month.year, format!("{}{}", month.number, if month.is_leap { "L" } else { "" })),
             None => (first.year(), first.month().to_string()),
         };
-        let parse_with_prefix = |start: String| {
-            parse_with_year(&format!("{lunar_prefix}{start}{text}"), self.order).and_then(require_whole_day)
+        let parse_with_prefix = |date_prefix: String| {
+            parse_with_year(&format!("{lunar_prefix}{date_prefix}{text}"), self.order).and_then(require_whole_day)
         };
         match parse_with_prefix(String::new()) {
             Err(Error::Unreadable) => {}

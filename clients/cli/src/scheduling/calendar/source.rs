@@ -43,7 +43,7 @@ pub struct DaySource {
 
 impl DaySource {
     /// Returns the days in order, and prints the warnings about them.
-    pub fn read(self, format: Format) -> Result<Vec<CalendarDay>, Failure> {
+    pub fn read_and_print_warnings(self, format: Format) -> Result<Vec<CalendarDay>, Failure> {
         let notation = DateNotation { order: self.date_order, default_year: self.year };
         let usage_error = |error: String| {
             let (argument, error) = match &self.file {

@@ -107,7 +107,7 @@ pub async fn run(context: &mut Context, subcommand: SeriesSubcommand) -> Result<
             let mut request = options.into_request()?;
             // A put replaces the whole series, so confirm before it drops stored settings that the options leave out.
             let (omitted, stored_version) =
-                omitted_settings::find(&client, request.series.clone().unwrap_or_default()).await?;
+                omitted_settings::find_with_stored_version(&client, request.series.clone().unwrap_or_default()).await?;
             let dropped_settings = omissions::confirm_dropping_if_interactive(
                 confirm,
                 context.out.format,
@@ -118,7 +118,7 @@ pub async fn run(context: &mut Context, subcommand: SeriesSubcommand) -> Result<
             // A confirmation is valid only for the version that was shown.
             request.expected_version = dropped_settings.version_to_require(request.expected_version, stored_version);
             let response = client.send(request).await?;
-            dropped_settings.warn(context.out.format);
+            dropped_settings.warn_unless_confirmed(context.out.format);
             let status = response.series.as_ref().and_then(|series| series.status.clone()).unwrap_or_default();
             print_state(context, response.series, response.replayed)?;
             show::print_rule_and_next_occurrences(&mut context.out, &status)?;

@@ -20,7 +20,10 @@ const OMISSION_RULES: OmissionRules = OmissionRules {
 
 /// Returns the settings of the stored series that `request` leaves out, and its version (0 if there is no stored
 /// series).
-pub(super) async fn find(client: &Client, request: Series) -> Result<(Vec<Omission>, u64), Failure> {
+pub(super) async fn find_with_stored_version(
+    client: &Client,
+    request: Series,
+) -> Result<(Vec<Omission>, u64), Failure> {
     let result = client.send(GetSeriesRequest { id: request.id.clone(), ..Default::default() }).await;
     match omissions::none_if_read_rejected(result)?.and_then(|response| response.series) {
         Some(stored) => {

@@ -8,7 +8,7 @@ use proto::series::v1::{self, PreviewSeriesRequest, PutSeriesRequest, Series, Te
 use proto::v1::{LocalTimePolicy, Priority, RetryPolicy};
 
 use crate::common::failure::Failure;
-use crate::common::{Confirm, duration};
+use crate::common::{ConfirmOption, duration};
 use crate::scheduling::retry::RetryOptions;
 use crate::scheduling::trigger::list::{label_map, parse_label};
 use crate::scheduling::trigger::schedule::{PriorityOption, read_file_or_stdin};
@@ -161,7 +161,7 @@ pub struct PutOptions {
     #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
     expected: u64,
     #[command(flatten)]
-    pub confirm: Confirm,
+    pub confirm: ConfirmOption,
 }
 
 impl RuleOptions {

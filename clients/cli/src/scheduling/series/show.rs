@@ -122,7 +122,7 @@ pub fn print_details(out: &mut Output, series: &Series) -> Result<(), Failure> {
         ("EXCLUDED", status.excluded.join(" ")),
         ("LAST TRIGGER", status.last_trigger_id),
         ("RAN", status.counts.unwrap_or_default().ran.to_string()),
-        ("DID NOT RUN", describe_not_run(status.counts.unwrap_or_default())),
+        ("DID NOT RUN", describe_not_run_counts(status.counts.unwrap_or_default())),
         ("SKIPPED", skipped),
     ];
     // 13 is the width of the column of labels.
@@ -176,7 +176,7 @@ fn format_rule(series: &Series) -> String {
     }
 }
 
-fn describe_not_run(counts: SeriesCounts) -> String {
+fn describe_not_run_counts(counts: SeriesCounts) -> String {
     let SeriesCounts { missed, overlap, excluded, clock_change, refused, day_off, .. } = counts;
     let names = ["missed", "overlap", "excluded", "clock-change", "refused", "day-off"];
     let named_counts = [missed, overlap, excluded, clock_change, refused, day_off].into_iter().zip(names);

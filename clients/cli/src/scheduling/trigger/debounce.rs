@@ -33,7 +33,7 @@ pub struct DebounceOptions {
 }
 
 pub async fn run(context: &mut Context, options: DebounceOptions) -> Result<u8, Failure> {
-    let content = options.content.into_request()?;
+    let content = options.content.into_partial_schedule_request()?;
     let request = DebounceRequest {
         id: options.id,
         topic: options.topic,

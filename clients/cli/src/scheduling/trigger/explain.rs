@@ -25,7 +25,7 @@ pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
     let mut next = Some(client.get(GetRequest { id, ..Default::default() }).await?);
     let mut findings = Vec::new();
     while let Some(trigger) = next.take() {
-        let Some(obstacles) = links::describe_blockers(&trigger) else {
+        let Some(blockers) = links::describe_blockers(&trigger) else {
             findings.extend(explain_unblocked(client, &trigger).await?);
             break;
         };
@@ -37,9 +37,9 @@ pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
         let accepts_children = trigger.child_counts.is_some_and(|counts| !counts.closed);
         let close_command =
             if accepts_children { command_line(&trigger, "trigger close-children") } else { String::new() };
-        findings.push(Finding { text: format!("{} waits for {obstacles}", trigger.id), remedy_command: close_command });
+        findings.push(Finding { text: format!("{} waits for {blockers}", trigger.id), remedy_command: close_command });
         match first_blocker(client, &trigger).await {
-            Ok(obstacle) => next = obstacle,
+            Ok(blocker) => next = blocker,
             Err(error) => findings.push(Finding {
                 text: format!("the trigger that it waits for is unknown: {error}"),
                 remedy_command: String::new(),

@@ -168,7 +168,7 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
         // Stream the lines of a long list, without waiting for its end.
         if context.out.format == Format::Jsonl && !options.quiet {
             for trigger in triggers.drain(..) {
-                context.out.stream_json_line(&json::to_value(&trigger)?)?;
+                context.out.write_json_line_and_flush(&json::to_value(&trigger)?)?;
             }
         }
         if is_at_limit || request.page_token.is_empty() {

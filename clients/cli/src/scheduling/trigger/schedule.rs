@@ -131,7 +131,7 @@ pub async fn run(context: &mut Context, options: ScheduleOptions) -> Result<u8, 
     if let Some(file) = &options.batch {
         return schedule_batch(context, file, if_exists).await;
     }
-    let content = options.links.add_to_request(options.content.into_request()?);
+    let content = options.links.add_to_request(options.content.into_partial_schedule_request()?);
     // A restart needs the caller's own id, so a missing id stays empty and the request is rejected. `id_for` adds the
     // `{tag}` that linked triggers must share.
     let generate_id = || if if_exists == IfExists::Restart { String::new() } else { id_for(&content, new_id()) };
@@ -153,7 +153,7 @@ pub async fn run(context: &mut Context, options: ScheduleOptions) -> Result<u8, 
 
 impl ContentOptions {
     /// Returns a request in which only these fields are set.
-    pub fn into_request(self) -> Result<ScheduleRequest, Failure> {
+    pub fn into_partial_schedule_request(self) -> Result<ScheduleRequest, Failure> {
         let payload = match (self.payload, &self.payload_file) {
             (Some(text), _) => Bytes::from(text),
             (None, Some(file)) => read_file_or_stdin(file, "--payload-file")?,
@@ -248,14 +248,14 @@ async fn schedule_batch(context: &mut Context, file: &Path, if_exists: IfExists)
         item.concurrency.as_ref().map(|concurrency| (item.namespace.clone(), concurrency.key.clone()))
     };
     for chunk in items.chunks(BATCH_ITEMS_MAX) {
-        let held_back: Vec<Option<Error>> =
+        let earlier_errors: Vec<Option<Error>> =
             chunk.iter().map(|item| failed_concurrency_keys.get(&concurrency_key_of(item)?).cloned()).collect();
-        let sent = chunk.iter().zip(&held_back).filter(|(_, error)| error.is_none()).map(|(item, _)| item.clone());
+        let sent = chunk.iter().zip(&earlier_errors).filter(|(_, error)| error.is_none()).map(|(item, _)| item.clone());
         let responses = context.client.batch_schedule(sent.collect()).await;
         // Every item has an id, given or generated. Report it, so that the caller can retry safely.
         let mut responses = responses.unwrap_or_else(|error| vec![Err(error); chunk.len()]).into_iter();
         // An item that was left out gets the earlier error of its concurrency key.
-        for (item, held_back) in chunk.iter().zip(held_back) {
+        for (item, held_back) in chunk.iter().zip(earlier_errors) {
             match held_back.map(Err).or_else(|| responses.next()).expect("every item that was sent has a result") {
                 Ok(response) => {
                     already_ended += usize::from(has_ended(&response));

@@ -87,7 +87,7 @@ fn parse_request(text: &str) -> Result<TransactRequest, String> {
 
 /// Returns the request without its operations, and the JSON of each operation.
 fn split_operations(text: &str) -> Result<(TransactRequest, Vec<RawJson<'_>>), JsonError> {
-    let values = protojson::split_values(text)?;
+    let values = protojson::split_top_level_values(text)?;
     match values[..] {
         [list] if list.is_list() => Ok((TransactRequest::default(), list.items()?.collect())),
         [body] if body.is_object() && body.get("operations")?.is_some() => {

@@ -57,7 +57,7 @@ pub async fn run(context: &mut Context, options: WatchOptions) -> Result<u8, Fai
 fn print_event(context: &mut Context, event: &WatchResponse) -> Result<(), Failure> {
     if context.out.format != Format::Table {
         // A stream cannot be one JSON document, so both JSON formats print one line per event.
-        return context.out.stream_json_line(&json::to_value(event)?);
+        return context.out.write_json_line_and_flush(&json::to_value(event)?);
     }
     let kind = event.kind().as_str_name().trim_start_matches("WATCH_EVENT_KIND_").to_lowercase();
     let line = match &event.trigger {

@@ -19,7 +19,7 @@ use tokio::time::sleep;
 use tonic::Code;
 
 use crate::business::interruption::InterruptGuard;
-use crate::business::messengers::{Messenger, Messengers};
+use crate::business::messengers::{Messengers, RateLimitedMessageProvider};
 use crate::providers::message::{Message, SendOutcome};
 
 /// The time in which the cluster may still grant a request that got no response. The report waits this long, so that it
@@ -82,7 +82,7 @@ impl MailResultReporter {
     /// handler cannot be stopped safely.
     pub(super) async fn send(
         &mut self,
-        relay: Messenger,
+        relay: RateLimitedMessageProvider,
         message: Message,
         interrupt_guard: InterruptGuard,
     ) -> SendOutcome {
@@ -90,7 +90,7 @@ impl MailResultReporter {
         let handover_flag = is_handed_over.clone();
         let on_handover = move || {
             handover_flag.store(true, Ordering::Relaxed);
-            interrupt_guard.mark_call_in_flight();
+            interrupt_guard.defer_stop_during_call();
         };
         let call = async move { relay.send_without_rate_limit(&message, &on_handover).await }.boxed().shared();
         self.progress = Some(MailProgress::Sending { call: call.clone(), is_handed_over });

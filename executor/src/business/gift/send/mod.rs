@@ -95,11 +95,11 @@ use crate::outcome::{INTERRUPTED_REASON, Outcome};
 use crate::providers::address::Address;
 use crate::providers::message::{Language, Link, Message};
 
-use super::capacity::{ProviderCall, ProviderCapacity};
+use super::capacity::{ProviderCallGuard, ProviderCapacity};
 use super::lost_sends::SharedLostSendFinder;
 use super::turns::{self, TurnClient};
 use crate::business::interruption::InterruptGuard;
-use crate::business::messengers::{Messenger, Messengers};
+use crate::business::messengers::{Messengers, RateLimitedMessageProvider};
 use crate::business::recipient;
 use crate::business::report::{self, ATTEMPTS_WITHOUT_PROVIDER_MAX, Report, truncate_error};
 use crate::business::texts::{self, Subject, Templates, TextValues};
@@ -137,7 +137,7 @@ struct GrantedTurn<'a> {
     interrupt_guard: &'a InterruptGuard,
     work: &'a SendWork,
     response: BeginSendResponse,
-    call: ProviderCall<'a>,
+    call_guard: ProviderCallGuard<'a>,
     /// The time by which the provider call must start.
     deadline: Instant,
     /// The turn directly follows an unused turn of this handler on the same channel.
@@ -180,7 +180,7 @@ impl SendGift {
         let work: SendWork = report::decode_payload(delivery)?;
         let mut request = self.first_request(delivery, &work);
         let mut mail_reporter = MailResultReporter::new(&self.turn_client.client, &self.messengers, &request);
-        let mut permits = self.capacity.acquire_for_first_provider().await;
+        let mut permits = self.capacity.acquire_first_provider_permit().await;
         let mut has_turn = false;
         let mut expired_turns = 0;
         let mut finder = None;
@@ -194,7 +194,7 @@ impl SendGift {
             };
             request.nonce = turns::generate_nonce();
             mail_reporter.record_request(request.nonce);
-            interrupt_guard.mark_call_in_flight();
+            interrupt_guard.defer_stop_during_call();
             let response = self.turn_client.begin_send(request.clone()).await;
             let (mut granted, requested_at) =
                 response.map_err(|error| report::outcome_of_cluster_error(delivery, &error))?;
@@ -227,11 +227,11 @@ impl SendGift {
                 is_fresh_turn
                     .then(|| send_later_report(&work, turn_number, Duration::ZERO, INTERRUPTED_REASON.to_owned())),
             );
-            if let Err(after) = permits.acquire_only_for(channel).await {
+            if let Err(retry_after) = permits.acquire_and_release_others(channel).await {
                 let error = format!("the provider of {channel:?} is overloaded or does not respond");
                 return Ok(match is_fresh_turn {
-                    true => send_later_report(&work, turn_number, after, error),
-                    false => report::snooze_for_provider(delivery, Some(after), &error),
+                    true => send_later_report(&work, turn_number, retry_after, error),
+                    false => report::snooze_for_provider(delivery, Some(retry_after), &error),
                 });
             }
             // The cluster granted no turn. The handler now has a permit for the channel's provider, and can ask again.
@@ -250,7 +250,7 @@ impl SendGift {
             }
             has_turn = true;
             request.turn = turn_number;
-            let call = permits.start_call(channel);
+            let call_guard = permits.count_call_in_flight(channel);
             // The cluster was restored, and may have forgotten that it sent this gift.
             if let Some(lost_sends) = granted.lost.take() {
                 // Do not search while the turn is on a channel without a provider. A failed search would end the
@@ -267,11 +267,21 @@ impl SendGift {
                 }
                 // Only a channel that cannot be queried may still have a message that the cluster has forgotten.
                 granted.resumed = lost_sends.resumed
-                    || !self.messengers.provider_for_lookup(channel).is_some_and(Messenger::supports_lookup);
+                    || !self
+                        .messengers
+                        .provider_for_lookup(channel)
+                        .is_some_and(RateLimitedMessageProvider::supports_lookup);
             }
             let deadline = requested_at + turns::turn_lifetime(self.listing_delay);
-            let grant =
-                GrantedTurn { delivery, interrupt_guard, work: &work, response: granted, call, deadline, is_renewal };
+            let grant = GrantedTurn {
+                delivery,
+                interrupt_guard,
+                work: &work,
+                response: granted,
+                call_guard,
+                deadline,
+                is_renewal,
+            };
             match self.try_channel(&grant, &mut mail_reporter).await {
                 ChannelResult::Finished(outcome) => return Ok(outcome),
                 ChannelResult::Rejected(rejection) => {
@@ -360,7 +370,9 @@ impl SendGift {
         if granted.turn == 0 {
             return turn
                 .handle_send_outcome(
-                    provider.send_without_rate_limit(&message, &|| grant.interrupt_guard.mark_call_in_flight()).await,
+                    provider
+                        .send_without_rate_limit(&message, &|| grant.interrupt_guard.defer_stop_during_call())
+                        .await,
                 )
                 .await;
         }
@@ -372,7 +384,7 @@ impl SendGift {
             );
             return ChannelResult::NeedsNewTurn;
         }
-        grant.interrupt_guard.mark_call_in_flight();
+        grant.interrupt_guard.defer_stop_during_call();
         match provider.send_before(&message, grant.deadline).await {
             Some(outcome) => turn.handle_send_outcome(outcome).await,
             // A new round has another key, and the provider may have accepted this one in an earlier turn.
@@ -398,10 +410,24 @@ impl SendGift {
         })
     }
 
-    fn build_turn<'a>(&self, grant: &'a GrantedTurn<'_>, provider: &'a Messenger, to: &'a Address) -> Turn<'a> {
-        let GrantedTurn { delivery, work, response: granted, call, .. } = grant;
+    fn build_turn<'a>(
+        &self,
+        grant: &'a GrantedTurn<'_>,
+        provider: &'a RateLimitedMessageProvider,
+        to: &'a Address,
+    ) -> Turn<'a> {
+        let GrantedTurn { delivery, work, response: granted, call_guard: call, .. } = grant;
         let begun = time_or_epoch(granted.begun);
-        Turn { delivery, work, granted, call, provider, to, first_turn_at: begun, listing_delay: self.listing_delay }
+        Turn {
+            delivery,
+            work,
+            granted,
+            call_guard: call,
+            provider,
+            to,
+            first_turn_at: begun,
+            listing_delay: self.listing_delay,
+        }
     }
 
     /// Builds the gift message. Returns `None` if the channel is KakaoTalk and has no template for it.

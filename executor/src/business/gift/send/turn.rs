@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime};
 
 use proto::gift::v1::{BeginSendResponse, Channel, Rejection, SendLater, SendUnknown, SendWork, Sent};
 
-use crate::business::gift::capacity::ProviderCall;
+use crate::business::gift::capacity::ProviderCallGuard;
 use crate::business::gift::turns;
-use crate::business::messengers::Messenger;
+use crate::business::messengers::RateLimitedMessageProvider;
 use crate::business::report::{self, Report, truncate_error};
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
@@ -24,8 +24,8 @@ pub(super) struct Turn<'a> {
     /// The response with which the cluster granted the turn.
     pub(super) granted: &'a BeginSendResponse,
     /// Counts this handler as calling the provider, and records how the call ends.
-    pub(super) call: &'a ProviderCall<'a>,
-    pub(super) provider: &'a Messenger,
+    pub(super) call_guard: &'a ProviderCallGuard<'a>,
+    pub(super) provider: &'a RateLimitedMessageProvider,
     pub(super) to: &'a Address,
     /// The time of the first turn that may have sent this message.
     pub(super) first_turn_at: SystemTime,
@@ -52,7 +52,7 @@ impl Turn<'_> {
     /// from now.
     pub(super) async fn verify_not_sent(&self) -> Result<(), ChannelResult> {
         let key = &self.granted.idempotency_key;
-        let listing_delay = turns::listing_delay_after_grant(self.listing_delay);
+        let listing_delay = turns::listing_delay_from_turn_grant(self.listing_delay);
         self.require_not_found(
             self.provider.find_message_with_listing_delay(key, self.to, self.first_turn_at, listing_delay).await,
         )
@@ -82,7 +82,7 @@ impl Turn<'_> {
     }
 
     pub(super) async fn handle_send_outcome(&self, outcome: SendOutcome) -> ChannelResult {
-        self.call.record_outcome(&outcome);
+        self.call_guard.record_outcome(&outcome);
         let is_throttled = outcome.is_throttled();
         // This call repeats one with an unknown outcome, which is allowed only if the provider deduplicates by
         // idempotency key.
@@ -142,7 +142,7 @@ impl Turn<'_> {
     }
 
     fn finish_as_sent(&self, provider_id: String) -> ChannelResult {
-        self.call.record_success();
+        self.call_guard.record_success();
         ChannelResult::Finished(sent_report(self.work, self.granted.channel(), provider_id))
     }
 

@@ -38,7 +38,7 @@ impl Default for AdaptiveLimit {
 
 impl AdaptiveLimit {
     /// Runs a request once it has a permit, and adapts the limit to its latency.
-    pub(super) async fn run<T>(&self, request: impl Future<Output = T>) -> T {
+    pub(super) async fn run_with_permit<T>(&self, request: impl Future<Output = T>) -> T {
         let permit = self.permits.acquire().await.expect("the semaphore is never closed");
         let began = Instant::now();
         let response = request.await;
@@ -74,7 +74,7 @@ mod tests {
     async fn it_grows_for_a_node_without_a_queue_however_distant() {
         for round_trip in [5, 300].map(Duration::from_millis) {
             let window = AdaptiveLimit::default();
-            join_all((0..2_000).map(|_| window.run(async { sleep(round_trip).await }))).await;
+            join_all((0..2_000).map(|_| window.run_with_permit(async { sleep(round_trip).await }))).await;
             assert_eq!(window.size.load(Ordering::Relaxed), SIZE_MAX, "{round_trip:?}");
         }
     }
@@ -89,7 +89,7 @@ mod tests {
                 node.acquire().await;
                 began.elapsed()
             };
-            let times = join_all((0..2_000).map(|_| window.run(request()))).await;
+            let times = join_all((0..2_000).map(|_| window.run_with_permit(request()))).await;
             assert!(times[1_000..].iter().all(|time| *time < limit), "{:?}", times[1_000..].iter().max());
         }
     }

@@ -30,7 +30,7 @@ pub(super) fn turn_lifetime(listing_delay: Duration) -> Duration {
 }
 
 /// Returns how long after the grant of a turn the provider lists its message at the latest.
-pub(super) fn listing_delay_after_grant(listing_delay: Duration) -> Duration {
+pub(super) fn listing_delay_from_turn_grant(listing_delay: Duration) -> Duration {
     turn_lifetime(listing_delay).saturating_add(listing_delay)
 }
 
@@ -69,7 +69,7 @@ impl TurnClient {
             let mut queues = self.queues.lock();
             queues.entry(endpoint).or_default().clone()
         };
-        queue.concurrency_limit.run(self.request_with_retries(&queue, request)).await
+        queue.concurrency_limit.run_with_permit(self.request_with_retries(&queue, request)).await
     }
 
     async fn request_with_retries(

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use openraft::RaftMetrics;
 
-use crate::group::require_leading_replica;
+use crate::group::require_leading_replica_and_metrics;
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::types::{Member, TypeConfig};
@@ -28,11 +28,11 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
-    while node.stop.run_until_cancelled(tokio::time::sleep(RETRY_INTERVAL)).await.is_some() {
+    while node.shutdown_token.run_until_cancelled(tokio::time::sleep(RETRY_INTERVAL)).await.is_some() {
         if node.cluster_id.get() != 0 || node.groups[0].running_replica().is_err() {
             continue;
         }
-        let found = match require_leading_replica(&node.groups[0]) {
+        let found = match require_leading_replica_and_metrics(&node.groups[0]) {
             Ok((_, raft_metrics)) => find_or_choose_id(&node, &raft_metrics).await,
             Err(_) => fetch_id_from_leader(&node).await,
         };
@@ -67,13 +67,16 @@ async fn find_or_choose_id(node: &Arc<NodeInner>, raft_metrics: &RaftMetrics<Typ
         return None;
     }
     node.cluster_id.is_choosing_id.store(true, Ordering::SeqCst);
-    node.stop.run_until_cancelled(membership::confirm_leadership(&node.groups[0])).await?.ok()?;
-    let (_, latest_metrics) = require_leading_replica(&node.groups[0]).ok()?;
-    (latest_metrics.current_term == raft_metrics.current_term).then(super::random)
+    node.shutdown_token.run_until_cancelled(membership::confirm_leadership(&node.groups[0])).await?.ok()?;
+    let (_, latest_metrics) = require_leading_replica_and_metrics(&node.groups[0]).ok()?;
+    (latest_metrics.current_term == raft_metrics.current_term).then(super::random_nonzero_id)
 }
 
 /// Asks a member about partition 0. The reply carries the member's cluster id, and its result is `Ok` only if the
 /// member is the confirmed leader. The value in `Describe` is ignored.
 async fn request_partition_zero_view(node: &Arc<NodeInner>, member: &Member) -> Option<AdminReply> {
-    node.stop.run_until_cancelled(node.send_admin(member, 0, Action::Describe(true), REPLY_TIMEOUT)).await?.ok()
+    node.shutdown_token
+        .run_until_cancelled(node.send_admin_request(member, 0, Action::Describe(true), REPLY_TIMEOUT))
+        .await?
+        .ok()
 }

@@ -29,6 +29,6 @@ impl NodeInner {
     }
 }
 
-pub(crate) fn random() -> u64 {
+pub(crate) fn random_nonzero_id() -> u64 {
     rand::random::<NonZeroU64>().get()
 }

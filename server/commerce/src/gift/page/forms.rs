@@ -82,7 +82,7 @@ impl TransferInput {
             _ if address.len() > pages::CONTACT_CHARS_MAX => {
                 reject(TransferField::Contact, FieldProblem::TooLong { max: pages::CONTACT_CHARS_MAX })
             }
-            None => reject(TransferField::Contact, FieldProblem::NotAContact),
+            None => reject(TransferField::Contact, FieldProblem::NeitherPhoneNorEmail),
             Some(Contact::Phone(phone)) => party.phone = phone,
             Some(Contact::Email(email)) => party.email = email,
         }
@@ -101,9 +101,9 @@ impl TransferInput {
                 field: TransferField::Name,
                 problem: FieldProblem::TooLong { max: pages::TRANSFER_NAME_CHARS_MAX },
             },
-            _ => FieldError { field: TransferField::Contact, problem: FieldProblem::NotAContact },
+            _ => FieldError { field: TransferField::Contact, problem: FieldProblem::NeitherPhoneNorEmail },
         };
-        problem.errors().iter().map(|violation| error(&violation.field)).collect()
+        problem.field_errors().iter().map(|violation| error(&violation.field)).collect()
     }
 }
 
@@ -263,10 +263,10 @@ mod tests {
         let long = format!("{}@example.com", "h".repeat(250));
         for (entered, expected) in [
             (("", ""), vec![(name, FieldProblem::Missing), (contact, FieldProblem::Missing)]),
-            ((" \u{3000}", "12"), vec![(name, FieldProblem::Missing), (contact, FieldProblem::NotAContact)]),
+            ((" \u{3000}", "12"), vec![(name, FieldProblem::Missing), (contact, FieldProblem::NeitherPhoneNorEmail)]),
             ((&"가".repeat(61), "a@b.kr"), vec![(name, FieldProblem::TooLong { max: 60 })]),
             (("박", &long), vec![(contact, FieldProblem::TooLong { max: 254 })]),
-            (("박", "park@example"), vec![(contact, FieldProblem::NotAContact)]),
+            (("박", "park@example"), vec![(contact, FieldProblem::NeitherPhoneNorEmail)]),
         ] {
             assert_eq!(validate(entered.0, entered.1).expect_err("wrong"), expected, "{entered:?}");
         }

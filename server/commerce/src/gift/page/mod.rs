@@ -38,7 +38,7 @@ use super::{GiftHandler, split_namespace_and_token};
 /// The maximum size of a form. It holds a name and an address with every character escaped, with a wide margin.
 const FORM_BYTES_MAX: usize = 16 << 10;
 /// The maximum length of a link's last path segment, which holds a namespace and a token.
-const LINK_CHARS_MAX: usize = 128;
+const URL_SEGMENT_CHARS_MAX: usize = 128;
 /// The retry delay, in seconds, for errors that specify none.
 const RETRY_AFTER_S: u32 = 5;
 
@@ -170,7 +170,7 @@ impl FromRequestParts<PageState> for PageRequest {
         let link = axum::extract::Path::<String>::from_request_parts(parts, state).await;
         let is_valid = |link: &String| {
             let is_url_safe = link.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
-            is_url_safe && (1..=LINK_CHARS_MAX).contains(&link.len())
+            is_url_safe && (1..=URL_SEGMENT_CHARS_MAX).contains(&link.len())
         };
         match link.ok().map(|axum::extract::Path(link)| input::link::trimmed_last_path_segment(&link)).filter(is_valid)
         {
@@ -204,7 +204,7 @@ pub(crate) fn page_to_response(page: Page) -> Response {
 }
 
 fn failure_response(seller: &str, language: Language, why: ErrorPageKind) -> Response {
-    page_to_response(pages::render_failure(seller, language, why))
+    page_to_response(pages::render_error_page(seller, language, why))
 }
 
 /// Responds to an unsupported method with an error page, status 405 and `Allow`. This happens, for example, when a user
@@ -212,7 +212,7 @@ fn failure_response(seller: &str, language: Language, why: ErrorPageKind) -> Res
 async fn method_not_allowed(State(state): State<PageState>, uri: Uri, headers: HeaderMap) -> Response {
     let page = Page {
         status: 405,
-        ..pages::render_failure(state.seller_name(), language(&uri, &headers), ErrorPageKind::BadRequest)
+        ..pages::render_error_page(state.seller_name(), language(&uri, &headers), ErrorPageKind::BadRequest)
     };
     page_to_response(page)
 }

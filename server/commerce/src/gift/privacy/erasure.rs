@@ -21,7 +21,7 @@ impl AnyNodeHandler<v1::EraseGiftDataRequest> for GiftHandler {
         call: CallContext,
     ) -> Result<v1::EraseGiftDataResponse, Error> {
         // This only rejects an invalid request early. Each step parses the person again.
-        person::parse_person_to_erase(&message, &self.kakao_directory)?;
+        person::parse_person_to_erase(&message, &self.kakao_address_directory)?;
         let partition_count = self.node.partitions().len();
         let mut page =
             Violations::run_checks(|v| PageStart::parse_token(v, "page_token", &message.page_token, partition_count))?;
@@ -33,14 +33,14 @@ impl AnyNodeHandler<v1::EraseGiftDataRequest> for GiftHandler {
                 namespace: namespace.to_owned(),
                 partition: page.partition,
                 request: Some(message.clone()),
-                after: page.after,
+                after: page.after_key,
             };
             let step_result = self.handle_on_any_node(namespace, step, call).await?;
             total.erased += step_result.erased;
             total.pending += step_result.pending;
             page = match step_result.next {
-                Some(after) => PageStart { partition: page.partition, after },
-                None => PageStart { partition: page.partition + 1, after: String::new() },
+                Some(after) => PageStart { partition: page.partition, after_key: after },
+                None => PageStart { partition: page.partition + 1, after_key: String::new() },
             };
             if page.partition as usize == partition_count {
                 return Ok(total);
@@ -63,7 +63,8 @@ impl AnyNodeHandler<v1::EraseGiftDataStepRequest> for GiftHandler {
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        let person = person::parse_person_to_erase(&message.request.unwrap_or_default(), &self.kakao_directory)?;
+        let person =
+            person::parse_person_to_erase(&message.request.unwrap_or_default(), &self.kakao_address_directory)?;
         let (gifts, next) =
             partition.read_linearizable(|rows| person.find_page_of_gifts(rows, namespace, &message.after)).await?;
         // A gift that is still in use is erased when it ends. Until then it counts as pending.

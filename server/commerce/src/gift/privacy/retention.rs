@@ -38,7 +38,7 @@ impl LeaderHandler<v1::GetGiftRetentionRequest> for GiftHandler {
         _: v1::GetGiftRetentionRequest,
     ) -> Result<v1::GetGiftRetentionResponse, Error> {
         let keep_days =
-            leader.replica.small_read_linearizable(|rows| gift::retention_days(rows, leader.namespace)).await?;
+            leader.replica.read_few_rows_linearizable(|rows| gift::retention_days(rows, leader.namespace)).await?;
         Ok(v1::GetGiftRetentionResponse { keep_days })
     }
 }
@@ -63,23 +63,23 @@ pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
     let mut last_passes: BTreeMap<String, (KoreanDay, u32)> = BTreeMap::new();
     loop {
         sleep_until_process_wide_tick(CHECK_INTERVAL).await;
-        let Some(partition) = partition.replica_if_leader().filter(may_delete_now) else { continue };
+        let Some(led_replica) = partition.replica_if_leader().filter(may_delete_now) else { continue };
         let settings =
             handler.node.settings_replica().and_then(|replica| replica.read_local(gift::retention_days_by_namespace));
         let mut has_failed = false;
         for (namespace, keep_days) in settings.unwrap_or_default() {
-            let todays_pass = (KoreanDay::containing(partition.current_time()), keep_days);
+            let todays_pass = (KoreanDay::containing(led_replica.current_time()), keep_days);
             if last_passes.get(&namespace) == Some(&todays_pass) {
                 continue;
             }
-            match (DeletionPass { handler: &handler, replica: &partition, namespace: &namespace, keep_days })
+            match (DeletionPass { handler: &handler, replica: &led_replica, namespace: &namespace, keep_days })
                 .run()
                 .await
             {
                 Ok(()) => drop(last_passes.insert(namespace, todays_pass)),
                 Err(PassAborted::Interrupted) => {}
                 Err(PassAborted::Failed(error)) => {
-                    let partition = partition.number();
+                    let partition = led_replica.number();
                     tracing::warn!(partition, namespace, %error, "deleting ended gifts failed, and will be retried");
                     has_failed = true;
                 }
@@ -96,7 +96,7 @@ fn may_delete_now(replica: &Replica) -> bool {
 }
 
 fn is_deletion_hour(now: Timestamp) -> bool {
-    DELETION_HOURS.contains(&(now.since(KoreanDay::containing(now).start()).as_millis() / 3_600_000))
+    DELETION_HOURS.contains(&(now.saturating_since(KoreanDay::containing(now).start()).as_millis() / 3_600_000))
 }
 
 /// The reason why a pass ended early.
@@ -122,15 +122,15 @@ struct DeletionPass<'a> {
 
 impl DeletionPass<'_> {
     async fn run(&self) -> Result<(), PassAborted> {
-        let DeletionPass { replica: partition, namespace, keep_days, .. } = *self;
-        partition.read_barrier().await?;
+        let DeletionPass { replica, namespace, keep_days, .. } = *self;
+        replica.read_barrier().await?;
         let mut after = String::new();
         let mut ids = Vec::new();
         let mut transferred = BTreeSet::new();
         loop {
             self.throttle_or_interrupt().await?;
-            let now = partition.current_time();
-            let gifts = partition.read_local(|rows| gift::list(rows, namespace, &after, ROWS_PER_READ))?;
+            let now = replica.current_time();
+            let gifts = replica.read_local(|rows| gift::list(rows, namespace, &after, ROWS_PER_READ))?;
             let next = gifts.get(ROWS_PER_READ - 1).map(|last| last.id.clone());
             for gift in gifts.into_iter().filter(|gift| gift.is_past_retention(keep_days, now)) {
                 if gift.transferred {
@@ -167,7 +167,7 @@ impl DeletionPass<'_> {
     }
 
     async fn delete(&self, ids: Vec<String>, mut links: BTreeMap<String, Bytes>) -> Result<(), PassAborted> {
-        let DeletionPass { replica: partition, namespace, keep_days, .. } = *self;
+        let DeletionPass { replica, namespace, keep_days, .. } = *self;
         for chunk in ids.chunks(DELETE_GIFTS_MAX) {
             let gift_to_delete = |id: &String| GiftToDelete {
                 id: id.clone(),
@@ -179,12 +179,12 @@ impl DeletionPass<'_> {
             loop {
                 self.throttle_or_interrupt().await?;
                 self.confirm_retention().await?;
-                if partition.commit_business_command::<GiftPrivacyBusiness>(namespace, command.clone()).await?.answer {
+                if replica.commit_business_command::<GiftPrivacyBusiness>(namespace, command.clone()).await?.answer {
                     break;
                 }
             }
         }
-        let partition = partition.number();
+        let partition = replica.number();
         let gifts = ids.len();
         tracing::info!(partition, namespace, keep_days, gifts, "processed gifts that are past their retention");
         Ok(())

@@ -35,7 +35,7 @@ impl GiftHandler {
         message: v1::BeginSendRequest,
         local_gift: Option<Gift>,
     ) -> Result<v1::BeginSendResponse, Error> {
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         require_valid_gift_id(&message.gift_id)?;
         turn_request::check_list_lengths(&message)?;
         // A stale read is enough. A gift's product never changes, its recipient cannot change in the last hour before
@@ -43,9 +43,9 @@ impl GiftHandler {
         let read = |rows: &dyn Read| gift::get(rows, namespace, &message.gift_id);
         let stored = match local_gift {
             Some(gift) => Some(gift),
-            None => match partition.small_read_local(read)? {
+            None => match partition.read_few_rows_local(read)? {
                 Some(gift) => Some(gift),
-                None => partition.small_read_linearizable(read).await?,
+                None => partition.read_few_rows_linearizable(read).await?,
             },
         };
         let gift = stored.ok_or_else(|| not_found(partition.number(), "gift"))?;
@@ -55,8 +55,8 @@ impl GiftHandler {
             // `busy`: no turn begins, because the executor has no capacity or no provider for this channel.
             return Ok(v1::BeginSendResponse { busy: true, channel, ..Default::default() });
         }
-        let expiry = self.expiry_times(partition, &gift)?;
-        let rejected: Vec<SendAttempt> = message
+        let expiry = self.expiry_times_if_sent_now(partition, &gift)?;
+        let channel_rejections: Vec<SendAttempt> = message
             .rejected
             .iter()
             .map(|rejection| SendAttempt {
@@ -72,8 +72,8 @@ impl GiftHandler {
                 gift_id: gift.id.clone(),
                 // The gift's retry round, from the payload of its send trigger.
                 round: message.round,
-                rejected: rejected.clone(),
-                secrets: Some(derivation::first_link_and_code(
+                rejected: channel_rejections.clone(),
+                secrets: Some(derivation::derive_first_link_and_code(
                     vault,
                     namespace,
                     &gift,
@@ -105,23 +105,27 @@ impl GiftHandler {
         if turn.later {
             return Ok(v1::BeginSendResponse { later: true, turn: turn.number, ..Default::default() });
         }
-        let link = self.link_url(namespace, &gift.id, gift.secrets.as_ref())?;
+        let link = self.decrypt_link_url(namespace, &gift.id, gift.secrets.as_ref())?;
         Ok(turn_response(namespace, gift, &turn, link))
     }
 
     /// Computes the expiry and the reminders of a gift whose turn begins now.
-    pub(crate) fn expiry_times(&self, partition: &Replica, gift: &Gift) -> Result<expiry::ExpiryTimes, Error> {
+    pub(crate) fn expiry_times_if_sent_now(
+        &self,
+        partition: &Replica,
+        gift: &Gift,
+    ) -> Result<expiry::ExpiryTimes, Error> {
         let sent = effective_send_time(gift, partition.published_state().watermark());
         expiry::expiry_times(self.node.time_zones(), &gift.recipient().time_zone, gift.product(), sent)
     }
 
-    pub(crate) fn link_url(
+    pub(crate) fn decrypt_link_url(
         &self,
         namespace: &str,
         gift_id: &str,
         secrets: Option<&GiftSecrets>,
     ) -> Result<String, Error> {
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         let secret = secrets.and_then(|secrets| secrets.link.as_ref());
         let token = link::decrypt_secret(vault, "link", namespace, gift_id, secret)?;
         Ok(format!("{}{}", self.node.config().gift_link_base, link::path_segment(namespace, &token)))
@@ -186,18 +190,18 @@ impl LeaderHandler<v1::GetLinkRequest> for GiftHandler {
         message: v1::GetLinkRequest,
     ) -> Result<v1::GetLinkResponse, Error> {
         // Fail early if this node has no gift key.
-        self.node.commerce_vault()?;
+        self.node.require_commerce_vault()?;
         // The empty sender id matches every gift.
         let gift = find_gift(leader, &message.gift_id, "").await?;
         let attempt = gift
             .send_progress
             .clone()
-            .and_then(|sending| sending.attempt_in_flight.or(sending.accepted_attempt))
+            .and_then(|sending| sending.attempt_in_flight.or(sending.attempt_accepted_by_provider))
             .unwrap_or_default();
         // `holder` numbers the gift's successive recipients, and 0 means the current one.
         let is_current_holder = message.holder == 0 || message.holder == gift.holder_number;
         let link = if gift.state().is_held_by_recipient() && is_current_holder && !gift.is_link_lost_in_restore() {
-            self.link_url(leader.namespace, &gift.id, gift.secrets.as_ref())?
+            self.decrypt_link_url(leader.namespace, &gift.id, gift.secrets.as_ref())?
         } else {
             String::new()
         };

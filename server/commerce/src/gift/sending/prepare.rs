@@ -14,7 +14,7 @@ use node::time::clock::sleep_until_process_wide_tick;
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::time::Timestamp;
 
-use crate::gift::derivation::first_link_and_code;
+use crate::gift::derivation::derive_first_link_and_code;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause after each batch, as a multiple of the time that it took. So a busy partition prepares more slowly.
@@ -28,12 +28,12 @@ type ReadPositions = BTreeMap<(LaneId, Timestamp), Position>;
 pub(crate) async fn run(node: Node, partition: Partition) {
     // 0 turns preparation off. A virtual clock needs that: its advance returns when all due triggers are done, and
     // would not wait for the task that rewrites the rows of prepared gifts after sending.
-    let burst_gifts_min = if node.clock().is_virtual() { 0 } else { node.config().gift_prepare_threshold };
+    let burst_gifts_min = if node.clock().is_virtual() { 0 } else { node.config().gift_prepare_threshold_per_minute };
     let mut progress = ReadPositions::new();
     loop {
         sleep_until_process_wide_tick(CHECK_INTERVAL).await;
         let replica = partition.replica_if_leader().filter(|_| burst_gifts_min > 0);
-        let (Some(replica), Ok(vault)) = (replica, node.commerce_vault()) else { continue };
+        let (Some(replica), Ok(vault)) = (replica, node.require_commerce_vault()) else { continue };
         let now = replica.current_time();
         progress.retain(|(_, minute), _| *minute > now);
         if let Err(error) = prepare_upcoming_bursts(&replica, vault, burst_gifts_min, &mut progress).await {
@@ -52,7 +52,8 @@ async fn prepare_upcoming_bursts(
     for topic in replica.published_state().topics().iter().filter(|topic| topic.name == GIFT_SEND_TOPIC) {
         let lane = topic.lane(Class::High);
         let now = replica.current_time();
-        let minutes = replica.small_read_local(|rows| prepared::busy_minutes(rows, lane, now, burst_gifts_min))?;
+        let minutes =
+            replica.read_few_rows_local(|rows| prepared::upcoming_burst_minutes(rows, lane, now, burst_gifts_min))?;
         bursts.extend(minutes.into_iter().map(|minute| (minute, lane, topic.namespace.clone())));
     }
     bursts.sort();
@@ -86,11 +87,11 @@ async fn prepare_minute(
         let now = replica.current_time();
         let page = replica
             .read_local(|rows| prepared::gifts_to_prepare(rows, namespace, (lane, *from), now, BATCH_GIFTS_MAX))?;
-        let (gifts, Some(last)) = page else { break };
+        let (gifts, Some(last_read_position)) = page else { break };
         // 1 is the attempt number of the derivation. Higher ones are used only after a collision with another gift's
         // secrets.
         let secrets_of =
-            |gift| Some(first_link_and_code(vault, namespace, gift, replica.feature_level_for_writes(), 1));
+            |gift| Some(derive_first_link_and_code(vault, namespace, gift, replica.feature_level_for_writes(), 1));
         let to_prepare = |gift| Prepare { secrets: secrets_of(gift), gift_id: gift.id.clone() };
         let prepare: Vec<Prepare> = gifts.iter().map(to_prepare).collect();
         if !prepare.is_empty() {
@@ -102,7 +103,7 @@ async fn prepare_minute(
                 )
                 .await?;
         }
-        *from = last.next();
+        *from = last_read_position.next_possible();
         tokio::time::sleep(started.elapsed() * PAUSE_FACTOR).await;
     }
     Ok(count)

@@ -78,7 +78,7 @@ async fn settle_waiting_gifts(
     let mut from = *settled_below;
     let mut last_rejection = None;
     loop {
-        let waiting = replica.small_read_local(|rows| prepared::list_unsettled(rows, from, GIFTS_PER_BATCH))?;
+        let waiting = replica.read_few_rows_local(|rows| prepared::list_unsettled(rows, from, GIFTS_PER_BATCH))?;
         let Some((last, _)) = waiting.last() else { break };
         from = last + 1;
         let gifts = waiting.into_iter().map(|(_, gift)| gift).collect();

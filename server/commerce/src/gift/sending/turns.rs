@@ -39,9 +39,9 @@ impl LeaderHandler<BeginSendRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: BeginSendRequest,
     ) -> Result<BeginSendResponse, Error> {
-        let partition = leader.replica.clone();
+        let replica = leader.replica.clone();
         let namespace = leader.namespace.to_owned();
-        let mut group = LocalItems { replica: partition, namespace, items: vec![(0, message)] };
+        let mut group = LocalItems { replica, namespace, items: vec![(0, message)] };
         let mut gifts = read_gifts(&group);
         if let Some((_, response)) = self.begin_prepared_turns(&group, &mut gifts).await.remove(0) {
             return response;
@@ -73,7 +73,7 @@ impl AnyNodeHandler<v1::BatchBeginSendRequest> for GiftHandler {
         let (local, remote) = tokio::join!(local, remote);
         for (index, turn) in local.into_iter().flatten().chain(remote) {
             results[index].result =
-                Some(turn.map_or_else(|error| Item::Error(status::to_status_message(error)), Item::Ok));
+                Some(turn.map_or_else(|error| Item::Error(status::to_status_proto(error)), Item::Ok));
         }
         Ok(v1::BatchBeginSendResponse { results })
     }
@@ -145,8 +145,8 @@ impl GiftHandler {
             if let Some(channel) = next.channel
                 && turn_request::check_list_lengths(item).is_ok()
                 && turn_request::next_channel_executor_cannot_use(item, gift, &skipped_channels).is_none()
-                && let Ok(link) = self.link_url(&group.namespace, &gift.id, Some(secrets))
-                && let Ok(expiry) = self.expiry_times(&group.replica, gift)
+                && let Ok(link) = self.decrypt_link_url(&group.namespace, &gift.id, Some(secrets))
+                && let Ok(expiry) = self.expiry_times_if_sent_now(&group.replica, gift)
             {
                 requested.push((index, expiry.expires_at, link));
                 turns_to_begin.push(BeginFirstTurn {
@@ -170,7 +170,7 @@ impl GiftHandler {
         let command = prepared::Command { turns_to_begin, ..Default::default() };
         // An error is ignored: each item then goes to `begin_turn`, which resumes any turn that has begun after all.
         let outcome = group.replica.commit_business_command::<PreparedGiftBusiness>(&group.namespace, command).await;
-        for grant in outcome.map(|outcome| outcome.answer.granted).unwrap_or_default() {
+        for grant in outcome.map(|outcome| outcome.answer.granted_turns).unwrap_or_default() {
             let Some((index, expires_at, link)) = requested.get_mut(grant.request_index as usize) else { continue };
             // If the gift was prepared again since it was read, `begin_turn` resumes the turn with the new link.
             let has_same_link =
@@ -188,7 +188,7 @@ impl GiftHandler {
 /// Reads the gift of each item from the local replica. An element is `None` if that fails; `begin_turn` then reports
 /// the reason.
 fn read_gifts(group: &LocalItems) -> Vec<Option<GiftWithSecrets>> {
-    let gifts = group.replica.small_read_local(|rows| {
+    let gifts = group.replica.read_few_rows_local(|rows| {
         let read_one = |(_, item): &(usize, BeginSendRequest)| {
             // `round` is the retry round, counted from 1. `turn` and `rejected` report the channels that rejected the
             // gift in an earlier turn.

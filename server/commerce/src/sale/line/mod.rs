@@ -11,7 +11,7 @@ pub(crate) mod waiting_room;
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
-use domain::sale::{self, CommandKind, LineAction, LineStatus, MoveInLine, PlaceState, State};
+use domain::sale::{self, ChangePlaceInLine, CommandKind, LineAction, LineStatus, PlaceState, State};
 use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::{Error, invalid_field_from_refusal, not_found};
@@ -84,7 +84,7 @@ impl SaleHandler {
             domain::check_user_id("user_id", user).map_err(invalid_field_from_refusal)?;
             return Ok(PlaceRef { user: user.to_owned(), created_generation: 0 });
         }
-        let place_ref = PlaceRef::from_token(token, self.node.commerce_vault()?, namespace, sale_id);
+        let place_ref = PlaceRef::from_token(token, self.node.require_commerce_vault()?, namespace, sale_id);
         let place_ref = place_ref.ok_or(Error::Unauthenticated { why: "the line token is not valid for this sale" })?;
         if !user.is_empty() && user != place_ref.user {
             return Err(Error::invalid("user_id", "expected no value, or the user of the token"));
@@ -93,11 +93,15 @@ impl SaleHandler {
     }
 
     /// Joins, enters or leaves the line. Returns the user's new status, and `true` if the request changed nothing.
-    async fn move_in_line(&self, leader: LeaderContext<'_>, command: MoveInLine) -> Result<(LineStatus, bool), Error> {
+    async fn change_place_in_line(
+        &self,
+        leader: LeaderContext<'_>,
+        command: ChangePlaceInLine,
+    ) -> Result<(LineStatus, bool), Error> {
         let partition = leader.replica.number();
         let stored = leader
             .replica
-            .small_read_linearizable(|rows| sale::line_status(rows, leader.namespace, &command.sale, &command.user))
+            .read_few_rows_linearizable(|rows| sale::line_status(rows, leader.namespace, &command.sale, &command.user))
             .await?;
         let stored = stored.ok_or_else(|| not_found(partition, "sale"))?;
         if !stored
@@ -106,9 +110,9 @@ impl SaleHandler {
         {
             return Ok((stored, true));
         }
-        let outcome = self.commit_sale_command(leader, CommandKind::MoveInLine(command)).await?;
+        let outcome = self.commit_sale_command(leader, CommandKind::ChangePlaceInLine(command)).await?;
         let sale::Answer { sale, line_counters: line, place, .. } = outcome.answer;
-        Ok((LineStatus { sale: sale.unwrap_or_default(), line: line.unwrap_or_default(), place }, outcome.replayed))
+        Ok((LineStatus { sale: sale.unwrap_or_default(), counters: line.unwrap_or_default(), place }, outcome.replayed))
     }
 
     async fn enter_or_leave(
@@ -120,10 +124,13 @@ impl SaleHandler {
         user: &str,
     ) -> Result<v1::Place, Error> {
         let place_ref = self.identify_place(leader.namespace, &sale, token, user)?;
-        self.memory.place_rate_limit.count_or_reject_call(LineCall::EnterOrLeave, &sale, &place_ref)?;
+        self.in_memory_state.rate_limit_per_place.count_or_reject_call(LineCall::EnterOrLeave, &sale, &place_ref)?;
         let PlaceRef { user, created_generation } = place_ref;
         let (status, _) = self
-            .move_in_line(leader, MoveInLine { sale, user, action: action.into(), created_generation, priority: false })
+            .change_place_in_line(
+                leader,
+                ChangePlaceInLine { sale, user, action: action.into(), created_generation, priority: false },
+            )
             .await?;
         // 0: the request has no position that the caller has seen before.
         self.place_to_proto(leader.namespace, &status, 0, leader.replica.current_time(), leader.call).await
@@ -143,9 +150,9 @@ impl SaleHandler {
         let has_place = |stored: &LineStatus| {
             stored.place.as_ref().is_some_and(|place| place.created_generation >= place_ref.created_generation)
         };
-        let (now, from_replica) = match partition.usable_replica() {
+        let (now, from_replica) = match partition.member_replica_with_data() {
             _ if place_ref.created_generation == 0 => (Timestamp::MIN, None),
-            Some(replica) => (replica.time_for_expiry_checks(), replica.small_read_local(read).ok().flatten()),
+            Some(replica) => (replica.time_for_expiry_checks(), replica.read_few_rows_local(read).ok().flatten()),
             // Query the rows instead of forwarding the request, which would count against the token's quota at the
             // leader too.
             None => {
@@ -155,7 +162,7 @@ impl SaleHandler {
         // `seen` is the last position that the caller got, so 0 means that it was already offered entry. If this
         // replica disagrees, either it lags, or the user missed the offer and waits again. Only the leader knows which.
         let agrees = |stored: &LineStatus| {
-            request.seen != Some(0) || stored.place.as_ref().is_some_and(|place| stored.line.position(place) == 0)
+            request.seen != Some(0) || stored.place.as_ref().is_some_and(|place| stored.counters.position(place) == 0)
         };
         let (now, mut stored) = match from_replica.filter(has_place).filter(agrees) {
             Some(stored) => (now, stored),
@@ -164,7 +171,7 @@ impl SaleHandler {
                 None => {
                     let replica = partition.require_local_replica()?;
                     let now = replica.time_for_expiry_checks();
-                    let stored = replica.small_read_linearizable(read).await?;
+                    let stored = replica.read_few_rows_linearizable(read).await?;
                     (now, stored.filter(has_place).ok_or_else(|| not_found(partition.number(), "place"))?)
                 }
             },
@@ -196,7 +203,7 @@ impl SaleHandler {
         let PlaceSnapshot { now_ms, sale, line, place } = self.node.query_partition(partition, &query, call).await?;
         Ok((
             Timestamp::from_millis(now_ms),
-            sale.map(|sale| LineStatus { sale, line: line.unwrap_or_default(), place }),
+            sale.map(|sale| LineStatus { sale, counters: line.unwrap_or_default(), place }),
         ))
     }
 
@@ -223,8 +230,11 @@ impl SaleHandler {
         };
         // Never report a higher position than the caller has seen: the previous poll may have reached a replica that is
         // further ahead.
-        let position =
-            saturating_u32(status.line.position(place)).min(if seen_position == 0 { u32::MAX } else { seen_position });
+        let position = saturating_u32(status.counters.position(place)).min(if seen_position == 0 {
+            u32::MAX
+        } else {
+            seen_position
+        });
         let wait_ms = status.estimated_wait_ms(position.into(), partition.current_time_for_estimates().max(now));
         let state = same_variant!(place.state_at(now), PlaceState => v1::PlaceState, [
             Unspecified, Waiting, Active, Completed, Expired,
@@ -259,14 +269,14 @@ impl LeaderHandler<v1::JoinLineRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::JoinLineRequest,
     ) -> Result<v1::JoinLineResponse, Error> {
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         let v1::JoinLineRequest { sale_id: sale, user_id: user, priority, .. } = message;
         // The user has no token yet.
         let mut place_ref = self.identify_place(leader.namespace, &sale, "", &user)?;
         let (status, replayed) = self
-            .move_in_line(
+            .change_place_in_line(
                 leader,
-                MoveInLine { sale, user, action: LineAction::Join.into(), created_generation: 0, priority },
+                ChangePlaceInLine { sale, user, action: LineAction::Join.into(), created_generation: 0, priority },
             )
             .await?;
         let place =
@@ -312,7 +322,11 @@ impl AnyNodeHandler<v1::GetPlaceRequest> for SaleHandler {
         call: CallContext,
     ) -> Result<v1::GetPlaceResponse, Error> {
         let place_ref = self.identify_place(namespace, &message.sale_id, &message.token, &message.user_id)?;
-        self.memory.place_rate_limit.count_or_reject_call(LineCall::GetPosition, &message.sale_id, &place_ref)?;
+        self.in_memory_state.rate_limit_per_place.count_or_reject_call(
+            LineCall::GetPosition,
+            &message.sale_id,
+            &place_ref,
+        )?;
         Ok(v1::GetPlaceResponse { place: Some(self.read_place(namespace, &place_ref, &message, call).await?) })
     }
 }
@@ -336,9 +350,9 @@ impl Query for PlaceQuery {
         let now_ms = replica.time_for_expiry_checks().as_millis();
         Ok(
             match replica
-                .small_read_local(|rows| sale::line_status(rows, &self.namespace, &self.sale_id, &self.user_id))?
+                .read_few_rows_local(|rows| sale::line_status(rows, &self.namespace, &self.sale_id, &self.user_id))?
             {
-                Some(LineStatus { sale, line, place }) => {
+                Some(LineStatus { sale, counters: line, place }) => {
                     PlaceSnapshot { now_ms, sale: Some(sale), line: Some(line), place }
                 }
                 None => PlaceSnapshot { now_ms, ..PlaceSnapshot::default() },

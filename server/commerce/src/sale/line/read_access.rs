@@ -39,14 +39,14 @@ impl SaleHandler {
         reader: SaleReader<'_>,
         call: CallContext,
     ) -> Result<(), Error> {
-        let Some(state) = self.place_state_if_denied(namespace, sale, reader, call).await? else { return Ok(()) };
+        let Some(state) = self.place_state_if_read_denied(namespace, sale, reader, call).await? else { return Ok(()) };
         let partition = self.node.partition_of(namespace, sale).number();
         Err(Error::BusinessRefused { partition, refusal: sale::not_admitted_error(state) })
     }
 
     /// Returns the state of the reader's place if the reader may not see the dates and seats of a sale, and otherwise
     /// `None`. The state is `Unspecified` for a reader who has no place.
-    pub(crate) async fn place_state_if_denied(
+    pub(crate) async fn place_state_if_read_denied(
         &self,
         namespace: &str,
         sale: &str,
@@ -74,7 +74,7 @@ impl SaleHandler {
             let sale = status.map(|status| status.sale).filter(|sale| sale.state(now) != State::Closed);
             Ok(sale.and_then(|sale| sale.line).is_some_and(|line| line.restrict_reads))
         };
-        self.memory.restricts_reads.get_or_read(&[namespace, sale], read).await
+        self.in_memory_state.restricts_reads.get_or_read(&[namespace, sale], read).await
     }
 
     /// Returns the state of a user's newest place. Any replica can confirm that it is ACTIVE. Only the leader can deny

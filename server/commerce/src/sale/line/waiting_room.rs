@@ -24,12 +24,12 @@ struct RoomState {
     renderer: WaitingRoom,
 }
 
-pub(crate) fn router(config: &WaitingRoomConfig, seller: &str) -> Router {
-    let room = RoomState { config: config.clone(), renderer: WaitingRoom::new(seller, config.color) };
-    Router::new().route(PATH, get(show)).route(&format!("{PATH}/"), get(show)).with_state(Arc::new(room))
+pub(crate) fn router(config: &WaitingRoomConfig, seller_name: &str) -> Router {
+    let room = RoomState { config: config.clone(), renderer: WaitingRoom::new(seller_name, config.color) };
+    Router::new().route(PATH, get(serve_page)).route(&format!("{PATH}/"), get(serve_page)).with_state(Arc::new(room))
 }
 
-async fn show(State(room): State<Arc<RoomState>>, uri: Uri, headers: HeaderMap) -> Response {
+async fn serve_page(State(room): State<Arc<RoomState>>, uri: Uri, headers: HeaderMap) -> Response {
     let query: Vec<(String, String)> = serde_html_form::from_str(uri.query().unwrap_or_default()).unwrap_or_default();
     let parameter = |wanted: &str| query.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.as_str());
     let language = pages::negotiate_language(

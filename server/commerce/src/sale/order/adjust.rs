@@ -24,7 +24,7 @@ impl LeaderHandler<v1::RefundOrderRequest> for SaleHandler {
         let request_id = v.parse_request_id("request_id", &message.request_id);
         let command = v.into_result(RefundOrder { sale, order, won, voucher_number: voucher, request_id })?;
         Ok(v1::RefundOrderResponse {
-            order: Some(self.propose_order_change(leader, CommandKind::RefundOrder(command)).await?),
+            order: Some(self.commit_order_change(leader, CommandKind::RefundOrder(command)).await?),
         })
     }
 }
@@ -43,7 +43,7 @@ impl LeaderHandler<v1::ExtendVoucherRequest> for SaleHandler {
         let (until, _) = settings::resolve_time(&mut v, "valid_until", until, self.node.time_zones());
         let command = v.into_result(ExtendVoucher { sale, order, voucher_numbers: vouchers, valid_until: until })?;
         Ok(v1::ExtendVoucherResponse {
-            order: Some(self.propose_order_change(leader, CommandKind::ExtendVoucher(command)).await?),
+            order: Some(self.commit_order_change(leader, CommandKind::ExtendVoucher(command)).await?),
         })
     }
 }
@@ -54,7 +54,7 @@ fn check_common_fields((sale, order): (&str, &str), reason: &str, operator: &str
     let mut v = Violations::new();
     // An order id has the same format as a trigger id.
     v.check_trigger_id("order_id", order);
-    v.check_and_normalize_name("reason", reason, 1..=200);
-    v.check_and_normalize_name("operator", operator, 0..=64);
+    v.check_and_normalize_single_line("reason", reason, 1..=200);
+    v.check_and_normalize_single_line("operator", operator, 0..=64);
     Ok(v)
 }

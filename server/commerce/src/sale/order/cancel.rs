@@ -8,8 +8,8 @@ use proto::payment::v1::RefundObstacle as Obstacle;
 use proto::sale::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use crate::payment::with_refund_deadline;
-use crate::sale::{SaleHandler, convert, find_order};
+use crate::payment::with_refund_deadline_filled_in;
+use crate::sale::{SaleHandler, convert, read_order_linearizable};
 
 impl LeaderHandler<v1::CancelOrderRequest> for SaleHandler {
     async fn handle_on_leader(
@@ -22,7 +22,7 @@ impl LeaderHandler<v1::CancelOrderRequest> for SaleHandler {
         v.require(message.units == 0 || !message.request_id.is_empty(), "request_id", || {
             "expected a request id when units is set, so that a retry does not cancel more units".into()
         });
-        let order = self.propose_order_change(leader, CommandKind::CancelOrder(cancel_command(v, message)?)).await?;
+        let order = self.commit_order_change(leader, CommandKind::CancelOrder(cancel_command(v, message)?)).await?;
         Ok(v1::CancelOrderResponse { order: Some(order) })
     }
 }
@@ -39,14 +39,15 @@ impl LeaderHandler<v1::QuoteCancelRequest> for SaleHandler {
             v1::CancelOrderRequest { sale_id, order_id, units, seats, vouchers, in_full, ..Default::default() };
         let command = cancel_command(Violations::new(), cancellation)?;
         let partition = leader.replica.number();
-        let order = find_order(leader, &command.sale, &command.order).await?;
+        let order = read_order_linearizable(leader, &command.sale, &command.order).await?;
         let now = leader.replica.current_time();
         let quote = sale::quote_cancellation(&order, &command, now, leader.replica.feature_level_for_writes())
             .map_err(|refusal| Error::BusinessRefused { partition, refusal })?;
         // The combined id of the sale and the order is also the id of the order's payment.
-        let payment =
-            leader.replica.small_read_local(|rows| payment::get(rows, leader.namespace, &order.sale_and_order_id()))?;
-        let payment = payment.map(with_refund_deadline);
+        let payment = leader
+            .replica
+            .read_few_rows_local(|rows| payment::get(rows, leader.namespace, &order.sale_and_order_id()))?;
+        let payment = payment.map(with_refund_deadline_filled_in);
         let obstacle = match payment.and_then(|payment| payment.refund_obstacle(quote.refund_won(), now)) {
             None => Obstacle::Unspecified,
             // The refund would be partial, but this payment can only be refunded as a whole.

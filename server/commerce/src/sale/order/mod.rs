@@ -20,7 +20,7 @@ use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::{Read, StoreError};
 
-use super::{SaleHandler, convert, find_order, order_to_proto_with_codes};
+use super::{SaleHandler, convert, order_to_proto_with_codes, read_order_linearizable};
 
 impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
     async fn handle_on_leader(
@@ -28,7 +28,7 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::PlaceOrderRequest,
     ) -> Result<v1::PlaceOrderResponse, Error> {
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         let mut v = Violations::new();
         let order = PlaceOrder {
             sale: message.sale_id,
@@ -42,7 +42,7 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
             },
             seats: message.seats.into_iter().map(convert::normalize_seat).collect(),
             // The operator's name, if the order is issued manually and free of charge.
-            given_by: v.check_and_normalize_name("given_by", &message.given_by, 0..=64),
+            given_by: v.check_and_normalize_single_line("given_by", &message.given_by, 0..=64),
             codes: Vec::new(),
         };
         v.into_result(())?;
@@ -60,13 +60,17 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
             _ => None,
         };
         if let Some(result) = result_to_count {
-            self.memory.request_tallies.count_duplicate_or_rejection(leader, &order, result);
+            self.in_memory_state.request_tallies.count_duplicate_or_rejection(leader, &order, result);
         }
         let outcome = match outcome {
             Ok(outcome) => outcome,
             Err(error) => {
                 // If the item is sold out, the error reports when the units of unpaid orders may become free.
-                return Err(self.memory.stock.add_earliest_hold_end(leader, &order.sale, &order.item, error).await);
+                return Err(self
+                    .in_memory_state
+                    .stock_caches
+                    .add_earliest_hold_end(leader, &order.sale, &order.item, error)
+                    .await);
             }
         };
         let order = outcome.answer.clone();
@@ -90,7 +94,7 @@ impl SaleHandler {
             |rows: &dyn Read| sale::evaluate_order(rows, leader.namespace, leader.replica.current_time(), order);
         // Rejecting without a log entry needs a linearizable read: this node must still lead, and must see every
         // acknowledged change.
-        match leader.replica.small_read_linearizable(evaluate).await? {
+        match leader.replica.read_few_rows_linearizable(evaluate).await? {
             OrderEvaluation::Duplicate(order) => {
                 let log_index = order.log_index;
                 let time = order.placed_at;
@@ -116,9 +120,9 @@ impl LeaderHandler<v1::GetOrderRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::GetOrderRequest,
     ) -> Result<v1::GetOrderResponse, Error> {
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         sale::check_id("sale_id", &message.sale_id).map_err(invalid_field_from_refusal)?;
-        let stored = find_order(leader, &message.sale_id, &message.order_id).await?;
+        let stored = read_order_linearizable(leader, &message.sale_id, &message.order_id).await?;
         let order = order_to_proto_with_codes(leader, stored, vault)?;
         Ok(v1::GetOrderResponse { order: Some(order) })
     }
@@ -143,13 +147,13 @@ impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
                 v.into_result(OrdersWithIdAcrossSales { namespace: namespace.to_owned(), id: order_id.clone() })?;
             // `None`: search all partitions.
             let (orders, next_page_token) =
-                pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
+                pagination::read_page(&self.node, list, None, call, message.page_size, &message.page_token).await?;
             return Ok(v1::ListOrdersResponse { orders, next_page_token });
         }
         if message.attention && sale_id.is_empty() && user_id.is_empty() {
             let list = OrdersNeedingReview { namespace: namespace.to_owned() };
             let (orders, next_page_token) =
-                pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
+                pagination::read_page(&self.node, list, None, call, message.page_size, &message.page_token).await?;
             return Ok(v1::ListOrdersResponse { orders, next_page_token });
         }
         let mut v = Violations::new();
@@ -168,7 +172,8 @@ impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
         let only_partition = sale_partition.map(|partition| partition.number());
         let list = OrderList { namespace: namespace.to_owned(), sale_id: sale_id.clone(), user_id: user_id.clone() };
         let (orders, next_page_token) =
-            pagination::list(&self.node, list, only_partition, call, message.page_size, &message.page_token).await?;
+            pagination::read_page(&self.node, list, only_partition, call, message.page_size, &message.page_token)
+                .await?;
         Ok(v1::ListOrdersResponse { orders, next_page_token })
     }
 }
@@ -190,7 +195,7 @@ impl PagedList for OrderList {
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
         let orders = match self.user_id.as_str() {
-            "" => sale::orders(source.rows, &self.namespace, &self.sale_id, after, limit)?,
+            "" => sale::list_orders(source.rows, &self.namespace, &self.sale_id, after, limit)?,
             user => sale::orders_of_user(source.rows, &self.namespace, user, after.parse().unwrap_or_default(), limit)?,
         };
         let cursor_of = |order: &Order| {
@@ -222,7 +227,7 @@ impl PagedList for OrdersWithIdAcrossSales {
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
         let row = |sale: sale::Sale| {
-            let order = sale::order(source.rows, &self.namespace, &sale.id, &self.id)?;
+            let order = sale::get_order(source.rows, &self.namespace, &sale.id, &self.id)?;
             Ok((sale.id, order.map(|order| convert::order_without_codes(order, source))))
         };
         sale::list(source.rows, &self.namespace, after, limit)?.into_iter().map(row).collect()
@@ -257,8 +262,8 @@ impl SaleHandler {
         let Caller::User(token) = caller else { return Ok(()) };
         let partition = self.node.partition_of(&token.namespace, sale_id);
         // An order's user never changes, so a stale read is enough.
-        let read = |rows: &dyn Read| sale::order(rows, &token.namespace, sale_id, order_id);
-        let buyer = match partition.usable_replica().map(|replica| replica.small_read_local(read)) {
+        let read = |rows: &dyn Read| sale::get_order(rows, &token.namespace, sale_id, order_id);
+        let buyer = match partition.member_replica_with_data().map(|replica| replica.read_few_rows_local(read)) {
             Some(Ok(Some(order))) => order.user,
             _ => {
                 let request = v1::GetOrderRequest {

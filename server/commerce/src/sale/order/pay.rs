@@ -9,7 +9,7 @@ use proto::sale::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
 use crate::payment::{TOSS_PROVIDER, await_payment};
-use crate::sale::{SaleHandler, convert, find_order, order_to_proto_with_codes};
+use crate::sale::{SaleHandler, convert, order_to_proto_with_codes, read_order_linearizable};
 
 impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
     async fn handle_on_leader(
@@ -17,7 +17,7 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::PayOrderRequest,
     ) -> Result<v1::PayOrderResponse, Error> {
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         sale::check_id("sale_id", &message.sale_id).map_err(invalid_field_from_refusal)?;
         let mut v = Violations::new();
         let provider = if message.provider.is_empty() { TOSS_PROVIDER } else { &message.provider }.to_owned();
@@ -31,7 +31,7 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
         }
         v.into_result(())?;
         let v1::PayOrderRequest { sale_id: sale, order_id: id, payment_key, amount_won, .. } = message;
-        let order = find_order(leader, &sale, &id).await?;
+        let order = read_order_linearizable(leader, &sale, &id).await?;
         let payment_id = subject::id_of_order(&sale, &id);
         // Only a payment from a wallet may lack a payment key. Its key is then the id of the buyer.
         let payment_key = if has_key { payment_key } else { order.user.clone() };
@@ -42,7 +42,7 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
             .published_state()
             .business_record_watchers()
             .watch(leader.namespace, &sale::order_watch_id(&payment_id));
-        let pay = |codes| {
+        let command_with_codes = |codes| {
             CommandKind::PayOrder(PayOrder {
                 sale: sale.clone(),
                 order: id.clone(),
@@ -50,7 +50,8 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
                 codes,
             })
         };
-        let outcome = self.commit_with_new_voucher_codes(leader, vault, (&sale, &id), order.units, pay).await?;
+        let outcome =
+            self.commit_with_new_voucher_codes(leader, vault, (&sale, &id), order.units, command_with_codes).await?;
         let receipt = convert::commit_receipt(leader.replica.number(), &outcome);
         let is_unpaid = |order: &Order| order.state() == OrderState::Pending;
         // Near the call's deadline this returns the current state, even if the payment is still in progress.
@@ -72,8 +73,8 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
 }
 
 fn read_order_and_payment(leader: LeaderContext<'_>, order: &Order) -> Result<(Order, Option<Payment>), Error> {
-    let (order, payment) = leader.replica.small_read_local(|rows| {
-        let current = sale::order(rows, leader.namespace, &order.sale, &order.id)?;
+    let (order, payment) = leader.replica.read_few_rows_local(|rows| {
+        let current = sale::get_order(rows, leader.namespace, &order.sale, &order.id)?;
         Ok((current, payment::get(rows, leader.namespace, &order.sale_and_order_id())?))
     })?;
     Ok((order.ok_or_else(|| not_found(leader.replica.number(), "order"))?, payment))

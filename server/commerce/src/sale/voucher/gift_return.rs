@@ -29,7 +29,7 @@ impl SaleHandler {
         let unknown_code = Err(not_found(leader.replica.number(), "voucher"));
         let has_redemption_request_id = !request.is_empty();
         let command = UndoRedemption {
-            code_hash: code_hash(self.node.commerce_vault()?, leader.namespace, &code.text),
+            code_hash: code_hash(self.node.require_commerce_vault()?, leader.namespace, &code.text),
             redemption_request_id: request,
             shop_key,
         };

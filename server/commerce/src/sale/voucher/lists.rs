@@ -34,7 +34,7 @@ impl LeaderHandler<v1::ListVoucherUsesRequest> for SaleHandler {
         };
         let uses = leader
             .replica
-            .small_read_linearizable(read)
+            .read_few_rows_linearizable(read)
             .await?
             .ok_or_else(|| not_found(leader.replica.number(), "voucher"))?;
         let oldest = uses.last().map(|(number, _)| *number).filter(|number| *number > 1);
@@ -65,12 +65,12 @@ impl AnyNodeHandler<v1::ListVouchersRequest> for SaleHandler {
         message: v1::ListVouchersRequest,
         call: CallContext,
     ) -> Result<v1::ListVouchersResponse, Error> {
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
         let list = UsableVouchers { namespace: namespace.to_owned(), user: message.user_id };
         // `None`: the list covers all partitions.
         let (orders, next_page_token) =
-            pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
+            pagination::read_page(&self.node, list, None, call, message.page_size, &message.page_token).await?;
         let mut vouchers = Vec::new();
         for (mut entry, ciphertext) in
             orders.into_iter().flat_map(|order| order.vouchers.into_iter().zip(order.encrypted_codes))
@@ -132,7 +132,7 @@ fn usable_in_order(
     order: &Order,
 ) -> Result<Option<OrderVouchers>, StoreError> {
     let rows = source.rows;
-    let now = source.now;
+    let now = source.log_time;
     let feature_level = source.replica.local_replica_feature_level();
     let is_usable = |index: &usize| {
         let voucher = &order.vouchers[*index];
@@ -146,7 +146,7 @@ fn usable_in_order(
         return Ok(None);
     }
     let sale: Sale = stored::read(rows, "sale", &keys::sale(namespace, &order.sale))?.unwrap_or_default();
-    let item = sale::item(rows, namespace, &order.sale, &order.item)?.unwrap_or_default();
+    let item = sale::get_item(rows, namespace, &order.sale, &order.item)?.unwrap_or_default();
     let mut usable = OrderVouchers::default();
     for index in indexes {
         // Without a vault (`None`), the code is not decrypted.

@@ -22,7 +22,7 @@ impl SaleHandler {
     /// Parses a code as a user typed it, and returns its keyed hash.
     pub(crate) fn parse_and_hash_voucher_code(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {
         let code = rpc::codes::parse_code_field(code)?;
-        Ok(hash_code(self.node.commerce_vault()?, namespace, &code.text))
+        Ok(hash_code(self.node.require_commerce_vault()?, namespace, &code.text))
     }
 
     /// Converts a voucher, together with its sale, item and order. `code_hash` comes from the caller's code.
@@ -38,8 +38,8 @@ impl SaleHandler {
         // A caller with a replaced code must not learn the new one. So the key that decrypts the code is passed on only
         // if the caller's code is current.
         let current_code = order.vouchers.get(index).and_then(|voucher| voucher.code.as_ref());
-        let vault =
-            Some(self.node.commerce_vault()?).filter(|_| current_code.is_some_and(|current| current.hash == code_hash));
+        let vault = Some(self.node.require_commerce_vault()?)
+            .filter(|_| current_code.is_some_and(|current| current.hash == code_hash));
         let voucher = convert::voucher_to_proto(
             &order,
             index,
@@ -94,7 +94,7 @@ impl LeaderHandler<v1::GetVoucherRequest> for SaleHandler {
         let code_hash = self.parse_and_hash_voucher_code(leader.namespace, &message.code)?;
         let stored = leader
             .replica
-            .small_read_linearizable(|rows| sale::voucher_by_code_hash(rows, leader.namespace, &code_hash))
+            .read_few_rows_linearizable(|rows| sale::voucher_by_code_hash(rows, leader.namespace, &code_hash))
             .await?;
         let stored = stored.ok_or_else(|| not_found(leader.replica.number(), "voucher"))?;
         let mut response = self.voucher_response(leader, stored.into_answer(), &code_hash)?;
@@ -119,7 +119,7 @@ impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
             "expected a request id when an amount is set, so that a retry does not spend it twice".into()
         });
         let shop_key = self.node.api_keys().key_if_shop_role(leader.call.api_key_id())?;
-        let shop = v.check_and_normalize_name(
+        let shop = v.check_and_normalize_single_line(
             "shop",
             &shop_from_key_or_request(shop_key.as_ref(), &message.shop)?,
             0..=SHOP_CHARS_MAX,
@@ -141,7 +141,7 @@ impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
             request_id,
             shop,
             amount_won,
-            key_id,
+            api_key_id: key_id,
             shop_key,
             expected_sale_id: sale,
             expected_item_id: item,

@@ -9,7 +9,7 @@ use proto::sale::v1;
 use rpc::auth::session_token::hash_slot_of_user_id;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use crate::sale::{SaleHandler, find_order, order_to_proto_with_codes};
+use crate::sale::{SaleHandler, order_to_proto_with_codes, read_order_linearizable};
 
 impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
     async fn handle_on_leader(
@@ -18,7 +18,7 @@ impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
         message: v1::ReissueVoucherRequest,
     ) -> Result<v1::ReissueVoucherResponse, Error> {
         // The vault encrypts and decrypts the codes.
-        let vault = self.node.commerce_vault()?;
+        let vault = self.node.require_commerce_vault()?;
         // `voucher` is the voucher's number in the order, counted from 1, or 0 for the only one.
         let v1::ReissueVoucherRequest { sale_id: sale, order_id: order, voucher, user_id: user, .. } = message;
         sale::check_id("sale_id", &sale).map_err(invalid_field_from_refusal)?;
@@ -28,7 +28,7 @@ impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
         }
         let mut v = Violations::new();
         v.check_trigger_id("order_id", &order);
-        v.check_and_normalize_name("reason", &message.reason, 1..=200);
+        v.check_and_normalize_single_line("reason", &message.reason, 1..=200);
         v.require(!message.request_id.is_empty(), "request_id", || {
             "expected a request id, so that a retry does not replace the code again".into()
         });
@@ -59,7 +59,7 @@ impl SaleHandler {
     /// issued can be looked up. Any other id is accepted, unless the buyer's id shows that the namespace uses
     /// `UserService`.
     async fn check_new_holder_exists(&self, leader: LeaderContext<'_>, command: &ReissueVoucher) -> Result<(), Error> {
-        let buyer = find_order(leader, &command.sale, &command.order).await?.user;
+        let buyer = read_order_linearizable(leader, &command.sale, &command.order).await?.user;
         if command.new_holder.is_empty() || command.new_holder == buyer {
             return Ok(());
         }
@@ -89,6 +89,6 @@ impl Query for UserExistsQuery {
     type Response = bool;
 
     async fn run(&self, replica: &Replica) -> Result<bool, Error> {
-        Ok(replica.small_read_local(|rows| domain::users::get(rows, &self.namespace, &self.id))?.is_some())
+        Ok(replica.read_few_rows_local(|rows| domain::users::get(rows, &self.namespace, &self.id))?.is_some())
     }
 }

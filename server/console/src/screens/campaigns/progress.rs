@@ -73,7 +73,7 @@ pub fn undeliverable_reason(cx: &Cx, topic: &str, topics: &[CampaignTopic]) -> O
 fn list_page(cx: &Cx, results: Vec<Section>) -> Page {
     let fields = [cx.field("name", cx.t("캠페인 이름", "Campaign name")), cx.field("topic", cx.t("토픽", "Topic"))];
     // The form reloads the screen `campaigns`, and has no hidden fields.
-    let form = cx.new_filter_form("campaigns", &[], cx.t("찾기", "Find")).fields(fields).side_by_side();
+    let form = cx.new_filter_form("campaigns", &[], cx.t("찾기", "Find")).fields(fields).with_fields_in_row();
     let sections = [Section::new("", vec![Block::Form(form)]).refresh_id("filter")].into_iter().chain(results);
     Page::new(cx.t("캠페인", "Campaigns"), sections.collect()).actions([cx.link_if_permitted(
         cx.t("새 캠페인 가져오기", "Import a campaign"),
@@ -111,7 +111,10 @@ fn table(cx: &Cx, campaigns: &[Campaign]) -> Block {
 fn campaign_row(cx: &Cx, campaign: &Campaign) -> [Cell; 9] {
     let Campaign { name, topic, .. } = campaign;
     let count = |count, tone, link: Option<Link>| {
-        link.map_or_else(|| cx.count_cell(count, tone), |link| Cell::NumberLink(Link { tone, ..link }))
+        link.map_or_else(
+            || cx.count_cell_highlighted_if_nonzero(count, tone),
+            |link| Cell::NumberLink(Link { tone, ..link }),
+        )
     };
     let (percent, done, total) = sent_progress(campaign);
     let page =
@@ -121,10 +124,10 @@ fn campaign_row(cx: &Cx, campaign: &Campaign) -> [Cell; 9] {
         cx.topic_cell(topic),
         state_badge(cx, campaign),
         if total == 0 { Cell::text("–") } else { Cell::Progress { text: format!("{percent}%"), done, total } },
-        cx.count_cell(campaign.completed, Tone::Plain),
+        cx.count_cell_highlighted_if_nonzero(campaign.completed, Tone::Plain),
         count(campaign.failed, Tone::Bad, failed_link(cx, campaign)),
         count(campaign.waiting, Tone::Plain, waiting_link(cx, campaign)),
-        cx.count_cell(campaign.cancelled, Tone::Plain),
+        cx.count_cell_highlighted_if_nonzero(campaign.cancelled, Tone::Plain),
         cx.time_cell(campaign.created),
     ]
 }

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use proto::gift::v1::Gift;
 use proto::sale::v1::Order;
 
-use super::gift::masked_party;
+use super::gift::masked_name_and_addresses;
 use super::search::{SearchResults, find_gifts_and_orders};
 use crate::context::Cx;
 use crate::view::{Block, Cell, Field, Form, Notice, Page, Reply, ScreenResult, Section, Tone};
@@ -35,7 +35,7 @@ fn page(cx: &Cx, search_text: &str, results: Vec<Section>) -> Reply {
 }
 
 pub async fn search(cx: &Cx) -> ScreenResult {
-    let text = input::text::fold_lookalikes_and_trim(&cx.required_text("search")?);
+    let text = input::text::fold_lookalikes_and_trim(&cx.read_required_text("search")?);
     // The audit entry's subject is empty, because the search text may be personal data.
     let mut results =
         cx.with_audit_entry("SearchCustomers", "", find_gifts_and_orders(cx, &text, cx.param("page"))).await?;
@@ -119,8 +119,8 @@ fn gift_table(cx: &Cx, gifts: &[Gift]) -> Block {
 
 fn gift_row(cx: &Cx, gift: &Gift) -> [Cell; 6] {
     let product = Cell::text(gift.product.as_ref().map_or("", |product| &product.name));
-    let sender = Cell::NoWrap(masked_party(&gift.sender));
-    let recipient = Cell::NoWrap(masked_party(&gift.recipient));
+    let sender = Cell::NoWrap(masked_name_and_addresses(&gift.sender));
+    let recipient = Cell::NoWrap(masked_name_and_addresses(&gift.recipient));
     [
         cx.linked_id_cell(&gift.id, "gift", &[("id", &gift.id)]),
         cx.state_badge(gift.state()),

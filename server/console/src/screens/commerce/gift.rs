@@ -19,7 +19,7 @@ use crate::format::join_details;
 use crate::view::{Block, Cell, Form, Link, Page, ScreenResult, Section, Tone};
 
 /// Returns a person's name and addresses, masked as the API masks them: `김*** · ***78`.
-pub fn masked_party(party: &Option<Party>) -> String {
+pub fn masked_name_and_addresses(party: &Option<Party>) -> String {
     party
         .as_ref()
         .map(personal_data::masked)
@@ -43,7 +43,7 @@ fn format_price(cx: &Cx, gift: &Gift) -> String {
 }
 
 fn details_block(cx: &Cx, gift: &Gift, is_revealed: bool) -> Block {
-    let describe_party = if is_revealed { revealed_party } else { masked_party };
+    let describe_party = if is_revealed { revealed_party } else { masked_name_and_addresses };
     let product = gift.product.clone().unwrap_or_default();
     Block::non_empty_facts([
         (cx.t("상태", "State"), cx.state_badge(gift.state())),
@@ -167,21 +167,21 @@ pub async fn change_form(cx: &Cx) -> ScreenResult {
                  is sent.",
             ),
             form.fields([cx.field("phone", cx.t("올바른 전화번호", "Correct phone number")).required(), cx.reason_field()])
-                .dangerous(),
+                .with_destructive_button(),
         ),
         "refund" => (
             cx.t(
                 "링크와 코드를 더 쓸 수 없게 되고, 보낸 사람에게 환불합니다. 되돌릴 수 없습니다.",
                 "The link and the code stop working, and the sender gets the money back. This cannot be undone.",
             ),
-            form.fields([cx.reason_field()]).dangerous(),
+            form.fields([cx.reason_field()]).with_destructive_button(),
         ),
         _ => (
             cx.t(
                 "선물을 보내지 않고, 보낸 사람에게 환불합니다. 되돌릴 수 없습니다.",
                 "The gift is not sent, and the sender gets the money back. This cannot be undone.",
             ),
-            form.fields([cx.reason_field()]).dangerous(),
+            form.fields([cx.reason_field()]).with_destructive_button(),
         ),
     };
     // The button's text is also the page's title, and the URL leads back to the gift.
@@ -199,14 +199,14 @@ pub fn required_phone(cx: &Cx) -> Result<String, Error> {
         "010-1234-5678처럼 입력하세요. 해외 번호는 +와 국가 번호로 시작합니다.",
         "Enter a number such as 010-1234-5678. A foreign number begins with + and its country code.",
     );
-    let phone =
-        input::contact::normalize_phone(&cx.required_text("phone")?).filter(|phone| (9..=16).contains(&phone.len()));
+    let phone = input::contact::normalize_phone(&cx.read_required_text("phone")?)
+        .filter(|phone| (9..=16).contains(&phone.len()));
     phone.ok_or_else(|| Error::invalid("phone", expected))
 }
 
 pub async fn change(cx: &Cx) -> ScreenResult {
-    let gift_id = cx.required_text("id")?;
-    let expected_version = cx.required_number("version")?;
+    let gift_id = cx.read_required_text("id")?;
+    let expected_version = cx.read_required_number("version")?;
     let refund_notice =
         cx.t("선물을 취소했습니다. 환불을 진행합니다.", "The gift is cancelled, and the refund has begun.");
     let notice = match cx.param("action") {
@@ -224,7 +224,7 @@ pub async fn change(cx: &Cx) -> ScreenResult {
         }
         "correct" => {
             let phone = required_phone(cx)?;
-            let reason = cx.required_reason()?;
+            let reason = cx.read_required_reason()?;
             // The call has no expected version, so check it here. If the gift has the new number already, this form was
             // only sent twice.
             let gift = cx.call_unaudited(get_request(cx)).await?.gift.unwrap_or_default();
@@ -235,16 +235,26 @@ pub async fn change(cx: &Cx) -> ScreenResult {
             cx.t("번호를 바로잡았습니다.", "The number is corrected.")
         }
         "refund" => cx
-            .call(RefundGiftRequest { gift_id, expected_version, reason: cx.required_reason()?, ..Default::default() })
+            .call(RefundGiftRequest {
+                gift_id,
+                expected_version,
+                reason: cx.read_required_reason()?,
+                ..Default::default()
+            })
             .await
             .map(|_| refund_notice)?,
         "cancel" => cx
-            .call(CancelGiftRequest { gift_id, expected_version, reason: cx.required_reason()?, ..Default::default() })
+            .call(CancelGiftRequest {
+                gift_id,
+                expected_version,
+                reason: cx.read_required_reason()?,
+                ..Default::default()
+            })
             .await
             .map(|_| refund_notice)?,
         _ => return Err(no_such_error("action")),
     };
-    Ok(cx.redirect_with_notice(notice, "gift", &cx.params_named(&["id"])))
+    Ok(cx.redirect_with_notice(notice, "gift", &cx.current_params_named(&["id"])))
 }
 
 #[cfg(test)]
@@ -255,7 +265,7 @@ mod tests {
     fn a_masked_person_cannot_be_contacted() {
         let (name, phone, email) = ("이종각".into(), "+821033334478".into(), "lee@example.com".into());
         let party = Party { id: "lee".into(), name, phone, email, push_token: "token".into(), ..Party::default() };
-        assert_eq!(masked_party(&Some(party)), "이*** · ***78 · l***@example.com");
-        assert_eq!(masked_party(&Some(Party::default())), "");
+        assert_eq!(masked_name_and_addresses(&Some(party)), "이*** · ***78 · l***@example.com");
+        assert_eq!(masked_name_and_addresses(&Some(Party::default())), "");
     }
 }

@@ -123,7 +123,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
 }
 
 pub async fn submit(cx: &Cx) -> ScreenResult {
-    let id = cx.required_text("id")?;
+    let id = cx.read_required_text("id")?;
     let operator = cx.operator_name().to_owned();
     match cx.param("finding") {
         finding @ ("sent" | "not-sent") => record_send_outcome(cx, id, finding == "sent", operator).await?,
@@ -138,22 +138,22 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
         }
         "retry-refund" => drop(cx.call(RetryRefundRequest { id, operator, ..Default::default() }).await?),
         "refunded" => {
-            let note = check_length(cx, "note", cx.required_text("note")?, NOTE_CHARS_MAX)?;
+            let note = check_length(cx, "note", cx.read_required_text("note")?, NOTE_CHARS_MAX)?;
             let payment = get_payment(cx).await?;
             if payment.refund() == RefundState::Failed && refund_fingerprint(&payment) != cx.param("refund") {
                 return Err(stale_form_error(cx));
             }
             cx.call(ResolveRefundRequest { id, note, operator, ..Default::default() }).await?;
         }
-        "retry-message" => {
-            drop(cx.call(RetryNotificationRequest { id: cx.required_text("message")?, ..Default::default() }).await?)
-        }
+        "retry-message" => drop(
+            cx.call(RetryNotificationRequest { id: cx.read_required_text("message")?, ..Default::default() }).await?,
+        ),
         "new-address" => {
             let recipient = Some(Party { phone: required_phone(cx)?, ..Default::default() });
             cx.call(EditGiftRequest {
                 gift_id: id,
                 recipient,
-                expected_version: cx.required_number("version")?,
+                expected_version: cx.read_required_number("version")?,
                 ..Default::default()
             })
             .await?;
@@ -176,7 +176,7 @@ async fn get_payment(cx: &Cx) -> Result<Payment, Error> {
 async fn record_send_outcome(cx: &Cx, gift_id: String, was_sent: bool, operator: String) -> Result<(), Error> {
     let request = GetGiftRequest { gift_id: gift_id.clone(), ..Default::default() };
     let gift = cx.call_unaudited(request).await?.gift.unwrap_or_default();
-    if gift.version == cx.required_number::<u64>("version")? {
+    if gift.version == cx.read_required_number::<u64>("version")? {
         return cx.call(ResolveGiftRequest { gift_id, was_sent, operator, ..Default::default() }).await.map(drop);
     }
     let finding = format!("{operator} says that it was {}", if was_sent { "sent" } else { "not sent" });

@@ -69,14 +69,14 @@ async fn page(cx: &Cx) -> Result<Page, Error> {
     ];
     let can_be_cancelled = matches!(order.state(), OrderState::Pending | OrderState::Completed);
     let cancel = cx
-        .link_if_permitted(cx.t("주문 취소", "Cancel order"), "order-cancel", &cx.params_named(ORDER_PARAMS))
+        .link_if_permitted(cx.t("주문 취소", "Cancel order"), "order-cancel", &cx.current_params_named(ORDER_PARAMS))
         .map(Link::with_bad_tone)
         .filter(|_| can_be_cancelled);
     let reissue = cx
         .link_if_permitted(
             cx.t("재발급 또는 양도", "Reissue or pass on"),
             "order-reissue",
-            &cx.params_named(ORDER_PARAMS),
+            &cx.current_params_named(ORDER_PARAMS),
         )
         .filter(|_| order.vouchers.iter().any(can_be_reissued));
     // `attention` means that the order needs manual review, which an operator resolves on the screen "settle".
@@ -152,7 +152,7 @@ pub async fn reissue_form(cx: &Cx) -> ScreenResult {
     let shown_holders = holders_fingerprint(&order);
     let form = cx.new_post_form(
         "order-reissue",
-        &[cx.params_named(ORDER_PARAMS), vec![("was", &shown_holders)]].concat(),
+        &[cx.current_params_named(ORDER_PARAMS), vec![("was", &shown_holders)]].concat(),
         cx.t("재발급", "Reissue"),
     );
     let text = cx.t(
@@ -163,13 +163,13 @@ pub async fn reissue_form(cx: &Cx) -> ScreenResult {
     Ok(cx.form_page(
         tr!(cx, "주문 {id} 재발급", "Reissue a voucher of order {id}"),
         vec![Block::Text(text.into())],
-        form.fields(fields.into_iter().flatten()).dangerous(),
-        cx.url("order", &cx.params_named(ORDER_PARAMS)),
+        form.fields(fields.into_iter().flatten()).with_destructive_button(),
+        cx.url("order", &cx.current_params_named(ORDER_PARAMS)),
     ))
 }
 
 pub async fn reissue(cx: &Cx) -> ScreenResult {
-    let voucher: u32 = cx.required_number("voucher")?;
+    let voucher: u32 = cx.read_required_number("voucher")?;
     let user_id = input::text::fold_lookalikes_and_trim(cx.param("user_id"));
     if user_id.len() > 64 || !user_id.bytes().all(|byte| byte.is_ascii_graphic()) {
         let expected = cx
@@ -188,16 +188,16 @@ pub async fn reissue(cx: &Cx) -> ScreenResult {
         }
     }
     let request = ReissueVoucherRequest {
-        sale_id: cx.required_text("sale")?,
-        order_id: cx.required_text("id")?,
+        sale_id: cx.read_required_text("sale")?,
+        order_id: cx.read_required_text("id")?,
         voucher,
         user_id,
-        reason: cx.required_reason()?,
+        reason: cx.read_required_reason()?,
         ..Default::default()
     };
     cx.call(request).await?;
     let notice = cx.t("재발급했습니다. 소유자에게 새 코드가 있습니다.", "Reissued. The holder has a new code.");
-    Ok(cx.redirect_with_notice(notice, "order", &cx.params_named(ORDER_PARAMS)))
+    Ok(cx.redirect_with_notice(notice, "order", &cx.current_params_named(ORDER_PARAMS)))
 }
 
 /// Returns the chosen vouchers, counted from 1.
@@ -221,7 +221,7 @@ pub async fn cancel_form(cx: &Cx) -> ScreenResult {
     // This form changes nothing. It shows this screen again, with the chosen units as parameters.
     let choice = cx.new_filter_form(
         "order-cancel",
-        &[cx.params_named(ORDER_PARAMS), vec![("quote", "yes")]].concat(),
+        &[cx.current_params_named(ORDER_PARAMS), vec![("quote", "yes")]].concat(),
         cx.t("환불액 확인", "Preview refund"),
     );
     let in_full = cx.has_right(DeniableRight::RefundsBeyondTerms).then_some(in_full);
@@ -241,7 +241,7 @@ pub async fn cancel_form(cx: &Cx) -> ScreenResult {
         });
     }
     let id = &order.id;
-    let back = cx.link_if_permitted(cx.t("돌아가기", "Back"), "order", &cx.params_named(ORDER_PARAMS));
+    let back = cx.link_if_permitted(cx.t("돌아가기", "Back"), "order", &cx.current_params_named(ORDER_PARAMS));
     Ok(Page::new(tr!(cx, "주문 {id} 취소", "Cancel order {id}"), sections).actions([back]).into())
 }
 
@@ -268,14 +268,15 @@ async fn refund_preview_blocks(cx: &Cx, order: &Order) -> Result<Vec<Block>, Err
         0 => tr!(cx, "환불 없이 {units} 취소", "Cancel {units} without a refund"),
         _ => tr!(cx, "{units} 취소하고 {refund} 환불", "Cancel {units} and refund {refund}"),
     };
-    let hidden = [cx.params_named(&["sale", "id", "unit", "in_full", "quote"]), vec![("refund", &expected)]].concat();
+    let hidden =
+        [cx.current_params_named(&["sale", "id", "unit", "in_full", "quote"]), vec![("refund", &expected)]].concat();
     let amount = |won| Cell::Number(Tone::Plain, cx.format_won(won));
     let mut blocks = vec![
         Block::non_empty_facts([
             (cx.t("환불액", "Refund"), amount(quote.refund_won)),
             (cx.t("수수료", "Fee"), amount(quote.fee_won)),
         ]),
-        cx.new_post_form("order-cancel", &hidden, button).fields([cx.reason_field()]).dangerous().into(),
+        cx.new_post_form("order-cancel", &hidden, button).fields([cx.reason_field()]).with_destructive_button().into(),
     ];
     if let Some(notice) = refund_warning(cx, quote.refund_obstacle()) {
         blocks.insert(1, notice.into());
@@ -301,14 +302,14 @@ fn refund_warning(cx: &Cx, obstacle: RefundObstacle) -> Option<Notice> {
 }
 
 pub async fn cancel(cx: &Cx) -> ScreenResult {
-    let refund = cx.required_number("refund")?;
+    let refund = cx.read_required_number("refund")?;
     let request = CancelOrderRequest {
-        sale_id: cx.required_text("sale")?,
-        order_id: cx.required_text("id")?,
+        sale_id: cx.read_required_text("sale")?,
+        order_id: cx.read_required_text("id")?,
         vouchers: chosen_voucher_numbers(cx),
         in_full: cx.has_non_empty_param("in_full"),
         expected_refund_won: Some(refund),
-        reason: cx.required_reason()?,
+        reason: cx.read_required_reason()?,
         ..Default::default()
     };
     cx.call(request).await?;
@@ -316,6 +317,6 @@ pub async fn cancel(cx: &Cx) -> ScreenResult {
     Ok(cx.redirect_with_notice(
         tr!(cx, "취소했습니다. 환불액은 {refund}입니다.", "Cancelled. The refund is {refund}."),
         "order",
-        &cx.params_named(ORDER_PARAMS),
+        &cx.current_params_named(ORDER_PARAMS),
     ))
 }

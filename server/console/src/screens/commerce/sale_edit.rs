@@ -63,7 +63,7 @@ fn conflict_message(cx: &Cx, sale: &Sale, setting: SaleSetting) -> Option<String
 
 /// Returns the form for the sale, or for its item with the index `item`. Edited fields keep their input, and the others
 /// show the sale as it is now.
-pub fn form(cx: &Cx, sale: &Sale, item: Option<usize>) -> Form {
+pub fn edit_form(cx: &Cx, sale: &Sale, item: Option<usize>) -> Form {
     let item_id = item.map_or("", |index| &sale.items[index].id);
     let hidden = [("id", &*sale.id), ("item", item_id), (SHOWN_STATE_PARAM, sale.state().as_str_name())];
     let mut form = cx.new_post_form("sale-edit", &hidden, cx.t("다음", "Continue"));
@@ -104,7 +104,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     }
     let name = item.map_or(id.as_str(), |index| item_name(&sale.items[index]));
     let title = tr!(cx, "{name} 설정 변경", "Change the settings of {name}");
-    Ok(cx.form_page(title, blocks, form(cx, &sale, item), cx.url("sale", &[("id", id)])))
+    Ok(cx.form_page(title, blocks, edit_form(cx, &sale, item), cx.url("sale", &[("id", id)])))
 }
 
 pub async fn submit(cx: &Cx) -> ScreenResult {

@@ -76,13 +76,13 @@ pub fn coupon_campaign_form(cx: &Cx) -> Reply {
 }
 
 pub async fn create_coupon_campaign(cx: &Cx) -> ScreenResult {
-    let id = cx.required_text("id")?;
-    let title = check_length(cx, "title", cx.required_text("title")?, TITLE_CHARS_MAX)?;
+    let id = cx.read_required_text("id")?;
+    let title = check_length(cx, "title", cx.read_required_text("title")?, TITLE_CHARS_MAX)?;
     let stock = required_number_in_range(cx, "stock", STOCK_RANGE)?;
     let user_limit = required_number_in_range(cx, "user_limit", 1..=100)?;
     let valid_days = required_number_in_range(cx, "valid_days", 1..=3_650)?;
-    let opens_at = cx.required_time("opens_at")?;
-    let closes_at = cx.required_time("closes_at")?;
+    let opens_at = cx.read_required_time("opens_at")?;
+    let closes_at = cx.read_required_time("closes_at")?;
     check_opens_before_closing(cx, opens_at, closes_at)?;
     check_closes_in_future(cx, closes_at)?;
     let item =
@@ -138,7 +138,7 @@ pub async fn open_or_close_form(cx: &Cx) -> ScreenResult {
     let id = &sale.id;
     let shown_state = state_fingerprint(&sale);
     let closes = cx.format_long_time(sale.closes_at);
-    let hidden = [cx.params_named(&["id", "to"]), vec![("was", &shown_state)]].concat();
+    let hidden = [cx.current_params_named(&["id", "to"]), vec![("was", &shown_state)]].concat();
     let state = Block::non_empty_facts([(cx.t("상태", "State"), cx.state_badge(sale.state()))]);
     let back = cx.url("sale", &[("id", id)]);
     if cx.param("to") != "open" {
@@ -152,7 +152,7 @@ pub async fn open_or_close_form(cx: &Cx) -> ScreenResult {
         return Ok(cx.form_page(
             &title,
             vec![state, Block::Text(text.into()), Block::Text(period)],
-            cx.new_post_form("sale-state", &hidden, &title).dangerous(),
+            cx.new_post_form("sale-state", &hidden, &title).with_destructive_button(),
             back,
         ));
     }
@@ -178,7 +178,7 @@ pub async fn open_or_close_form(cx: &Cx) -> ScreenResult {
 
 pub async fn open_or_close(cx: &Cx) -> ScreenResult {
     let sale = get_sale(cx).await?;
-    let closes_at = cx.optional_time("closes_at")?;
+    let closes_at = cx.read_optional_time("closes_at")?;
     let id = sale.id.as_str();
     let is_opening = cx.param("to") == "open";
     let (target_state, notice) = match is_opening {

@@ -148,8 +148,8 @@ impl SaleSetting {
         let name = &self.field_name(sale);
         match self {
             SaleSetting::Stock(index) => sale.items[index].stock = required_number_in_range(cx, name, STOCK_RANGE)?,
-            SaleSetting::OpensAt => (sale.opens_at, sale.opens_at_local) = (cx.required_time(name)?, None),
-            SaleSetting::ClosesAt => (sale.closes_at, sale.closes_at_local) = (cx.required_time(name)?, None),
+            SaleSetting::OpensAt => (sale.opens_at, sale.opens_at_local) = (cx.read_required_time(name)?, None),
+            SaleSetting::ClosesAt => (sale.closes_at, sale.closes_at_local) = (cx.read_required_time(name)?, None),
             SaleSetting::Title => {
                 sale.title =
                     check_length(cx, name, input::text::normalize_single_line(cx.param(name)), TITLE_CHARS_MAX)?
@@ -195,7 +195,10 @@ pub fn required_number_in_range(cx: &Cx, name: &str, range: RangeInclusive<u32>)
     let min = format_with_commas((*range.start()).into());
     let max = format_with_commas((*range.end()).into());
     let expected = tr!(cx, "{min}부터 {max}까지의 정수를 입력하세요.", "Enter a whole number from {min} to {max}.");
-    cx.required_number(name).ok().filter(|number| range.contains(number)).ok_or_else(|| Error::invalid(name, expected))
+    cx.read_required_number(name)
+        .ok()
+        .filter(|number| range.contains(number))
+        .ok_or_else(|| Error::invalid(name, expected))
 }
 
 pub fn check_length(cx: &Cx, name: &str, text: String, chars_max: usize) -> Result<String, Error> {

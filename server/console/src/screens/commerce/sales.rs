@@ -10,7 +10,7 @@ use tables::{csv_file, orders};
 use super::sale_edit;
 use super::sale_forms::get_sale;
 use super::sale_settings::{SaleSetting, item_name};
-use crate::calls::retry;
+use crate::calls::retry_idempotent_call;
 use crate::context::Cx;
 use crate::format::duration_ms;
 use crate::view::{Block, Cell, Figure, Link, PAGE_SIZE, Page, Reply, ScreenResult, Section, Tone};
@@ -22,7 +22,9 @@ pub async fn list(cx: &Cx) -> ScreenResult {
     let request = |page_token, page_size| ListSalesRequest { page_size, page_token, ..Default::default() };
     // Reads up to four pages' worth of sales, starting at the page token in the URL.
     let (mut sales, next_token) = cx
-        .read_list((cx.param("page").into(), 4 * PAGE_SIZE), request, |page| (page.sales, page.next_page_token))
+        .read_items_across_pages((cx.param("page").into(), 4 * PAGE_SIZE), request, |page| {
+            (page.sales, page.next_page_token)
+        })
         .await?;
     sales
         .sort_by_key(|sale| (sale.state() == SaleState::Closed, std::cmp::Reverse(sale.opens_at.map(|at| at.seconds))));
@@ -34,8 +36,9 @@ pub async fn list(cx: &Cx) -> ScreenResult {
         sales.iter().map(|sale| sale_row(cx, sale)),
         cx.t("아직 판매가 없습니다.", "There are no sales yet."),
     );
-    let create =
-        cx.link_if_permitted(cx.t("새 쿠폰 캠페인", "New coupon campaign"), "campaign", &[]).map(Link::primary);
+    let create = cx
+        .link_if_permitted(cx.t("새 쿠폰 캠페인", "New coupon campaign"), "campaign", &[])
+        .map(Link::styled_as_primary);
     // The section has no title, so a refresh finds its new version by the id.
     let section =
         Section::new("", vec![table, Block::links([cx.next_page_link(&next_token, &[])])]).refresh_id("sales");
@@ -47,7 +50,7 @@ fn sale_row(cx: &Cx, sale: &Sale) -> [Cell; 5] {
     [
         id,
         Cell::text(&sale.title),
-        unavailability_reason(sale).map_or_else(|| cx.state_badge(sale.state()), |obstacle| cx.state_badge(obstacle)),
+        unavailability_reason(sale).map_or_else(|| cx.state_badge(sale.state()), |reason| cx.state_badge(reason)),
         cx.time_cell(sale.opens_at),
         cx.time_cell(sale.closes_at),
     ]
@@ -62,10 +65,10 @@ fn unavailability_reason(sale: &Sale) -> Option<Availability> {
 pub async fn show(cx: &Cx) -> ScreenResult {
     let sale = get_sale(cx).await?;
     let id_param = [("id", sale.id.as_str())];
-    let results = || sale.items.iter().filter_map(|item| item.results.as_ref());
+    let order_counts_per_item = || sale.items.iter().filter_map(|item| item.results.as_ref());
     // The URL of the next refresh carries this count and the low 32 bits of its time, from which that refresh computes
     // the rate.
-    let order_requests = results().map(|result| result.requests).sum::<u64>();
+    let order_requests = order_counts_per_item().map(|result| result.requests).sum::<u64>();
     let now_ms = cx.now().as_millisecond();
     let previous_sample = cx.param("orders").parse::<u64>().ok().zip(cx.param("at").parse::<u32>().ok());
     let rate = previous_sample.and_then(|(before, at)| {
@@ -94,7 +97,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         "ID를 누르면 설명과 공연 시간을 바꿀 수 있습니다.",
         "Click an id to change the description or running time.",
     );
-    let note = if cx.may_open("sale-edit") { note } else { "" };
+    let note = if cx.may_open_screen("sale-edit") { note } else { "" };
     sections.push(Section::new(cx.t("상품", "Items"), vec![item_table(cx, &sale)]).note(note).refresh_id("items"));
     sections.push(
         Section::new(cx.t("거절된 주문", "Rejected orders"), vec![rejection_table(cx, &sale)]).refresh_id("rejections"),
@@ -102,9 +105,9 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     sections.push(
         Section::new(cx.t("현재 설정", "Current settings"), vec![setting_facts(cx, &sale)]).refresh_id("settings"),
     );
-    if cx.may_open("sale-edit") {
+    if cx.may_open_screen("sale-edit") {
         // `None` selects the form for the sale, not for one item.
-        let form = sale_edit::form(cx, &sale, None).side_by_side();
+        let form = sale_edit::edit_form(cx, &sale, None).with_fields_in_row();
         sections.push(Section::new(cx.t("수량과 기간 변경", "Change stock and times"), vec![form.into()]));
     }
     let state_link = |text, to| cx.link_if_permitted(text, "sale-state", &[id_param[0], ("to", to)]);
@@ -115,7 +118,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     .actions([
         export,
         state_link(cx.t("지금 시작", "Open now"), "open")
-            .map(Link::primary)
+            .map(Link::styled_as_primary)
             .filter(|_| sale.state() != SaleState::Open),
         state_link(cx.t("지금 종료", "Close now"), "closed")
             .map(Link::with_bad_tone)
@@ -137,8 +140,7 @@ fn sale_figures(cx: &Cx, sale: &Sale, orders: u64, rate: Option<u64>, export: Op
         _ if sale.close_when_sold_out => String::new(),
         _ => cx.format_relative_time(sale.closes_at),
     };
-    let state =
-        unavailability_reason(sale).map_or_else(|| cx.state_name(sale.state()), |obstacle| cx.state_name(obstacle));
+    let state = unavailability_reason(sale).map_or_else(|| cx.state_name(sale.state()), |reason| cx.state_name(reason));
     let mut figures = vec![Figure::new(cx.t("상태", "State"), state).remark(countdown)];
     // Items with a `show` are price classes of one performance. They share their seats, so their free units cannot be
     // added up.
@@ -164,8 +166,8 @@ fn sale_figures(cx: &Cx, sale: &Sale, orders: u64, rate: Option<u64>, export: Op
         let figure =
             Figure::new(cx.t("결제 여부 불명", "Payment unknown"), format_with_commas(sale.unknown_payments.into()));
         // The link needs no text of its own. Each trigger of that topic asks the provider for the result of a payment.
-        let queries = cx.link_if_permitted("", "triggers", &[("topic", "payment.query")]);
-        figures.push(figure.remark(cx.format_relative_time(sale.unknown_since)).link(queries));
+        let status_queries_link = cx.link_if_permitted("", "triggers", &[("topic", "payment.query")]);
+        figures.push(figure.remark(cx.format_relative_time(sale.unknown_since)).link(status_queries_link));
     }
     Block::figures(figures)
 }
@@ -267,6 +269,6 @@ pub async fn export_orders(cx: &Cx) -> ScreenResult {
         }
         request.page_token = page.next_page_token;
         // Later pages belong to the same export, so they get no audit entries of their own.
-        page = retry(|| cx.call_unaudited(request.clone())).await?;
+        page = retry_idempotent_call(|| cx.call_unaudited(request.clone())).await?;
     }
 }

@@ -49,9 +49,9 @@ impl SearchResults {
 }
 
 /// Searches for a text. With a `page_token`, it only continues the search for a phone number or an e-mail address.
-pub async fn find_gifts_and_orders(cx: &Cx, text: &str, page: &str) -> Result<SearchResults, Error> {
+pub async fn find_gifts_and_orders(cx: &Cx, text: &str, page_token: &str) -> Result<SearchResults, Error> {
     let mut search = Search::new(cx, Instant::now() + SEARCH_TIME_MAX);
-    if page.is_empty() {
+    if page_token.is_empty() {
         search.search_by_code_or_link(text).await?;
         if !search.results.is_empty() {
             return Ok(SearchResults { is_search_text_secret: true, ..search.results });
@@ -59,7 +59,7 @@ pub async fn find_gifts_and_orders(cx: &Cx, text: &str, page: &str) -> Result<Se
         search.search_by_id(text).await?;
     }
     // Another spelling may be another customer's id, so it is only the second choice.
-    if page.is_empty() && search.results.is_empty() {
+    if page_token.is_empty() && search.results.is_empty() {
         let deadline = search.deadline;
         let similar = alternative_spellings(text).into_iter().map(|id| async move {
             let mut other = Search::new(cx, deadline);
@@ -68,7 +68,7 @@ pub async fn find_gifts_and_orders(cx: &Cx, text: &str, page: &str) -> Result<Se
         try_join_all(similar).await?.into_iter().for_each(|results| search.results.merge(results));
         search.results.has_similar_id_matches = !search.results.is_empty();
     }
-    search.search_by_phone_or_email(text, page).await?;
+    search.search_by_phone_or_email(text, page_token).await?;
     Ok(search.results)
 }
 
@@ -105,7 +105,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    async fn search_by_phone_or_email(&mut self, text: &str, page: &str) -> Result<(), Error> {
+    async fn search_by_phone_or_email(&mut self, text: &str, start_page_token: &str) -> Result<(), Error> {
         // The parser for spreadsheet cells also accepts a Korean mobile number without its leading 0 or +.
         let request = match input::contact::normalize_phone_in_cell(text).filter(|phone| phone.len() > 8) {
             Some(phone) => FindGiftsRequest { phone, ..Default::default() },
@@ -116,7 +116,8 @@ impl<'a> Search<'a> {
             None => return Ok(()),
         };
         let request = |page_token, page_size| FindGiftsRequest { page_token, page_size, ..request.clone() };
-        let (gifts, next_token) = self.read_pages(page, request, |page| (page.gifts, page.next_page_token)).await?;
+        let (gifts, next_token) =
+            self.read_pages(start_page_token, request, |page| (page.gifts, page.next_page_token)).await?;
         self.results.gifts.extend(gifts);
         self.results.next_page_token = next_token;
         Ok(())

@@ -64,14 +64,14 @@ pub fn notification_event(cx: &Cx, notification: &Notification) -> TimelineEvent
     // `ways` lists the channels that may be tried, each with an address.
     let route =
         notification.ways.iter().find(|route| route.channel == notification.channel).or(notification.ways.first());
-    let error = cx.translate_event(&notification.last_error);
+    let translated_error = cx.translate_event(&notification.last_error);
     let parts = [
         kind_name,
         // The addressee's masked name.
         &notification.to,
         route.map_or("", |route| cx.channel_name(route.channel())),
         route.map_or("", |route| &route.address),
-        &error,
+        &translated_error,
     ];
     (notification.ended.or(notification.created), badge, join_details(parts))
 }

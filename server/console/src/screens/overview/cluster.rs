@@ -105,7 +105,7 @@ fn partition_row(cx: &Cx, partition: &PartitionStatus) -> [Cell; 7] {
     // `unknown` names the fields whose values the answering node could not get.
     let count_if_known = |field: &str, count: u64| match partition.unknown.iter().any(|name| name == field) {
         true => Cell::Number(Tone::Muted, cx.t("알 수 없음", "unknown").into()),
-        false => cx.count_cell(count, Tone::Plain),
+        false => cx.count_cell_highlighted_if_nonzero(count, Tone::Plain),
     };
     let age = cx.format_duration(duration_ms(partition.canary_age));
     [
@@ -168,7 +168,7 @@ pub async fn show_audit_log(cx: &Cx) -> ScreenResult {
     let filter = filter.fields([cx.time_field("since", cx.t("시작 시각", "Since"), hour_ago)]);
     let mut sections = vec![Section { is_narrow: true, ..Section::new("", vec![filter.into()]) }];
     if cx.form_error.is_none() {
-        let since = cx.optional_time("since")?.or(hour_ago);
+        let since = cx.read_optional_time("since")?.or(hour_ago);
         let page = cx
             .call(ListAuditRequest { since, page_size: AUDIT_PAGE_SIZE, page_token: cx.param("page").into() })
             .await?;

@@ -33,11 +33,11 @@ impl CountKind {
     pub fn list_link(self, cx: &Cx, topic: &str, count: u64) -> Option<Link> {
         // Waiting triggers are selected by due time, not by state: a pause or a rate limit keeps a due trigger in
         // SCHEDULED.
-        let due = cx.format_time_for_input(to_proto_time(cx.now() + SignedDuration::from_secs(1)));
+        let due_range_end = cx.format_time_for_input(to_proto_time(cx.now() + SignedDuration::from_secs(1)));
         let (screen, filter) = match self {
             CountKind::Scheduled => ("triggers", ("state", "SCHEDULED")),
             CountKind::Blocked => ("triggers", ("blocked", "yes")),
-            CountKind::Waiting => ("triggers", ("to", &*due)),
+            CountKind::Waiting => ("triggers", ("to", &*due_range_end)),
             // A trigger stays fired between its attempts.
             CountKind::Retrying => ("triggers", ("state", "FIRED")),
             // This screen needs no filter.
@@ -65,6 +65,6 @@ impl CountKind {
 pub fn linked_count_cell(cx: &Cx, count: u64, tone: Tone, link: Option<Link>) -> Cell {
     match link {
         Some(link) if count > 0 => Cell::NumberLink(Link { text: format_with_commas(count), tone, ..link }),
-        _ => cx.count_cell(count, tone),
+        _ => cx.count_cell_highlighted_if_nonzero(count, tone),
     }
 }

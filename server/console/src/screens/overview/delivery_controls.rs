@@ -41,7 +41,7 @@ fn pause_scope_namespace(cx: &Cx) -> String {
 
 /// Returns the screen from which the person came, with its parameters.
 fn previous_screen(cx: &Cx) -> (&'static str, Vec<(&str, &str)>) {
-    if cx.param("back") == "topic" { ("topic", cx.params_named(&["topic"])) } else { ("tonight", Vec::new()) }
+    if cx.param("back") == "topic" { ("topic", cx.current_params_named(&["topic"])) } else { ("tonight", Vec::new()) }
 }
 
 fn back_url(cx: &Cx) -> String {
@@ -69,7 +69,11 @@ async fn pause_state(cx: &Cx) -> Result<(bool, String), Error> {
 
 async fn form_with_pause_state(cx: &Cx, screen: &'static str, button: &str) -> Result<Form, Error> {
     let (_, shown_state) = pause_state(cx).await?;
-    Ok(cx.new_post_form(screen, &[cx.params_named(SCOPE_PARAMS), vec![("seen", &*shown_state)]].concat(), button))
+    Ok(cx.new_post_form(
+        screen,
+        &[cx.current_params_named(SCOPE_PARAMS), vec![("seen", &*shown_state)]].concat(),
+        button,
+    ))
 }
 
 /// Returns whether the pause has changed since the form was shown. Fails if the form would undo that change.
@@ -97,14 +101,14 @@ pub async fn pause_form(cx: &Cx) -> ScreenResult {
         "재개할 때까지 아무것도 전달하지 않습니다. 그동안 예정 시각이 된 트리거는 사라지지 않고, 취소하거나 옮길 수 있습니다. 실행기가 이미 받은 작업은 계속됩니다.",
         "Nothing is delivered until you resume. Triggers that become due meanwhile are kept, and you can cancel or move them. Work that executors already hold continues.",
     );
-    let form = form_with_pause_state(cx, "pause", &title).await?.fields([cx.reason_field()]).dangerous();
+    let form = form_with_pause_state(cx, "pause", &title).await?.fields([cx.reason_field()]).with_destructive_button();
     Ok(cx.form_page(title, vec![Block::Text(text.into())], form, back_url(cx)))
 }
 
 pub async fn pause(cx: &Cx) -> ScreenResult {
     let namespace = pause_scope_namespace(cx);
     let name = cx.param("topic").to_owned();
-    let reason = cx.required_reason()?;
+    let reason = cx.read_required_reason()?;
     // If it was paused after the form was shown, an empty reason keeps the reason of that pause.
     let reason = if detect_pause_change(cx, true).await? { String::new() } else { reason };
     let (triggers_at_executors, unconfirmed_partitions) = if name.is_empty() {
@@ -146,7 +150,7 @@ pub async fn resume_form(cx: &Cx) -> ScreenResult {
         "예정 시각이 지나 기다리는 작업({waiting})을 바로 전달합니다. 잘못된 작업은 재개하기 전에 취소하거나 건너뛰세요.",
         "The work that is due and waiting ({waiting}) is delivered at once. Cancel or skip wrong work before you resume.",
     );
-    let review = cx.link_if_permitted(cx.t("일괄 변경", "Bulk change"), "bulk", &cx.params_named(&["topic"]));
+    let review = cx.link_if_permitted(cx.t("일괄 변경", "Bulk change"), "bulk", &cx.current_params_named(&["topic"]));
     let form = form_with_pause_state(cx, "resume", &title).await?;
     Ok(cx.form_page(title, vec![Block::Text(text), Block::links([review])], form, back_url(cx)))
 }
@@ -193,7 +197,7 @@ pub async fn rate_and_target_form(cx: &Cx) -> ScreenResult {
     let target = cx.field("target", cx.t("허용 지연(목표)", "Lateness target")).hint(hint);
     let form = cx.new_post_form(
         "rate",
-        &[cx.params_named(SCOPE_PARAMS), vec![("version", &*version)]].concat(),
+        &[cx.current_params_named(SCOPE_PARAMS), vec![("version", &*version)]].concat(),
         cx.t("저장", "Save"),
     );
     Ok(cx.form_page(
@@ -205,14 +209,17 @@ pub async fn rate_and_target_form(cx: &Cx) -> ScreenResult {
 }
 
 pub async fn set_rate_and_target(cx: &Cx) -> ScreenResult {
-    let name = cx.required_text("topic")?;
-    let rate = cx.required_number::<u32>("rate_per_second")?;
+    let name = cx.read_required_text("topic")?;
+    let rate = cx.read_required_number::<u32>("rate_per_second")?;
     let (Topic { mut version, target: current_target, .. }, current_rate) = topic_with_rate(cx, &name).await?;
-    let target =
-        if cx.has_non_empty_param("target") { cx.required_duration("target")?.try_into().ok() } else { current_target };
+    let target = if cx.has_non_empty_param("target") {
+        cx.read_required_duration("target")?.try_into().ok()
+    } else {
+        current_target
+    };
     // Compare the versions here. A topic has version 0 until it is first configured, and the API reads an expected
     // version of 0 as "any".
-    if (rate != current_rate || target != current_target) && version != cx.required_number::<u64>("version")? {
+    if (rate != current_rate || target != current_target) && version != cx.read_required_number::<u64>("version")? {
         let current = format_with_commas(current_rate.into());
         let text = tr!(
             cx,

@@ -51,7 +51,7 @@ impl Resolution {
 }
 
 /// Returns a chart, and the table of its busiest cells.
-pub fn blocks(cx: &Cx, forecast: &ForecastResponse, resolution: Resolution) -> Vec<Block> {
+pub fn chart_and_table(cx: &Cx, forecast: &ForecastResponse, resolution: Resolution) -> Vec<Block> {
     let mut busiest: Vec<&ForecastCell> = forecast.cells.iter().collect();
     busiest.sort_by_key(|cell| std::cmp::Reverse(cell.count));
     busiest.truncate(ROWS_MAX);

@@ -22,8 +22,8 @@ impl TimeAxis {
     /// colour.
     pub fn bar_chart(self, cx: &Cx, unit: &'static str, tone: Tone, counts: Vec<(Timestamp, u64)>) -> Block {
         let label = |at: Timestamp, format: &str| at.to_zoned(cx.zone.clone()).strftime(format).to_string();
-        let position = |at: Timestamp| at.duration_since(self.start).as_secs_f64() / self.span_s as f64;
-        let bar = |(at, count)| Bar { position: position(at), count, label: label(at, self.time_format) };
+        let fraction_of_span = |at: Timestamp| at.duration_since(self.start).as_secs_f64() / self.span_s as f64;
+        let bar = |(at, count)| Bar { position: fraction_of_span(at), count, label: label(at, self.time_format) };
         let tick_s = (self.span_s / TICKS_MAX).max(1);
         let offset_s = i64::from(cx.zone.to_offset(self.start).seconds());
         let since_last_tick =
@@ -35,7 +35,7 @@ impl TimeAxis {
             unit,
             tone,
             bars: counts.into_iter().filter(|(_, count)| *count > 0).map(bar).collect(),
-            ticks: ticks.map(|at| (position(at), label(at, "%R"))).collect(),
+            ticks: ticks.map(|at| (fraction_of_span(at), label(at, "%R"))).collect(),
         };
         let from = label(self.start, "%R");
         let span = cx.format_duration(self.span_s as u64 * 1_000);

@@ -76,7 +76,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
                 by_second,
             ),
         ] {
-            let blocks = forecast.map(|forecast| forecast::blocks(cx, &forecast, resolution));
+            let blocks = forecast.map(|forecast| forecast::chart_and_table(cx, &forecast, resolution));
             sections.insert(index, cx.section_or_error(title, blocks).note(&note).refresh_id(id));
         }
     }
@@ -164,7 +164,7 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
         let counts = topic.counts.unwrap_or_default();
         let params = [("topic", name)];
         let rate = topic.limits.as_ref().map(|limits| limits.rate_per_second()).filter(|rate| *rate > 0);
-        let toggle = match topic.paused {
+        let pause_or_resume_link = match topic.paused {
             true => cx.link_if_permitted(cx.t("재개", "Resume"), "resume", &params),
             false => cx.link_if_permitted(cx.t("중지", "Pause"), "pause", &params),
         };
@@ -180,8 +180,11 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
             CountKind::DeadLetters.cell(cx, name, backlog.dead_lettered),
             counts::linked_count_cell(cx, backlog.executors.into(), Tone::Plain, executors),
             rate.map_or_else(|| Cell::Number(Tone::Muted, cx.t("무제한", "none").into()), Cell::number),
-            Cell::text(input::text::truncate(&backlog.last_error, 120)),
-            Cell::actions(name, [toggle, cx.link_if_permitted(cx.t("속도", "Rate"), "rate", &params)]),
+            Cell::text(input::text::truncate_to_code_points(&backlog.last_error, 120)),
+            Cell::row_action_buttons(
+                name,
+                [pause_or_resume_link, cx.link_if_permitted(cx.t("속도", "Rate"), "rate", &params)],
+            ),
         ]
     };
     let headers = [
@@ -256,13 +259,16 @@ fn late_row(cx: &Cx, late: &LateTrigger) -> [Cell; 5] {
 /// Counts the gifts of today and tomorrow. That reads each of them, so the page does not refresh itself.
 pub async fn show_gift_summary(cx: &Cx) -> ScreenResult {
     let today = cx.now().to_zoned(cx.zone.clone()).date();
-    let start = |days: i64| {
+    let start_of_day = |days: i64| {
         to_proto_time(today.saturating_add(jiff::Span::new().days(days)).to_zoned(cx.zone.clone()).ok()?.timestamp())
     };
     let mut sections = Vec::new();
     for (day, title) in [(0, cx.t("오늘", "Today")), (1, cx.t("내일", "Tomorrow"))] {
-        let mut request =
-            SummarizeGiftsRequest { send_from: start(day), send_to: start(day + 1), ..Default::default() };
+        let mut request = SummarizeGiftsRequest {
+            send_from: start_of_day(day),
+            send_to: start_of_day(day + 1),
+            ..Default::default()
+        };
         let mut sums = [0; 7];
         loop {
             let page = cx.call_unaudited(request.clone()).await?;
@@ -276,7 +282,7 @@ pub async fn show_gift_summary(cx: &Cx) -> ScreenResult {
                 break;
             }
         }
-        let [from, to] = [day, day + 1].map(|day| cx.format_time_for_input(start(day)));
+        let [from, to] = [day, day + 1].map(|day| cx.format_time_for_input(start_of_day(day)));
         let sends_link =
             || cx.link_if_permitted("", "triggers", &[("topic", "gift.send"), ("from", &from), ("to", &to)]);
         let kinds = [
@@ -292,8 +298,8 @@ pub async fn show_gift_summary(cx: &Cx) -> ScreenResult {
             .into_iter()
             .zip(sums)
             .map(|((name, link), sum)| Figure::new(name, format_with_commas(sum)).link(link));
-        let from = cx.format_time(start(day));
-        let to = cx.format_time(start(day + 1));
+        let from = cx.format_time(start_of_day(day));
+        let to = cx.format_time(start_of_day(day + 1));
         sections
             .push(Section::new(title, vec![Block::figures(figures)]).note(format!("{from} – {to}")).without_border());
     }

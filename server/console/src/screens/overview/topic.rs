@@ -170,7 +170,7 @@ fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
             cx.time_cell(group.first),
             cx.time_cell(group.last),
             cx.linked_id_cell(&group.example_id, "trigger", &[("id", &group.example_id)]),
-            Cell::actions(&group.error, [dead_letters]),
+            Cell::row_action_buttons(&group.error, [dead_letters]),
         ];
         (group.error.clone(), cells)
     };

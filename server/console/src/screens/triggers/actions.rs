@@ -167,7 +167,7 @@ impl TriggerAction {
     pub async fn apply(self, cx: &Cx, id: String, expected_generation: u64) -> Result<(), Error> {
         match self {
             TriggerAction::Reschedule => {
-                let when = Some(When { when: cx.required_time("due")?.map(when::When::At) });
+                let when = Some(When { when: cx.read_required_time("due")?.map(when::When::At) });
                 cx.call(RescheduleRequest { id, when, expected_generation, ..Default::default() }).await.map(drop)
             }
             TriggerAction::RunNow => {
@@ -189,7 +189,7 @@ impl TriggerAction {
                 let request = DropDeadLetterRequest {
                     id,
                     expected_generation,
-                    reason: cx.required_reason()?,
+                    reason: cx.read_required_reason()?,
                     ..Default::default()
                 };
                 cx.call(request).await.map(drop)

@@ -11,10 +11,10 @@ use crate::view::{Block, Cell, Section, Tone};
 pub fn section(cx: &Cx, trigger: &Trigger) -> Option<Section> {
     // The receipt has the time and the executor of the latest outcome.
     let receipt = trigger.receipt.clone().unwrap_or_default();
-    let row = |numbers: String, outcome: Cell, time: String, executor: &str, error: &str| {
+    let row = |attempt_numbers: String, outcome: Cell, time: String, executor: &str, error: &str| {
         (
-            numbers.clone(),
-            [Cell::Text(numbers), outcome, Cell::NoWrap(time), Cell::Id(executor.into()), Cell::text(error)],
+            attempt_numbers.clone(),
+            [Cell::Text(attempt_numbers), outcome, Cell::NoWrap(time), Cell::Id(executor.into()), Cell::text(error)],
         )
     };
     let failed = || cx.badge(Tone::Bad, "실패", "Failed");

@@ -20,7 +20,8 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         return dead_letters::show(cx).await;
     }
     // "settle" is the screen on which an operator resolves a manual review.
-    let reviews = OptionFuture::from(cx.may_open("settle").then(|| join(gifts_to_review(cx), orders_to_review(cx))));
+    let reviews =
+        OptionFuture::from(cx.may_open_screen("settle").then(|| join(gifts_to_review(cx), orders_to_review(cx))));
     let topics_and_parents = async {
         let topics = list_topics(cx).await;
         // An open parent is blocked, so search only if some trigger is. A successful list of topics also proves that
@@ -76,7 +77,7 @@ fn dead_letters_by_topic(cx: &Cx, topics: &[Topic]) -> Vec<Block> {
         Some([
             cx.topic_cell(name),
             Cell::NumberLink(Link::new(format_with_commas(count), cx.url("dead-letters", &params)).with_bad_tone()),
-            Cell::actions(name, filter::requeue_and_drop_links(cx, &params)),
+            Cell::row_action_buttons(name, filter::requeue_and_drop_links(cx, &params)),
         ])
     };
     let headers = [cx.t("토픽", "Topic"), cx.t("데드 레터", "Dead letters"), cx.t("작업", "Actions")];
@@ -103,7 +104,7 @@ async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
             Cell::NoWrap(cx.format_relative_time(parent.created)),
             Cell::number(counts.total),
             Cell::NumberLink(Link::new(format_with_commas(counts.pending.into()), pending)),
-            Cell::actions(&parent.id, [Some(close)]),
+            Cell::row_action_buttons(&parent.id, [Some(close)]),
         ])
     };
     let headers = [
@@ -119,16 +120,19 @@ async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
 }
 
 /// Returns the link to a list's next page. Each list has its own URL parameter, `token_param`, for its page token.
-fn show_more_link(cx: &Cx, name: &str, token: &str) -> Block {
+fn show_more_link(cx: &Cx, token_param: &str, token: &str) -> Block {
     Block::links([cx
-        .link_if_permitted(cx.t("더 보기", "Show more"), "attention", &[(name, token)])
+        .link_if_permitted(cx.t("더 보기", "Show more"), "attention", &[(token_param, token)])
         .filter(|_| !token.is_empty())])
 }
 
 async fn gifts_to_review(cx: &Cx) -> Result<Vec<Block>, Error> {
     let request = |page_token, page_size| ListAttentionRequest { page_size, page_token, ..Default::default() };
-    let (gifts, next_token) =
-        cx.read_list((cx.param("gifts").into(), PAGE_SIZE), request, |page| (page.gifts, page.next_page_token)).await?;
+    let (gifts, next_token) = cx
+        .read_items_across_pages((cx.param("gifts").into(), PAGE_SIZE), request, |page| {
+            (page.gifts, page.next_page_token)
+        })
+        .await?;
     let headers = [cx.t("선물", "Gift"), cx.t("상태", "State"), cx.t("원인", "Problem"), cx.t("작업", "Actions")];
     let empty = cx.t("검토가 필요한 선물이 없습니다.", "No gift needs review.");
     Ok(vec![
@@ -143,7 +147,7 @@ fn gift_row(cx: &Cx, gift: &Gift) -> [Cell; 4] {
         cx.linked_id_cell(&gift.id, "gift", &[("id", &gift.id)]),
         cx.state_badge(gift.state()),
         Cell::Text(cx.translate_event(&gift.trouble)),
-        Cell::actions(&gift.id, [settle]),
+        Cell::row_action_buttons(&gift.id, [settle]),
     ]
 }
 
@@ -151,7 +155,9 @@ async fn orders_to_review(cx: &Cx) -> Result<Vec<Block>, Error> {
     let request =
         |page_token, page_size| ListOrdersRequest { attention: true, page_size, page_token, ..Default::default() };
     let (orders, next_token) = cx
-        .read_list((cx.param("orders").into(), PAGE_SIZE), request, |page| (page.orders, page.next_page_token))
+        .read_items_across_pages((cx.param("orders").into(), PAGE_SIZE), request, |page| {
+            (page.orders, page.next_page_token)
+        })
         .await?;
     let headers = [cx.t("주문", "Order"), cx.t("상태", "State"), cx.t("원인", "Problem"), cx.t("작업", "Actions")];
     let empty = cx.t("검토가 필요한 주문이 없습니다.", "No order needs review.");
@@ -170,6 +176,6 @@ fn order_row(cx: &Cx, order: &Order) -> [Cell; 4] {
         cx.linked_id_cell(&id, "order", &[("sale", &order.sale_id), ("id", &order.id)]),
         cx.state_badge(order.state()),
         problem,
-        Cell::actions(&id, [settle]),
+        Cell::row_action_buttons(&id, [settle]),
     ]
 }

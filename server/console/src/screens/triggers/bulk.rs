@@ -9,7 +9,7 @@ use node::wire::RetryHorizon;
 use proto::v1::{ApplyBulkRequest, BulkAction, BulkChange, BulkSample, BulkShift, PreviewBulkRequest, TriggerState};
 
 use super::{earlier_shifts, filter};
-use crate::calls::{error_reason, retry};
+use crate::calls::{error_reason, retry_idempotent_call};
 use crate::context::Cx;
 use crate::format::{duration_ms, from_proto_time, to_proto_time};
 use crate::view::{Block, Cell, Notice, NoticeLine, Page, ScreenResult, Section, Tone};
@@ -31,7 +31,7 @@ const ACTIONS: [(&str, BulkAction, &str, &str); 7] = [
 /// came.
 fn offered_actions(cx: &Cx) -> impl Iterator<Item = &'static (&'static str, BulkAction, &'static str, &'static str)> {
     // Marketers may not open the list of triggers.
-    let allowed = if cx.may_open("triggers") { &ACTIONS[..] } else { &ACTIONS[..3] };
+    let allowed = if cx.may_open_screen("triggers") { &ACTIONS[..] } else { &ACTIONS[..3] };
     let actions_for_filter = filter::applicable_bulk_actions(cx);
     allowed.iter().filter(move |(name, ..)| actions_for_filter.contains(name))
 }
@@ -52,10 +52,10 @@ fn requested_change(cx: &Cx) -> Result<BulkChange, Error> {
             "Enter a topic, a label or a time.",
         ));
     }
-    if !cx.has_non_empty_param("topic") && !cx.may_open("triggers") {
+    if !cx.has_non_empty_param("topic") && !cx.may_open_screen("triggers") {
         return Err(cx.invalid_field("topic", "캠페인의 토픽을 입력하세요.", "Enter the topic of the campaign."));
     }
-    let by = if *action == BulkAction::Shift { Some(cx.required_duration("by")?) } else { None };
+    let by = if *action == BulkAction::Shift { Some(cx.read_required_duration("by")?) } else { None };
     if by.is_some_and(|by| by.as_secs() > SHIFT_DAYS_MAX * 86_400) {
         return Err(cx.invalid_field("by", "10년 이내로 입력하세요.", "Enter at most ten years."));
     }
@@ -68,7 +68,7 @@ fn requested_change(cx: &Cx) -> Result<BulkChange, Error> {
 }
 
 fn change_params(cx: &Cx) -> Vec<(&str, &str)> {
-    cx.params_named(&[&filter::PARAMS[..], &["action", "by"]].concat())
+    cx.current_params_named(&[&filter::PARAMS[..], &["action", "by"]].concat())
 }
 
 pub async fn show(cx: &Cx) -> ScreenResult {
@@ -86,13 +86,13 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     if offered_actions(cx).any(|(_, action, ..)| *action == BulkAction::Shift) {
         fields.push(cx.field("by", cx.t("옮길 시간", "Shift by")).with_placeholder(cx.t("30분", "30m")));
     }
-    let form = cx.new_filter_form("bulk", &cx.params_named(&["state", "group"]), cx.t("미리 보기", "Preview"));
+    let form = cx.new_filter_form("bulk", &cx.current_params_named(&["state", "group"]), cx.t("미리 보기", "Preview"));
     blocks.push(match options.is_empty() {
         true => Block::Text(
             cx.t("이 상태의 트리거는 일괄 변경할 수 없습니다.", "No bulk change applies to triggers in this state.")
                 .into(),
         ),
-        false => form.fields(fields).side_by_side().into(),
+        false => form.fields(fields).with_fields_in_row().into(),
     });
     let mut sections = vec![Section::new("", blocks)];
     // A rejected POST keeps its preview. A rejected GET has none.
@@ -119,10 +119,11 @@ fn still_pending_line(cx: &Cx, action: BulkAction, count: u64) -> NoticeLine {
     } else {
         tr!(cx, "이미 발동된 {count}는 그대로 둡니다.", "Triggers that have already fired are left alone: {count}.")
     };
-    if !cx.may_open("triggers") {
+    if !cx.may_open_screen("triggers") {
         return (text + cx.t(" 중단하려면 운영자에게 요청하세요.", " An operator can stop them.")).into();
     }
-    let abort = [cx.params_named(&["topic", "label", "from", "to", "blocked"]), vec![("action", "abort")]].concat();
+    let abort =
+        [cx.current_params_named(&["topic", "label", "from", "to", "blocked"]), vec![("action", "abort")]].concat();
     NoticeLine::new(text, cx.link_if_permitted(cx.t("모두 중단", "Abort all"), "bulk", &abort))
 }
 
@@ -133,9 +134,9 @@ struct Preview {
     topics: BTreeMap<String, u64>,
     earliest_samples: Vec<BulkSample>,
     /// The token with which the change is applied.
-    token: String,
+    apply_token: String,
     /// Shifts that were started earlier, which the person may be about to repeat by mistake.
-    earlier_shifts: Vec<BulkShift>,
+    past_shifts: Vec<BulkShift>,
     unchanged: UnchangedCounts,
 }
 
@@ -143,7 +144,7 @@ struct Preview {
 #[derive(Default)]
 struct UnchangedCounts {
     /// Those that will still run, for example because they have fired.
-    pending: u64,
+    will_still_run: u64,
     debounced: u64,
     series: u64,
     /// All others, such as those of gifts and orders.
@@ -154,26 +155,26 @@ async fn read_preview(cx: &Cx, change: &BulkChange) -> Result<Preview, Error> {
     let mut request = PreviewBulkRequest { change: Some(change.clone()), ..Default::default() };
     let mut preview = Preview::default();
     loop {
-        let page = retry(|| cx.call_unaudited(request.clone())).await?;
+        let page = retry_idempotent_call(|| cx.call_unaudited(request.clone())).await?;
         let Preview { topics, earliest_samples: earliest, unchanged, .. } = &mut preview;
         page.topics.into_iter().for_each(|(topic, count)| *topics.entry(topic).or_default() += count);
         // The API's `kept` counts unchanged triggers, including those of debounced calls and series.
         unchanged.other += page.kept.saturating_sub(page.kept_debounced + page.kept_series);
         unchanged.debounced += page.kept_debounced;
         unchanged.series += page.kept_series;
-        unchanged.pending += page.left_pending;
+        unchanged.will_still_run += page.left_pending;
         earliest.extend(page.first);
         earliest.sort_by_key(|sample| from_proto_time(sample.due));
         earliest.truncate(SAMPLES_SHOWN);
         request.page_token = page.next_page_token;
         if request.page_token.is_empty() {
-            return Ok(Preview { token: page.token, earlier_shifts: page.earlier_shifts, ..preview });
+            return Ok(Preview { apply_token: page.token, past_shifts: page.earlier_shifts, ..preview });
         }
     }
 }
 
 async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
-    let Preview { topics, earliest_samples: earliest, token, earlier_shifts: shifts, unchanged } =
+    let Preview { topics, earliest_samples: earliest, apply_token: token, past_shifts: shifts, unchanged } =
         read_preview(cx, &change).await?;
     let mut blocks = earlier_shifts::warning_blocks(cx, &shifts, &change_params(cx));
     let identical_shifts: Vec<_> = shifts.iter().filter(|shift| shift.change.as_ref() == Some(&change)).collect();
@@ -246,13 +247,18 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
     blocks.extend([
         Notice::new(Tone::Info, tr!(cx, "{count}를 변경합니다", "This changes {count}"), lines).into(),
         Block::table(headers[0], headers, earliest.iter().map(row), ""),
-        if matches!(change.action(), BulkAction::Shift | BulkAction::Requeue) { form } else { form.dangerous() }.into(),
+        if matches!(change.action(), BulkAction::Shift | BulkAction::Requeue) {
+            form
+        } else {
+            form.with_destructive_button()
+        }
+        .into(),
     ]);
     Ok(blocks)
 }
 
 fn unchanged_lines(cx: &Cx, change: &BulkChange, unchanged: UnchangedCounts) -> Vec<NoticeLine> {
-    let UnchangedCounts { mut pending, debounced, series, other: mut kept } = unchanged;
+    let UnchangedCounts { will_still_run: mut pending, debounced, series, other: mut kept } = unchanged;
     let mut lines = Vec::new();
     if change.action() == BulkAction::Skip {
         pending += std::mem::take(&mut kept);
@@ -290,14 +296,16 @@ fn unchanged_lines(cx: &Cx, change: &BulkChange, unchanged: UnchangedCounts) -> 
 }
 
 pub async fn apply(cx: &Cx) -> ScreenResult {
-    let change = earlier_shifts::shift_to_finish(cx).unwrap_or_else(|| requested_change(cx))?;
+    let change = earlier_shifts::interrupted_shift_from_form(cx).unwrap_or_else(|| requested_change(cx))?;
     let action = change.action();
-    let token = cx.required_text("token")?;
-    let reason = cx.required_reason()?;
+    let token = cx.read_required_text("token")?;
+    let reason = cx.read_required_reason()?;
     let mut request = ApplyBulkRequest { change: Some(change), token, reason, ..Default::default() };
     // The API applies the change page by page. Only the call for the first page is audited.
     let mut page = match cx.call(request.clone()).await {
-        Err(error) if error.may_retry(RetryHorizon::ForSeconds) => retry(|| cx.call_unaudited(request.clone())).await?,
+        Err(error) if error.may_retry(RetryHorizon::ForSeconds) => {
+            retry_idempotent_call(|| cx.call_unaudited(request.clone())).await?
+        }
         page => page?,
     };
     let mut changed = 0;
@@ -313,7 +321,7 @@ pub async fn apply(cx: &Cx) -> ScreenResult {
         // Earlier pages are applied already, and a new preview would shift their triggers again. So report an unknown
         // outcome, for which the console offers to send this same request again.
         let unfinished = |error: Error| Error::OutcomeUnknown { reason: format!("the change is unfinished: {error}") };
-        page = retry(|| cx.call_unaudited(request.clone())).await.map_err(unfinished)?;
+        page = retry_idempotent_call(|| cx.call_unaudited(request.clone())).await.map_err(unfinished)?;
     }
     // Unlike the sum of the pages, `changed_total` includes the calls whose response was lost.
     let count = cx.format_trigger_count(page.changed_total.unwrap_or(changed));
@@ -330,10 +338,12 @@ pub async fn apply(cx: &Cx) -> ScreenResult {
         notice += &tr!(cx, " {missed}는 이미 발동되어 변경하지 못했습니다.", " It was too late for {missed}.");
     }
     Ok(match action {
-        _ if !cx.may_open("triggers") => cx.redirect_with_notice(notice, "campaigns", &cx.params_named(&["topic"])),
-        BulkAction::Requeue | BulkAction::Drop => {
-            cx.redirect_with_notice(notice, "dead-letters", &cx.params_named(&["topic"]))
+        _ if !cx.may_open_screen("triggers") => {
+            cx.redirect_with_notice(notice, "campaigns", &cx.current_params_named(&["topic"]))
         }
-        _ => cx.redirect_with_notice(notice, "triggers", &cx.params_named(&["topic", "label", "blocked"])),
+        BulkAction::Requeue | BulkAction::Drop => {
+            cx.redirect_with_notice(notice, "dead-letters", &cx.current_params_named(&["topic"]))
+        }
+        _ => cx.redirect_with_notice(notice, "triggers", &cx.current_params_named(&["topic", "label", "blocked"])),
     })
 }

@@ -23,9 +23,9 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let fields = [topic].into_iter().chain(filter::dead_letter_fields(cx));
     // The form keeps the selected error group in a hidden field. Its section has no title.
     let form = cx
-        .new_filter_form("dead-letters", &cx.params_named(&["group"]), cx.t("조회", "Filter"))
+        .new_filter_form("dead-letters", &cx.current_params_named(&["group"]), cx.t("조회", "Filter"))
         .fields(fields)
-        .side_by_side();
+        .with_fields_in_row();
     let sections = [Section::new("", vec![form.into()])].into_iter().chain(results?).collect();
     Ok(cx.auto_refreshing_page(Page::new(cx.t("데드 레터", "Dead letters"), sections)))
 }
@@ -42,7 +42,7 @@ async fn results(cx: &Cx) -> Result<Vec<Section>, Error> {
 async fn error_groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section {
     let title = cx.t("오류별", "By error");
     if cx.has_non_empty_param("group") {
-        let params_without_group = cx.params_named(&["topic", "error", "died-from", "died-to"]);
+        let params_without_group = cx.current_params_named(&["topic", "error", "died-from", "died-to"]);
         let section = Section::new(cx.t("선택한 오류", "Chosen error"), vec![Block::Code(cx.param("group").into())]);
         return section.actions([cx.link_if_permitted(
             cx.t("모든 오류 보기", "Show all errors"),
@@ -94,7 +94,7 @@ async fn error_groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section
 /// Returns the row's key, which is the URL of the group's list, and its cells.
 fn group_row(cx: &Cx, group: &ErrorGroup) -> (String, [Cell; 6]) {
     let group_params = vec![("topic", group.topic.as_str()), ("group", &group.error)];
-    let params = [group_params, cx.params_named(&["error", "died-from", "died-to"])].concat();
+    let params = [group_params, cx.current_params_named(&["error", "died-from", "died-to"])].concat();
     let list_url = cx.url("dead-letters", &params);
     let [requeue, drop] = filter::requeue_and_drop_links(cx, &params);
     let cells = [
@@ -104,7 +104,7 @@ fn group_row(cx: &Cx, group: &ErrorGroup) -> (String, [Cell; 6]) {
         cx.time_cell(group.first),
         cx.time_cell(group.last),
         // The text names the row for screen readers.
-        Cell::actions(&format!("{}: {}", group.topic, group.error), [requeue, drop]),
+        Cell::row_action_buttons(&format!("{}: {}", group.topic, group.error), [requeue, drop]),
     ];
     (list_url, cells)
 }
@@ -126,7 +126,7 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
     let split_response = |page: ListDeadLettersResponse| (page.triggers, page.next_page_token, page.total);
     let trigger_page = TriggerPage::read(cx, request, split_response).await?;
     let row = |trigger: &Trigger| {
-        let error = input::text::truncate(&trigger.last_error, ERROR_CHARS_SHOWN).to_owned();
+        let error = input::text::truncate_to_code_points(&trigger.last_error, ERROR_CHARS_SHOWN).to_owned();
         let cells = [
             trigger_links::linked_id_cell(cx, &trigger.id),
             cx.topic_cell(&trigger.topic),
@@ -158,7 +158,7 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
         );
         blocks.push(Notice::new(Tone::Info, title, [line]).into());
     }
-    let bulk_links = filter::requeue_and_drop_links(cx, &cx.params_named(&FILTER_PARAMS))
+    let bulk_links = filter::requeue_and_drop_links(cx, &cx.current_params_named(&FILTER_PARAMS))
         .map(|link| link.filter(|_| !trigger_page.is_whole_list_empty(cx)));
     Ok(Section::new(title, blocks).note(trigger_page.total_count_text(cx)).actions(bulk_links))
 }

@@ -12,7 +12,7 @@ use crate::view::{Block, Notice, Tone};
 const FINISHED_SHIFTS_SHOWN_MAX: usize = 3;
 
 /// Returns the change of the interrupted shift that the submitted form finishes, or `None` for any other form.
-pub fn shift_to_finish(cx: &Cx) -> Option<Result<BulkChange, Error>> {
+pub fn interrupted_shift_from_form(cx: &Cx) -> Option<Result<BulkChange, Error>> {
     let change = hex::decode(cx.param("change")).ok().and_then(|bytes| BulkChange::decode(&bytes[..]).ok());
     let invalid = || cx.invalid_field("action", "미리 보기를 다시 여세요.", "Open the preview again.");
     cx.has_non_empty_param("change").then(|| change.ok_or_else(invalid))

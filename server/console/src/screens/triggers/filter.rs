@@ -89,8 +89,8 @@ pub fn dead_letter_filter(cx: &Cx) -> Result<DeadLetterFilter, Error> {
 }
 
 fn read_time_range(cx: &Cx, from: &str, to: &str) -> Result<(OptionalTime, OptionalTime), Error> {
-    let start = cx.optional_time(from)?;
-    let end = cx.optional_time(to)?;
+    let start = cx.read_optional_time(from)?;
+    let end = cx.read_optional_time(to)?;
     if from_proto_time(start).zip(from_proto_time(end)).is_some_and(|(start, end)| start >= end) {
         return Err(cx.invalid_field(to, "시작 시각보다 늦어야 합니다.", "Enter a time after the start."));
     }
@@ -100,7 +100,7 @@ fn read_time_range(cx: &Cx, from: &str, to: &str) -> Result<(OptionalTime, Optio
 /// Returns the bulk actions that would change only triggers which the request's filter lists. `later` and `earlier`
 /// shift the due times, `abort` also cancels fired triggers, and `skip` moves due triggers to the dead letters.
 pub fn applicable_bulk_actions(cx: &Cx) -> &'static [&'static str] {
-    bulk_actions_for(&cx.params_named(&PARAMS))
+    bulk_actions_for(&cx.current_params_named(&PARAMS))
 }
 
 fn bulk_actions_for(params: &[(&str, &str)]) -> &'static [&'static str] {

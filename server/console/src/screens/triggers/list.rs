@@ -32,7 +32,7 @@ async fn form(cx: &Cx) -> Section {
         .fields([cx.field("id", cx.t("트리거 ID", "Trigger id")).required()]);
     // `Details` is collapsed until it is clicked. The section has no title.
     let by_id = Block::Details(cx.t("ID로 열기", "Open by id"), vec![by_id.into()]);
-    Section::new("", vec![form.side_by_side().into(), by_id])
+    Section::new("", vec![form.with_fields_in_row().into(), by_id])
 }
 
 async fn results(cx: &Cx) -> Result<Option<Section>, Error> {
@@ -41,7 +41,7 @@ async fn results(cx: &Cx) -> Result<Option<Section>, Error> {
     }
     let title = cx.t("결과", "Results");
     let mut conditions = filter::from_request(cx)?;
-    let mut params = cx.params_named(&filter::PARAMS);
+    let mut params = cx.current_params_named(&filter::PARAMS);
     // By default, list the triggers that have not ended. `UNSPECIFIED` is the choice "Any".
     if conditions.states.is_empty() && cx.param("state") != "UNSPECIFIED" {
         conditions.states = vec![TriggerState::Scheduled.into(), TriggerState::Fired.into()];

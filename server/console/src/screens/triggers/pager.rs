@@ -10,7 +10,7 @@ use crate::context::Cx;
 use crate::view::{Block, PAGE_SIZE};
 
 /// The parameters that select a page.
-pub const PARAMS: [&str; 2] = ["page", "before"];
+pub const PAGING_PARAMS: [&str; 2] = ["page", "before"];
 /// The number of pages by which a person can go back.
 const EARLIER_PAGES_MAX: usize = 20;
 /// The value of `before` for the first page, which has no token.
@@ -21,7 +21,7 @@ const TIME_ORDER_PREFIX: &str = "time-";
 /// Returns the links to the first, the previous and the next page of the list with the parameters `filters`.
 pub fn navigation_links(cx: &Cx, next_token: &str, filters: &[&str]) -> Block {
     let link = |text: &str, page: &str, earlier_pages: &[&str]| {
-        let mut params = cx.params_named(filters);
+        let mut params = cx.current_params_named(filters);
         params.push(("page", if page == FIRST_PAGE { "" } else { page }));
         params.extend(
             earlier_pages[earlier_pages.len().saturating_sub(EARLIER_PAGES_MAX)..]
@@ -77,7 +77,7 @@ impl TriggerPage {
             total.get_or_init(|| counted.unwrap_or_default());
             (triggers, next_token)
         };
-        let (triggers, next_token) = cx.read_list((token, PAGE_SIZE), request, split_response).await?;
+        let (triggers, next_token) = cx.read_items_across_pages((token, PAGE_SIZE), request, split_response).await?;
         let next_token = if next_token.is_empty() { next_token } else { format!("{TIME_ORDER_PREFIX}{next_token}") };
         Ok(TriggerPage { triggers, next_page_token: next_token, total: total.into_inner().unwrap_or_default() })
     }

@@ -46,7 +46,7 @@ fn short_button_text(cx: &Cx, action: TriggerAction) -> &'static str {
 }
 
 fn list_params(cx: &Cx) -> Vec<(&str, &str)> {
-    [cx.params_named(&filter::PARAMS), cx.params_named(&pager::PARAMS)].concat()
+    [cx.current_params_named(&filter::PARAMS), cx.current_params_named(&pager::PAGING_PARAMS)].concat()
 }
 
 fn list_screen(cx: &Cx) -> &'static str {
@@ -131,7 +131,7 @@ fn confirmation(cx: &Cx, action: TriggerAction, chosen: &[Trigger]) -> Vec<Block
     let headers = ["ID", cx.t("상태", "State"), cx.t("토픽", "Topic"), cx.t("예정 시각", "Due")];
     let table = Block::table(cx.t("트리거", "Triggers"), headers, chosen.iter().map(row), "");
     let keys: Vec<String> = chosen.iter().map(row_key).collect();
-    let mut hidden = [list_params(cx), cx.params_named(&["list", "action"])].concat();
+    let mut hidden = [list_params(cx), cx.current_params_named(&["list", "action"])].concat();
     hidden.extend(keys.iter().map(|key| ("id", key.as_str())));
     let count = cx.format_trigger_count(chosen.len() as u64);
     let verb = short_button_text(cx, action);
@@ -144,7 +144,8 @@ fn confirmation(cx: &Cx, action: TriggerAction, chosen: &[Trigger]) -> Vec<Block
     let form = cx
         .new_post_form("selected", &hidden, button)
         .fields((action == TriggerAction::DropDeadLetter).then(|| cx.reason_field()));
-    let form = Form { back: Some(back_link(cx)), ..if action.is_dangerous() { form.dangerous() } else { form } };
+    let form =
+        Form { back: Some(back_link(cx)), ..if action.is_dangerous() { form.with_destructive_button() } else { form } };
     let caution = chosen.iter().find_map(|trigger| trigger_links::warning_before_action(cx, trigger, action));
     [table].into_iter().chain(caution).chain([form.into()]).collect()
 }
@@ -152,7 +153,7 @@ fn confirmation(cx: &Cx, action: TriggerAction, chosen: &[Trigger]) -> Vec<Block
 pub async fn submit(cx: &Cx) -> ScreenResult {
     let (action, rows) = read_selection(cx)?;
     if action == TriggerAction::DropDeadLetter {
-        cx.required_reason()?;
+        cx.read_required_reason()?;
     }
     // Request ids are deduplicated per trigger, so all calls can use the form's request id.
     let calls: Vec<_> = rows.iter().map(|(id, generation)| action.apply(cx, (*id).to_owned(), *generation)).collect();

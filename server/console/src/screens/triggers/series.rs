@@ -12,8 +12,11 @@ use crate::view::{Block, Cell, Notice, PAGE_SIZE, Page, ScreenResult, Section, T
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let request = |page_token, page_size| ListSeriesRequest { page_size, page_token, ..Default::default() };
-    let (series, next_page_token) =
-        cx.read_list((cx.param("page").into(), PAGE_SIZE), request, |page| (page.series, page.next_page_token)).await?;
+    let (series, next_page_token) = cx
+        .read_items_across_pages((cx.param("page").into(), PAGE_SIZE), request, |page| {
+            (page.series, page.next_page_token)
+        })
+        .await?;
     let headers = [
         "ID",
         cx.t("상태", "State"),
@@ -72,7 +75,7 @@ fn series_row(cx: &Cx, series: &Series) -> [Cell; 8] {
         cx.time_cell(status.next.and_then(|next| next.due)),
         Cell::number(counts.ran),
         Cell::Text(skipped.join(", ")),
-        Cell::actions(id, [action]),
+        Cell::row_action_buttons(id, [action]),
     ]
 }
 
@@ -115,14 +118,14 @@ pub async fn pause_or_resume_form(cx: &Cx) -> ScreenResult {
     let shown_revision = current_revision(cx).await?.map(|revision| revision.number.to_string()).unwrap_or_default();
     let form = cx.new_post_form(
         "series-change",
-        &[cx.params_named(&["id", "action"]), vec![("seen", &*shown_revision)]].concat(),
+        &[cx.current_params_named(&["id", "action"]), vec![("seen", &*shown_revision)]].concat(),
         &title,
     );
     Ok(cx.form_page(title, vec![Block::Text(text.into())], form, cx.url("series", &[])))
 }
 
 pub async fn pause_or_resume(cx: &Cx) -> ScreenResult {
-    let id = cx.required_text("id")?;
+    let id = cx.read_required_text("id")?;
     let wants_pause = cx.param("action") == "pause";
     let undoes_later_change =
         |current: SeriesRevision| current.is_paused != wants_pause && current.number.to_string() != cx.param("seen");

@@ -111,7 +111,7 @@ fn payload_or_output_block(cx: &Cx, trigger: &Trigger, bytes: &[u8]) -> Block {
             "It is empty. A trigger that has ended keeps no payload.",
         ),
         Ok(text) if !text.contains(|c: char| c.is_control() && !c.is_whitespace()) => {
-            return Block::json(text);
+            return Block::json_tree_or_text(text);
         }
         _ => return Block::Code(format!("hex: {}", hex::encode(bytes))),
     };
@@ -213,16 +213,16 @@ pub async fn change_form(cx: &Cx) -> ScreenResult {
             .fields((action == TriggerAction::DropDeadLetter).then(|| cx.reason_field())),
     };
     let blocks = [facts].into_iter().chain(trigger_links::warning_before_action(cx, &trigger, action)).collect();
-    Ok(cx.form_page(title, blocks, if action.is_dangerous() { form.dangerous() } else { form }, back))
+    Ok(cx.form_page(title, blocks, if action.is_dangerous() { form.with_destructive_button() } else { form }, back))
 }
 
-pub async fn change(cx: &Cx) -> ScreenResult {
+pub async fn submit_change(cx: &Cx) -> ScreenResult {
     let action = TriggerAction::from_request(cx)?;
-    let id = cx.required_text("id")?;
-    let generation = cx.required_number("generation")?;
+    let id = cx.read_required_text("id")?;
+    let generation = cx.read_required_number("generation")?;
     // The confirmation page sends the same form again, with the parameter `confirmed`.
     if action == TriggerAction::Reschedule && !cx.has_non_empty_param("confirmed") {
-        let due = cx.required_time("due")?;
+        let due = cx.read_required_time("due")?;
         let mut time = cx.format_long_time(due);
         if from_proto_time(due).is_some_and(|due| due <= cx.now()) && !cx.has_non_empty_param("blocked") {
             time += cx.t(". 지난 시각이므로 바로 발동됩니다.", ". This time has passed, so it fires at once.");
@@ -247,5 +247,5 @@ pub async fn change(cx: &Cx) -> ScreenResult {
             ));
         }
     };
-    Ok(cx.redirect_with_notice(notice, "trigger", &cx.params_named(&["id"])))
+    Ok(cx.redirect_with_notice(notice, "trigger", &cx.current_params_named(&["id"])))
 }

@@ -140,7 +140,7 @@ async fn follow_obstacles(cx: &Cx, trigger: &Trigger) -> Result<(Vec<Trigger>, b
 /// Describes a trigger at the end of a chain of obstacles.
 fn root_cause_text(cx: &Cx, trigger: &Trigger) -> String {
     let id = &trigger.id;
-    let distance = cx.format_relative_time(trigger.retry_at.or(trigger.due));
+    let relative_due_time = cx.format_relative_time(trigger.retry_at.or(trigger.due));
     match (trigger.state(), trigger.child_counts.filter(|_| trigger.blocked.is_some())) {
         (TriggerState::DeadLettered, _) => tr!(
             cx,
@@ -161,7 +161,11 @@ fn root_cause_text(cx: &Cx, trigger: &Trigger) -> String {
         }
         _ if trigger.delivered => tr!(cx, "{id}: 실행 중입니다.", "{id} is running."),
         (TriggerState::Scheduled | TriggerState::Fired, _) => {
-            tr!(cx, "{id}: 실행을 기다립니다 (예정 시각 {distance}).", "{id} is waiting to run (due {distance}).")
+            tr!(
+                cx,
+                "{id}: 실행을 기다립니다 (예정 시각 {relative_due_time}).",
+                "{id} is waiting to run (due {relative_due_time})."
+            )
         }
         _ => tr!(cx, "{id}: 방금 종료되었습니다.", "{id} has just ended."),
     }

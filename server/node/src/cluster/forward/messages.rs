@@ -34,7 +34,7 @@ pub struct ForwardedCall {
     pub traceparent: String,
     /// The sender has stopped waiting for the call `id`. No other field is set.
     #[prost(bool, tag = "7")]
-    pub is_cancelled: bool,
+    pub is_cancellation: bool,
 }
 
 /// The result of a forwarded call, a part of it, or the notice that the stream is closing.
@@ -63,7 +63,7 @@ impl ForwardedReply {
             Err(error) => ForwardedReply {
                 id,
                 // `Remote` wraps an existing gRPC status.
-                error: Some(status::to_status_message(Error::Remote(Box::new(error)))),
+                error: Some(status::to_status_proto(Error::Remote(Box::new(error)))),
                 ..ForwardedReply::default()
             },
         }

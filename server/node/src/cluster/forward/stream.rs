@@ -152,7 +152,7 @@ impl CallStream {
                     return None;
                 }
                 if let Some(id) = state.unsent_cancellations.pop() {
-                    return Some(ForwardedCall { id, is_cancelled: true, ..ForwardedCall::default() });
+                    return Some(ForwardedCall { id, is_cancellation: true, ..ForwardedCall::default() });
                 }
                 if let Some((_, item)) = state.unsent_calls.pop_first() {
                     return Some(item);
@@ -195,7 +195,7 @@ impl CallStream {
         {
             drop(state);
             let _ = caller.send(Some(match reply.error {
-                Some(error) => Err(error_from_status(status::from_status_message(error))),
+                Some(error) => Err(error_from_status(status::from_status_proto(error))),
                 None if parts.is_empty() => Ok(reply.response),
                 None => {
                     parts.extend_from_slice(&reply.response);
@@ -243,7 +243,7 @@ mod tests {
 
     /// Takes what the connection would send: each id, and whether it is a cancellation.
     fn send(stream: &CallStream) -> Vec<(u64, bool)> {
-        std::iter::from_fn(|| stream.next_item().now_or_never()?).map(|item| (item.id, item.is_cancelled)).collect()
+        std::iter::from_fn(|| stream.next_item().now_or_never()?).map(|item| (item.id, item.is_cancellation)).collect()
     }
 
     fn is_unknown(outcome: CallOutcome) -> bool {

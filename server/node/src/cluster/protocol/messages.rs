@@ -33,7 +33,7 @@ pub struct HealthReport {
     pub alarms: Vec<String>,
     /// One for each partition, in order.
     #[prost(message, repeated, tag = "2")]
-    pub replicas: Vec<ReplicaReport>,
+    pub replicas_by_partition: Vec<ReplicaReport>,
     /// The members that it cannot reach.
     #[prost(uint64, repeated, tag = "3")]
     pub unreachable_nodes: Vec<u64>,
@@ -62,7 +62,7 @@ pub struct HealthReport {
     pub spare_disk_bytes: Option<u64>,
     /// The size on disk of its replica of each partition.
     #[prost(uint64, repeated, tag = "77")]
-    pub replica_bytes: Vec<u64>,
+    pub replica_bytes_by_partition: Vec<u64>,
     /// The partitions whose replica has halted.
     #[prost(uint32, repeated, tag = "78")]
     pub halted_partitions: Vec<u32>,
@@ -102,12 +102,12 @@ pub struct ReplicaReport {
     /// The entries that this replica has yet to apply, while it is catching up. See
     /// [`raft::Group::entries_behind_if_catching_up`].
     #[prost(uint64, optional, tag = "65")]
-    pub entries_behind: Option<u64>,
+    pub entries_behind_if_catching_up: Option<u64>,
 }
 
 /// The warnings of a node, and the data that must be the same on all nodes.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct WarningReport {
+pub struct WarningAndConfigReport {
     /// A hash of the API keys file. Empty if the node has no readable one.
     #[prost(bytes = "bytes", tag = "1")]
     pub api_keys_hash: Bytes,
@@ -159,13 +159,13 @@ pub struct QuotaReport {
     pub namespaces: Vec<NamespaceQuotaUse>,
 }
 
-/// The schedules that a node has admitted under a namespace's quota of `schedules_per_second`.
+/// The schedules that a node has admitted under a namespace's quota of `rate_limit_per_second`.
 #[derive(Clone, PartialEq, Message)]
 pub struct NamespaceQuotaUse {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(uint32, tag = "2")]
-    pub schedules_per_second: u32,
+    pub rate_limit_per_second: u32,
     #[prost(uint64, tag = "3")]
     pub admitted_count: u64,
 }
@@ -310,11 +310,11 @@ mod tests {
             term: 5,
             voters: vec![1],
             learners: vec![2],
-            entries_behind: None,
+            entries_behind_if_catching_up: None,
         };
         let report = HealthReport {
             alarms: vec!["a".into()],
-            replicas: vec![replica],
+            replicas_by_partition: vec![replica],
             unreachable_nodes: vec![3],
             drained: true,
             reason_not_to_lead: "u".into(),

@@ -9,39 +9,39 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft::{CallError, Member, fitness};
+use raft::{Member, PeerCallError, fitness};
 use scheduler::command::{SetNamespace, SetTopic};
 
 use crate::replica::machine::PartitionMachine;
 pub use messages::*;
 
 pub(crate) const GET_CLOCK: Opcode<(), ClockReport> = opcode(b'c');
-pub(crate) const GET_WARNINGS: Opcode<(), WarningReport> = opcode(b'h');
+pub(crate) const GET_WARNINGS: Opcode<(), WarningAndConfigReport> = opcode(b'h');
 /// Requests the feature level of the node's build. Every release answers it, and every connection begins with it.
 pub(crate) const GET_FEATURE_LEVEL: Opcode<(), MaxSupportedLevel> = opcode(b'l');
 /// Requests the node's last applied index of each partition.
 pub(crate) const GET_APPLIED_INDEXES: Opcode<(), AppliedIndexes> = opcode(b'a');
 /// The one exception to the closed list: this probe must measure the connection of the heartbeats.
-pub(crate) const FITNESS_PROBE: Opcode<fitness::Report, fitness::Report> = opcode(b'f');
+pub(crate) const FITNESS_PROBE: Opcode<fitness::FitnessReport, fitness::FitnessReport> = opcode(b'f');
 pub const GET_HEALTH: Opcode<(), HealthReport> = opcode(b's');
 /// Requests the options from which the initial members calculate the first placement of replicas.
 pub const GET_BOOTSTRAP_OPTIONS: Opcode<(), BootstrapOptions> = opcode(b'F');
 /// Asks a leader to propose the settings of a topic.
 pub(crate) const SET_TOPIC: Opcode<PartitionCommand<SetTopic>, ()> = opcode(b't');
 pub(crate) const SET_NAMESPACE: Opcode<PartitionCommand<SetNamespace>, ()> = opcode(b'n');
-pub(crate) const QUOTA_USE: Opcode<QuotaReport, ()> = opcode(b'q');
+pub(crate) const REPORT_QUOTA_USE: Opcode<QuotaReport, ()> = opcode(b'q');
 /// Sends the pins: the leaders that operators have chosen for partitions.
-pub(crate) const LEADER_PINS: Opcode<PinTable, ()> = opcode(b'p');
+pub(crate) const ANNOUNCE_LEADER_PINS: Opcode<PinTable, ()> = opcode(b'p');
 /// Sends the number of replicas that each partition should have.
-pub(crate) const REPLICA_COUNT: Opcode<ReplicationFactor, ()> = opcode(b'R');
+pub(crate) const ANNOUNCE_REPLICA_COUNT: Opcode<ReplicationFactor, ()> = opcode(b'R');
 /// Reports on shares of limits, for the leader of partition 0.
-pub(crate) const SHARE_REPORTS: Opcode<ShareReportBatch, ()> = opcode(b'w');
+pub(crate) const SEND_SHARE_REPORTS: Opcode<ShareReportBatch, ()> = opcode(b'w');
 /// Changes to shares of limits, for the leaders of their partitions.
-pub(crate) const SHARE_ASSIGNMENTS: Opcode<ShareAssignmentBatch, ()> = opcode(b'o');
+pub(crate) const SEND_SHARE_ASSIGNMENTS: Opcode<ShareAssignmentBatch, ()> = opcode(b'o');
 
 type Raft = raft::Node<PartitionMachine>;
 
-/// A query with the body `Q` and the response `R`. A response that cannot be decoded is [`CallError::Refused`].
+/// A query with the body `Q` and the response `R`. A response that cannot be decoded is [`PeerCallError::Refused`].
 pub struct Opcode<Q, R>(u8, PhantomData<fn(Q) -> R>);
 
 const fn opcode<Q, R>(byte: u8) -> Opcode<Q, R> {
@@ -50,8 +50,8 @@ const fn opcode<Q, R>(byte: u8) -> Opcode<Q, R> {
 
 impl<Q: WireFormat, R: WireFormat> Opcode<Q, R> {
     /// Sends the query to another member.
-    pub(crate) async fn ask(&self, raft: &Raft, node: u64, body: &Q, timeout: Duration) -> Result<R, CallError> {
-        R::from_bytes(&raft.call(node, self.encode(body), timeout).await?).map_err(CallError::Refused)
+    pub(crate) async fn ask(&self, raft: &Raft, node: u64, body: &Q, timeout: Duration) -> Result<R, PeerCallError> {
+        R::from_bytes(&raft.call(node, self.encode(body), timeout).await?).map_err(PeerCallError::Refused)
     }
 
     /// Sends the query to a node that need not be a member yet.
@@ -61,12 +61,12 @@ impl<Q: WireFormat, R: WireFormat> Opcode<Q, R> {
         member: &Member,
         body: &Q,
         timeout: Duration,
-    ) -> Result<R, CallError> {
-        R::from_bytes(&raft.call_at_address(member, self.encode(body), timeout).await?).map_err(CallError::Refused)
+    ) -> Result<R, PeerCallError> {
+        R::from_bytes(&raft.call_at_address(member, self.encode(body), timeout).await?).map_err(PeerCallError::Refused)
     }
 
     /// Sends the query to all other members at once, and returns the responses that arrive in time.
-    pub(crate) async fn ask_others(&self, raft: &Raft, body: &Q, timeout: Duration) -> Vec<(u64, R)> {
+    pub(crate) async fn query_all_other_nodes(&self, raft: &Raft, body: &Q, timeout: Duration) -> Vec<(u64, R)> {
         let others = raft.members().into_iter().map(|member| member.node).filter(|id| *id != raft.id());
         let requests: Vec<_> =
             others.map(|id| async move { Some((id, self.ask(raft, id, body, timeout).await.ok()?)) }).collect();

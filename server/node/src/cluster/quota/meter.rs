@@ -55,7 +55,7 @@ impl QuotaMeter {
     }
 
     /// Releases the reservation of a finished call.
-    pub fn release(&mut self, count: u64) {
+    pub fn release_reservation(&mut self, count: u64) {
         self.reserved_triggers -= count;
     }
 
@@ -66,7 +66,7 @@ impl QuotaMeter {
     }
 
     /// Ends a report period. Returns the rate limit, and the tokens that this node took in the period.
-    pub fn end_period(&mut self) -> (u32, u64) {
+    pub fn end_report_period(&mut self) -> (u32, u64) {
         self.earlier_period_tokens.rotate_right(1);
         self.earlier_period_tokens[0] = std::mem::take(&mut self.current_period_tokens);
         (self.rate, std::mem::take(&mut self.unreported_tokens))
@@ -106,7 +106,7 @@ mod tests {
             for node in 0..3 {
                 admitted += u32::from(nodes[node].take_tokens(100, 1, now).is_ok());
                 if (ms + 250 * node as u64).is_multiple_of(800) {
-                    let (rate, count) = nodes[node].end_period();
+                    let (rate, count) = nodes[node].end_report_period();
                     [1, 2].into_iter().for_each(|other| nodes[(node + other) % 3].record_remote_use(rate, count, now));
                 }
             }

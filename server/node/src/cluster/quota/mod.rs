@@ -74,7 +74,7 @@ pub(crate) struct QuotaCheck<'a> {
     pub clock: &'a Clock,
     pub partitions: &'a [Partition],
     /// This node's replica of the partition that would get the new triggers.
-    pub partition: &'a Replica,
+    pub replica: &'a Replica,
     pub namespace: &'a str,
     pub settings: &'a NamespaceSettings,
 }
@@ -91,7 +91,7 @@ impl Quotas {
     pub(crate) fn apply_peer_report(&self, report: QuotaReport, now: Duration) {
         for remote_use in report.namespaces {
             self.usage(&remote_use.namespace).meter.lock().record_remote_use(
-                remote_use.schedules_per_second,
+                remote_use.rate_limit_per_second,
                 remote_use.admitted_count,
                 now,
             );
@@ -101,11 +101,11 @@ impl Quotas {
     fn take_report(&self) -> QuotaReport {
         let mut report = QuotaReport::default();
         for (namespace, usage) in self.0.lock().iter() {
-            let (schedules_per_second, count) = usage.meter.lock().end_period();
+            let (schedules_per_second, count) = usage.meter.lock().end_report_period();
             if count > 0 {
                 report.namespaces.push(NamespaceQuotaUse {
                     namespace: namespace.clone(),
-                    schedules_per_second,
+                    rate_limit_per_second: schedules_per_second,
                     admitted_count: count,
                 });
             }
@@ -133,7 +133,7 @@ impl QuotaCheck<'_> {
             return Ok(QuotaReservation::default());
         }
         let usage = self.quotas.usage(self.namespace);
-        let mut count = self.partition.small_read_local(count_new)?;
+        let mut count = self.replica.read_few_rows_local(count_new)?;
         let mut wait_queue_guard = None;
         let arrived_at = Instant::now();
         let deadline = arrived_at + UNDECIDED_WAIT_MAX;
@@ -166,10 +166,10 @@ impl QuotaCheck<'_> {
             let may_wait = matches!(exceeded, ExceededQuota::PendingOrInFlight { .. }) && Instant::now() < deadline;
             // Count again after a rejection: this may be a retry, and its first attempt may have filled the quota.
             let recounted = if may_wait {
-                self.partition.small_read_local(count_new)?
+                self.replica.read_few_rows_local(count_new)?
             } else {
                 wait_queue_guard = None;
-                self.partition.small_read_linearizable(count_new).await?
+                self.replica.read_few_rows_linearizable(count_new).await?
             };
             if recounted < count {
                 count = recounted;
@@ -285,7 +285,7 @@ impl QuotaCheck<'_> {
 impl Drop for QuotaReservation {
     fn drop(&mut self) {
         if let Some((usage, count)) = &self.0 {
-            usage.meter.lock().release(*count);
+            usage.meter.lock().release_reservation(*count);
             usage.call_finished.notify_waiters();
         }
     }
@@ -302,6 +302,8 @@ pub async fn send_reports(quotas: Quotas, raft: raft::Node<PartitionMachine>) {
         }
         let raft = raft.clone();
         // A node that misses a report exceeds the quota once, by the amount in that report.
-        tokio::spawn(async move { protocol::QUOTA_USE.ask_others(&raft, &report, USAGE_REPORT_INTERVAL * 2).await });
+        tokio::spawn(async move {
+            protocol::REPORT_QUOTA_USE.query_all_other_nodes(&raft, &report, USAGE_REPORT_INTERVAL * 2).await
+        });
     }
 }

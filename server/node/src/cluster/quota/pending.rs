@@ -93,7 +93,7 @@ pub(super) struct PendingCounts {
     started_at: Instant,
     by_partition: Vec<PartitionCount>,
     /// Whether the other leaders were asked.
-    is_exact: bool,
+    were_leaders_asked: bool,
     /// The reservations of the nodes with lower ids than this one. They have priority over this node's.
     pub reserved_by_lower_node_ids: u64,
     /// The reservations of the nodes with higher ids.
@@ -115,7 +115,7 @@ impl PendingCounts {
         headroom: u64,
         previous: Option<&PendingCounts>,
     ) -> Result<PendingCounts, Error> {
-        let QuotaCheck { own_node_id: node, queries, partitions, namespace, .. } = *check;
+        let QuotaCheck { own_node_id, queries, partitions, namespace, .. } = *check;
         if let Some(next) = previous
             .filter(|previous| !previous.are_all_local())
             .map(|previous| previous.started_at + RECOUNT_INTERVAL_MIN)
@@ -124,13 +124,13 @@ impl PendingCounts {
             tokio::time::sleep_until(next).await;
         }
         let started_at = Instant::now();
-        let is_exact = headroom < NEAR_LIMIT_HEADROOM;
+        let is_near_limit = headroom < NEAR_LIMIT_HEADROOM;
         let mut reported = BTreeMap::new();
         let mut reserved_by_lower_nodes = 0;
         let mut reserved_by_higher_nodes = 0;
-        if is_exact {
+        if is_near_limit {
             for (leader, usage) in ask_leaders(check).await {
-                *(if leader < node { &mut reserved_by_lower_nodes } else { &mut reserved_by_higher_nodes }) +=
+                *(if leader < own_node_id { &mut reserved_by_lower_nodes } else { &mut reserved_by_higher_nodes }) +=
                     usage.reserved_triggers;
                 reported.extend(usage.pending);
             }
@@ -139,7 +139,7 @@ impl PendingCounts {
         let mut by_partition = Vec::new();
         for partition in partitions {
             let reported = reported.get(&partition.number()).copied();
-            let is_from_local_replica = reported.is_none() && partition.usable_replica().is_some();
+            let is_from_local_replica = reported.is_none() && partition.member_replica_with_data().is_some();
             let previous_count = previous.map(|previous| previous.by_partition[partition.number() as usize].pending);
             // A replica that has halted here still has its last count.
             let last_known = previous_count.or_else(|| partition.pending_trigger_count(namespace));
@@ -162,7 +162,7 @@ impl PendingCounts {
         Ok(PendingCounts {
             started_at,
             by_partition,
-            is_exact,
+            were_leaders_asked: is_near_limit,
             reserved_by_lower_node_ids: reserved_by_lower_nodes,
             reserved_by_higher_node_ids: reserved_by_higher_nodes,
         })
@@ -170,7 +170,7 @@ impl PendingCounts {
 
     /// Returns whether the other leaders were asked after `since`.
     pub fn were_leaders_asked_since(&self, since: Instant) -> bool {
-        self.is_exact && self.started_at >= since
+        self.were_leaders_asked && self.started_at >= since
     }
 
     /// Returns whether the counts are recent enough to admit or reject the reservations that existed at `since`.
@@ -209,14 +209,14 @@ async fn ask_leaders(check: &QuotaCheck<'_>) -> Vec<(u64, LeaderUsage)> {
         .partitions
         .iter()
         .filter(|partition| partition.has_confirmed_leader())
-        .filter_map(Partition::leader)
+        .filter_map(Partition::leader_node_id)
         .collect();
     leaders.remove(&check.own_node_id);
     let mut answers = Vec::new();
     for leader in leaders {
         let query = PendingQuotaUsageQuery { namespace: check.namespace.to_owned() };
         // A node query always names a partition, which this one ignores.
-        let answer = timeout(QUERY_TIMEOUT, check.queries.query_node(leader, check.partition, query));
+        let answer = timeout(QUERY_TIMEOUT, check.queries.query_node(leader, check.replica, query));
         answers.push(async move { Some((leader, answer.await.ok()?.ok()?)) });
     }
     futures::future::join_all(answers).await.into_iter().flatten().collect()

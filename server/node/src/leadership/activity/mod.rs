@@ -85,7 +85,7 @@ impl ActivityHistory {
     }
 
     /// Returns the time from which a topic's minutes are complete, and those minutes.
-    pub fn minutes_without_gaps(
+    pub fn retention_start_and_minutes(
         &self,
         namespace: &str,
         topic: &str,

@@ -84,14 +84,17 @@ impl NodeActivitySummary {
             NodeActivitySummary { namespace: namespace.into(), topic: topic.into(), ..NodeActivitySummary::default() };
         for minute in minutes.iter().rev() {
             if summary.ended_attempts < RUN_TIME_ATTEMPTS {
-                summary.ended_attempts += minute.timed_attempts;
+                summary.ended_attempts += minute.attempts_with_run_time;
                 summary.total_run_ms += minute.total_run_ms;
             }
         }
-        for minute in latest_outcomes(minutes) {
+        for minute in latest_minutes_with_outcomes(minutes) {
             summary.completed += minute.completed;
             summary.failed += minute.failed;
-            minute.errors.iter().for_each(|error| error.clone().add_to(&mut summary.errors, ERRORS_MAX));
+            minute
+                .errors
+                .iter()
+                .for_each(|error| error.clone().merge_into_bounded_list(&mut summary.errors, ERRORS_MAX));
         }
         let reference_starts = reference_minute_starts(minutes);
         let without_details =
@@ -105,7 +108,7 @@ impl NodeActivitySummary {
     pub fn add(&mut self, other: NodeActivitySummary) {
         self.ended_attempts += other.ended_attempts;
         self.total_run_ms += other.total_run_ms;
-        other.errors.into_iter().for_each(|error| error.add_to(&mut self.errors, usize::MAX));
+        other.errors.into_iter().for_each(|error| error.merge_into_bounded_list(&mut self.errors, usize::MAX));
         other
             .reference_minutes
             .into_iter()
@@ -114,15 +117,15 @@ impl NodeActivitySummary {
 
     pub fn into_recent_activity(self) -> RecentActivity {
         let mut latest = MinuteActivity::default();
-        latest_outcomes(&self.reference_minutes).for_each(|minute| latest.add(minute.clone()));
-        let is_slower = latest.timed_attempts >= ATTEMPTS_TO_SUPERSEDE
-            && latest.total_run_ms / latest.timed_attempts > self.total_run_ms / self.ended_attempts.max(1);
+        latest_minutes_with_outcomes(&self.reference_minutes).for_each(|minute| latest.add(minute.clone()));
+        let is_slower = latest.attempts_with_run_time >= ATTEMPTS_TO_SUPERSEDE
+            && latest.total_run_ms / latest.attempts_with_run_time > self.total_run_ms / self.ended_attempts.max(1);
         let (ended_attempts, total_run_ms) = if is_slower {
-            (latest.timed_attempts, latest.total_run_ms)
+            (latest.attempts_with_run_time, latest.total_run_ms)
         } else {
             (self.ended_attempts, self.total_run_ms)
         };
-        let error = self.errors.into_iter().max_by_key(|error| (error.count, error.last_ms));
+        let error = self.errors.into_iter().max_by_key(|error| (error.count, error.last_seen_at_ms));
         RecentActivity {
             ended_attempts,
             total_run_ms,
@@ -139,13 +142,13 @@ impl NodeActivitySummary {
 
 /// Returns the minutes that start at most `length_ms` before the minute of the latest attempt.
 fn latest_period(minutes: &[MinuteActivity], length_ms: u64) -> &[MinuteActivity] {
-    let latest = minutes.iter().rfind(|minute| minute.timed_attempts + minute.completed + minute.failed > 0);
+    let latest = minutes.iter().rfind(|minute| minute.attempts_with_run_time + minute.completed + minute.failed > 0);
     super::minutes_since(minutes, latest.map_or(u64::MAX, |minute| minute.start_ms.saturating_sub(length_ms)))
 }
 
 /// Returns the latest minutes with outcomes, newest first. If the topic has recovered from failures, returns only the
 /// minutes after the last failure.
-fn latest_outcomes(minutes: &[MinuteActivity]) -> impl Iterator<Item = &MinuteActivity> {
+fn latest_minutes_with_outcomes(minutes: &[MinuteActivity]) -> impl Iterator<Item = &MinuteActivity> {
     let minutes =
         latest_period(minutes, OUTCOMES_PERIOD_MS).iter().rev().filter(|minute| minute.completed + minute.failed > 0);
     let faultless = minutes.clone().take_while(|minute| minute.failed == 0);
@@ -157,25 +160,30 @@ fn latest_outcomes(minutes: &[MinuteActivity]) -> impl Iterator<Item = &MinuteAc
 fn has_begun_to_fail(minutes: &[MinuteActivity]) -> bool {
     let has_no_success = |minute: &&MinuteActivity| minute.completed == 0;
     let failures_since_success: u64 =
-        latest_outcomes(minutes).take_while(has_no_success).map(|minute| minute.failed).sum();
-    let earlier_failures: u64 = latest_outcomes(minutes).skip_while(has_no_success).map(|minute| minute.failed).sum();
+        latest_minutes_with_outcomes(minutes).take_while(has_no_success).map(|minute| minute.failed).sum();
+    let earlier_failures: u64 =
+        latest_minutes_with_outcomes(minutes).skip_while(has_no_success).map(|minute| minute.failed).sum();
     failures_since_success >= (earlier_failures + ATTEMPTS_TO_SUPERSEDE) * FAILURES_PER_TRIGGER
 }
 
 /// Returns the start times of the reference minutes, which are kept even after [`super::RETENTION`]: the busiest ones,
 /// the latest saturated ones, and those of the latest outcomes.
 pub(super) fn reference_minute_starts(minutes: &[MinuteActivity]) -> BTreeSet<u64> {
-    let mut latest: Vec<&MinuteActivity> =
-        latest_period(minutes, SPEED_PERIOD_MS).iter().rev().filter(|minute| minute.timed_attempts > 0).collect();
+    let mut latest: Vec<&MinuteActivity> = latest_period(minutes, SPEED_PERIOD_MS)
+        .iter()
+        .rev()
+        .filter(|minute| minute.attempts_with_run_time > 0)
+        .collect();
     let saturated = latest.iter().copied().filter(|minute| is_saturated(minute)).take(SATURATED_MINUTES + 1);
-    let mut starts: BTreeSet<u64> = saturated.chain(latest_outcomes(minutes)).map(|minute| minute.start_ms).collect();
-    latest.sort_by_key(|minute| Reverse(minute.timed_attempts));
+    let mut starts: BTreeSet<u64> =
+        saturated.chain(latest_minutes_with_outcomes(minutes)).map(|minute| minute.start_ms).collect();
+    latest.sort_by_key(|minute| Reverse(minute.attempts_with_run_time));
     starts.extend(latest.iter().take(BUSIEST_MINUTES).map(|minute| minute.start_ms));
     starts
 }
 
 fn is_saturated(minute: &MinuteActivity) -> bool {
-    minute.saturated_attempts * 2 >= minute.timed_attempts.max(1)
+    minute.saturated_attempts * 2 >= minute.attempts_with_run_time.max(1)
 }
 
 /// Returns the speed of the latest saturated minutes, unless a later minute was faster. Without such minutes, it is
@@ -189,11 +197,13 @@ fn estimate_speed(minutes: &[MinuteActivity], run_ms: f64) -> Option<ExecutorSpe
         .unwrap_or_default();
     let (before, saturated) = saturated.split_at(saturated.len().saturating_sub(SATURATED_MINUTES));
     let top_speed = measure_speed(saturated, before.last().map_or(0, |minute| minute.last_outcome_ms), run_ms, true)
-        .filter(|_| saturated.iter().map(|minute| minute.timed_attempts).sum::<u64>() >= SATURATED_ATTEMPTS_MIN);
+        .filter(|_| {
+            saturated.iter().map(|minute| minute.attempts_with_run_time).sum::<u64>() >= SATURATED_ATTEMPTS_MIN
+        });
     // A few attempts are not enough to overrule a measured top speed.
     let may_overrule = |minute: &&MinuteActivity| {
         top_speed.and(saturated.last()).is_none_or(|last| {
-            minute.last_outcome_ms > last.last_outcome_ms && minute.timed_attempts >= SATURATED_ATTEMPTS_MIN
+            minute.last_outcome_ms > last.last_outcome_ms && minute.attempts_with_run_time >= SATURATED_ATTEMPTS_MIN
         })
     };
     let others = minutes.iter().filter(may_overrule).filter_map(|minute| measure_speed(&[minute], 0, run_ms, false));
@@ -207,7 +217,7 @@ fn measure_speed(
     recent_run_ms: f64,
     is_top_speed: bool,
 ) -> Option<ExecutorSpeed> {
-    let attempts: u64 = minutes.iter().map(|minute| minute.timed_attempts).sum();
+    let attempts: u64 = minutes.iter().map(|minute| minute.attempts_with_run_time).sum();
     let run_ms: u64 = minutes.iter().map(|minute| minute.total_run_ms).sum();
     let handler_count = minutes.last()?.peak_handler_count;
     let mut busy_ms = 0;

@@ -155,7 +155,7 @@ fn busy_topics_share_the_limits_and_leave_room_for_quiet_ones() {
     let now = at(100 * MinuteActivity::MINUTE_MS);
     history.trim_to(now, &HistoryLimits { topics: 11, minutes: 201, errors: 101 });
     let kept = |topic| {
-        let (since, minutes) = history.minutes_without_gaps("shop", topic, now);
+        let (since, minutes) = history.retention_start_and_minutes("shop", topic, now);
         (since.max(at(0)), minutes.len(), minutes.iter().map(|minute| minute.errors.len()).sum::<usize>())
     };
     assert_eq!(
@@ -175,7 +175,7 @@ fn only_simultaneous_samples_add_up() {
     }
     nodes
         .iter()
-        .flat_map(|node| node.minutes_without_gaps("shop", "mail", at(HOUR)).1)
+        .flat_map(|node| node.retention_start_and_minutes("shop", "mail", at(HOUR)).1)
         .for_each(|minute| insert_or_merge_minute(&mut sum, minute));
     assert_eq!(sum[0].backlog_samples, [75, 0, 60]);
 }

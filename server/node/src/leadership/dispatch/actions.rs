@@ -1,12 +1,12 @@
 //! Performs the dispatcher's actions: sends messages to executors, and proposes commands.
 
-use leader::driver::Proposal;
+use leader::driver::DispatcherProposal;
 use scheduler::command::{CommandKind, Retry};
-use scheduler::dispatcher::{Action, Delivery, ExtendResult, OutcomeSender, ProposalResult, Withdrawal};
+use scheduler::dispatcher::{Action, Delivery, ExtendResult, OutcomeReporterId, ProposalResult, Withdrawal};
 use scheduler::reply::{Refusal, Reply};
 use scheduler::time::Timestamp;
 
-use super::{DecidedProposal, DispatchLoop, PendingProposals, SessionMessage, TakenWork};
+use super::{DecidedProposal, DispatchLoop, PendingProposals, PolledWorkGuard, SessionMessage};
 use crate::error::Error;
 
 impl DispatchLoop {
@@ -15,8 +15,8 @@ impl DispatchLoop {
     pub(super) fn perform(
         &mut self,
         action: Action,
-        decisions: &mut PendingProposals,
-        polled_work: Option<&mut TakenWork>,
+        pending_proposals: &mut PendingProposals,
+        polled_work: Option<&mut PolledWorkGuard>,
     ) {
         match action {
             // None of the payloads could be decrypted.
@@ -27,7 +27,7 @@ impl DispatchLoop {
                     crate::metrics::record_canary_deliveries(now, &deliveries);
                 } else {
                     crate::metrics::record_deliveries(now, &deliveries);
-                    if deliveries.iter().any(has_urgent_report) {
+                    if deliveries.iter().any(may_others_await_outcome) {
                         // To save log entries, the commit of a success may be deferred until the next entry. That would
                         // delay the jobs that wait for this one.
                         self.context.proposer.rounds().suspend_deferrals(now);
@@ -38,7 +38,7 @@ impl DispatchLoop {
                         self.lateness_targets.count_met_and_missed(&deliveries, now),
                     );
                 }
-                if let Some(polled_work) = polled_work.filter(|taken| taken.session == session) {
+                if let Some(polled_work) = polled_work.filter(|work| work.session == session) {
                     return polled_work.deliveries.extend(deliveries);
                 }
                 self.pollers.forget_rows_delivered_on_stream(&deliveries);
@@ -52,23 +52,23 @@ impl DispatchLoop {
             Action::Propose { command, .. }
                 if (matches!(command, CommandKind::Abort(_) | CommandKind::SetShare(_))
                     || Withdrawal::is_withdrawal_command(&command))
-                    && !self.is_in_term() => {}
+                    && !self.still_leads_in_term() => {}
             Action::Propose { ticket, command } => {
                 if let CommandKind::Retry(Retry { delivery: Some(report), .. }) = &command {
-                    self.pollers.record_retry(&report.namespace, &report.executor);
+                    self.pollers.record_unsuccessful_job(&report.namespace, &report.executor);
                 }
-                let proposal = Proposal::new(ticket, &command);
+                let proposal = DispatcherProposal::new(ticket, &command);
                 let proposed =
                     if std::mem::take(&mut self.may_defer_commit) && matches!(command, CommandKind::CompleteRun(_)) {
                         self.context.proposer.propose_deferred(command)
                     } else {
                         self.context.proposer.propose_internal(command)
                     };
-                decisions.push(Box::pin(async move {
+                pending_proposals.push(Box::pin(async move {
                     DecidedProposal { proposal, decision: await_decision(proposed).await }
                 }));
             }
-            Action::Results { to: OutcomeSender::Session(session), results } => {
+            Action::SendVerdicts { to: OutcomeReporterId::Session(session), results } => {
                 if self.canary_session == Some(session) {
                     crate::metrics::record_canary_completions(&results);
                 } else {
@@ -76,7 +76,9 @@ impl DispatchLoop {
                 }
                 self.send_to_session(session, SessionMessage::OutcomeResults(results));
             }
-            Action::Results { to: OutcomeSender::Call(number), results } => self.add_call_results(number, results),
+            Action::SendVerdicts { to: OutcomeReporterId::Call(call_id), results } => {
+                self.add_call_results(call_id, results)
+            }
             Action::Revoke { session, lease } => {
                 self.send_to_session(
                     session,
@@ -84,7 +86,7 @@ impl DispatchLoop {
                 );
             }
             // `owned` is the number of the topic's shards that the executor now owns.
-            Action::Assigned { session, topic, owned_shards: owned, version } => {
+            Action::SendShardAssignment { session, topic, owned_shards: owned, version } => {
                 self.send_to_session(session, SessionMessage::ShardsAssigned { topic, owned, version });
             }
         }
@@ -92,7 +94,7 @@ impl DispatchLoop {
 }
 
 /// Returns whether other jobs may wait for the report on this delivery.
-fn has_urgent_report(delivery: &Delivery) -> bool {
+fn may_others_await_outcome(delivery: &Delivery) -> bool {
     let settings = &delivery.topic.settings;
     delivery.row.has_links
         || delivery.is_offer

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use leader::rows::StoreAsRowSource;
-use scheduler::dispatcher::{ExecutorLeaseRef, Hello, OutcomeResult, OutcomeSender, ReportedOutcome, Welcome};
+use scheduler::dispatcher::{ExecutorLeaseRef, Hello, OutcomeReporterId, OutcomeResult, ReportedOutcome, Welcome};
 use scheduler::store::StoreError;
 use scheduler::time::Now;
 use tokio::sync::oneshot;
 
-use super::{DispatchContext, DispatchEvent, DispatchLoop, Outbox, SessionMessage, StoreReadAdapter, canary};
+use super::{DispatchContext, DispatchEvent, DispatchLoop, SessionMessage, SessionOutbox, StoreReadAdapter, canary};
 
 /// A call without a stream that waits for the results of its outcomes, or of an abort, which stops a trigger even if it
 /// has fired.
@@ -30,16 +30,16 @@ impl DispatchLoop {
             // The caller has given up and may be retrying, so do not read the rows of its leases.
             DispatchEvent::OpenSession { reply, .. } if reply.is_closed() => {}
             DispatchEvent::OpenSession { hello, outbound, reply } => self.open_session(now, hello, outbound, reply)?,
-            DispatchEvent::Credit(session, credit) => self.driver.dispatcher.grant_credit(now, session, credit),
+            DispatchEvent::AddCredit(session, credit) => self.driver.dispatcher.grant_credit(now, session, credit),
             DispatchEvent::ChangeLimitAndCredit { session, in_flight_max, withdrawn_credit: withdrawn, credit } => {
                 self.driver.dispatcher.resize_session(session, in_flight_max, withdrawn);
                 self.driver.dispatcher.grant_credit(now, session, credit);
             }
             DispatchEvent::Drain(session) => self.driver.dispatcher.drain_session(session),
-            DispatchEvent::Close(session) => self.close_session(session),
-            DispatchEvent::PollForWork(hello, reply) => self.work_requests.push((hello, reply)),
+            DispatchEvent::CloseSession(session) => self.close_session(session),
+            DispatchEvent::PollForWork(hello, reply) => self.pending_polls.push((hello, reply)),
             DispatchEvent::AbandonPoll(session) => self.driver.dispatcher.abandon_poll(now, session),
-            DispatchEvent::Extend { session, leases, handlers_not_started: not_started } => {
+            DispatchEvent::ExtendSessionLeases { session, leases, handlers_not_started: not_started } => {
                 self.record_handler_state(now, &leases, not_started);
                 let extended = self.driver.dispatcher.extend_leases(now, leases);
                 self.send_to_session(session, SessionMessage::LeasesExtended(extended));
@@ -65,15 +65,15 @@ impl DispatchLoop {
                 let _ = reply.send(answer);
             }
             DispatchEvent::PollerSeen(name, activity) => self.pollers.record_activity(Instant::now(), name, activity),
-            DispatchEvent::AwaitWorkAvailabilityChange(waiter, workers) => self.add_waiter(waiter, workers),
+            DispatchEvent::AwaitReadinessChange(waiter, workers) => self.add_waiter(waiter, workers),
             DispatchEvent::ReportOutcomes(session, executor, outcomes) => {
                 // The leader's internal executor has the name of its topic.
                 if *executor == *domain::triggers::INTERNAL_TOPIC {
-                    self.withdraw_payments(&outcomes)?;
+                    self.withdraw_overdue_capture_triggers(&outcomes)?;
                 }
                 // `true`: an executor with a stream can always wait for the results.
-                self.decide_commit_deferral(now, OutcomeSender::Session(session), &outcomes, true)?;
-                self.driver.dispatcher.report_outcomes(now, OutcomeSender::Session(session), &executor, outcomes);
+                self.decide_commit_deferral(now, OutcomeReporterId::Session(session), &outcomes, true)?;
+                self.driver.dispatcher.report_outcomes(now, OutcomeReporterId::Session(session), &executor, outcomes);
             }
             DispatchEvent::ReportOutcomesByCall { executor, outcomes, is_deferrable: can_wait, reply } => {
                 self.report_by_call(now, executor, outcomes, can_wait, reply)?
@@ -95,7 +95,9 @@ impl DispatchLoop {
             }
             DispatchEvent::Activity(request) => self.answer_activity(request),
             DispatchEvent::Status(reply) => self.status_requests.push(reply),
-            DispatchEvent::ShareReports { wants_all_reports: all, reply } => self.share_requests.push((all, reply)),
+            DispatchEvent::ShareReports { wants_all_reports: all, reply } => {
+                self.share_report_requests.push((all, reply))
+            }
             DispatchEvent::ShareAssignments(assignments) => {
                 assignments.into_iter().for_each(|assignment| self.driver.dispatcher.assign_share(assignment))
             }
@@ -112,7 +114,7 @@ impl DispatchLoop {
         &mut self,
         now: Now,
         hello: Hello,
-        outbound: Outbox,
+        outbound: SessionOutbox,
         reply: oneshot::Sender<Welcome>,
     ) -> Result<(), StoreError> {
         let is_canary = *hello.executor == *canary::EXECUTOR_NAME;
@@ -154,7 +156,7 @@ impl DispatchLoop {
     ) -> Result<(), StoreError> {
         // A concurrency limit still counts leases of an earlier leader that no executor has presented. These outcomes
         // may be theirs, so adopt those leases first.
-        if self.driver.dispatcher.counts_unreported_inherited_leases() {
+        if self.driver.dispatcher.inherited_leases_occupy_concurrency() {
             let rows = self.store()?.snapshot();
             self.driver.adopt_reported_leases(now, &executor, &outcomes, &StoreReadAdapter(&rows))?;
         }
@@ -174,7 +176,7 @@ impl DispatchLoop {
     fn decide_commit_deferral(
         &mut self,
         now: Now,
-        from: OutcomeSender,
+        from: OutcomeReporterId,
         outcomes: &[ReportedOutcome],
         can_wait: bool,
     ) -> Result<(), StoreError> {
@@ -198,7 +200,7 @@ impl DispatchLoop {
 
     /// Handles the internal triggers that end an order's time to pay: ends the trigger that would capture the order's
     /// payment, if no executor has ever received it.
-    fn withdraw_payments(&mut self, outcomes: &[ReportedOutcome]) -> Result<(), StoreError> {
+    fn withdraw_overdue_capture_triggers(&mut self, outcomes: &[ReportedOutcome]) -> Result<(), StoreError> {
         let snapshot = self.store()?.snapshot();
         let rows = StoreReadAdapter(&snapshot);
         for ReportedOutcome { lease, .. } in outcomes {
@@ -211,11 +213,11 @@ impl DispatchLoop {
         Ok(())
     }
 
-    fn register_call(&mut self, call: PendingCall) -> OutcomeSender {
+    fn register_call(&mut self, call: PendingCall) -> OutcomeReporterId {
         self.last_call_number += 1;
         self.calls_awaiting_results.retain(|_, call| !call.reply.is_closed());
         self.calls_awaiting_results.insert(self.last_call_number, call);
-        OutcomeSender::Call(self.last_call_number)
+        OutcomeReporterId::Call(self.last_call_number)
     }
 
     /// Collects the results for a call, and responds when it has all of them.

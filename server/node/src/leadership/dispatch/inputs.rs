@@ -5,7 +5,7 @@ use std::pin::Pin;
 
 use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
-use leader::driver::Proposal;
+use leader::driver::DispatcherProposal;
 use leader::due_times::AppliedEntry;
 use scheduler::dispatcher::ProposalResult;
 use tokio::sync::mpsc;
@@ -14,21 +14,21 @@ use super::DispatchEvent;
 use crate::replica::dispatcher_queue;
 
 /// The most events that are handled before the dispatcher delivers again.
-const EVENTS_AT_ONCE: usize = 256;
+const EVENTS_PER_BATCH_MAX: usize = 256;
 
 /// The proposals in flight.
 pub type PendingProposals = FuturesUnordered<Pin<Box<dyn Future<Output = DecidedProposal> + Send>>>;
 
 /// A proposal and its result.
 pub struct DecidedProposal {
-    pub proposal: Proposal,
+    pub proposal: DispatcherProposal,
     pub decision: ProposalResult,
 }
 
 /// The channels that a dispatcher reads.
 pub struct InputChannels {
     pub(super) entries: dispatcher_queue::Receiver,
-    pub decisions: PendingProposals,
+    pub pending_proposals: PendingProposals,
     pub events: mpsc::Receiver<DispatchEvent>,
 }
 
@@ -36,7 +36,7 @@ pub struct InputChannels {
 #[derive(Default)]
 pub struct InputBatch {
     pub entries: Vec<AppliedEntry>,
-    pub decisions: Vec<DecidedProposal>,
+    pub decided_proposals: Vec<DecidedProposal>,
     pub events: Vec<DispatchEvent>,
 }
 
@@ -48,14 +48,14 @@ impl InputChannels {
         tokio::select! {
             biased;
             woken = self.entries.wait_for_entry_needing_dispatcher() => woken.map_err(|_| "the partition's rows were replaced")?,
-            Some(decided) = self.decisions.next(), if !self.decisions.is_empty() => batch.decisions.push(decided),
+            Some(decided) = self.pending_proposals.next(), if !self.pending_proposals.is_empty() => batch.decided_proposals.push(decided),
             event = self.events.recv() => batch.events.push(event.ok_or("the dispatcher's event channel was closed")?),
             () = wake => {}
         }
-        while let Some(Some(decided)) = self.decisions.next().now_or_never() {
-            batch.decisions.push(decided);
+        while let Some(Some(decided)) = self.pending_proposals.next().now_or_never() {
+            batch.decided_proposals.push(decided);
         }
-        while batch.events.len() < EVENTS_AT_ONCE
+        while batch.events.len() < EVENTS_PER_BATCH_MAX
             && let Ok(event) = self.events.try_recv()
         {
             batch.events.push(event);
@@ -83,12 +83,13 @@ mod tests {
     async fn events_and_decisions_are_received_during_endless_entries() {
         let (mut feed, entries) = dispatcher_queue::channel();
         let (tell, events) = mpsc::channel(1_024);
-        let mut inputs = InputChannels { entries, decisions: FuturesUnordered::new(), events };
+        let mut inputs = InputChannels { entries, pending_proposals: FuturesUnordered::new(), events };
         for ticket in 1..=1_000 {
-            let proposal = Proposal::new(ProposalTicket(ticket), &CommandKind::RaiseFloor(RaiseFloor::default()));
+            let proposal =
+                DispatcherProposal::new(ProposalTicket(ticket), &CommandKind::RaiseFloor(RaiseFloor::default()));
             let decided = DecidedProposal { proposal, decision: ProposalResult::ProposeAgain };
-            inputs.decisions.push(Box::pin(async { decided }));
-            tell.try_send(DispatchEvent::Credit(SessionId(1), 1)).expect("there is room");
+            inputs.pending_proposals.push(Box::pin(async { decided }));
+            tell.try_send(DispatchEvent::AddCredit(SessionId(1), 1)).expect("there is room");
         }
         let mut decisions = 0;
         let mut events = 0;
@@ -96,7 +97,7 @@ mod tests {
             assert!(feed.send(entry(), true));
             let batch = inputs.next(std::future::pending()).await.expect("it goes on");
             assert_eq!(batch.entries.len(), 1);
-            decisions += batch.decisions.len();
+            decisions += batch.decided_proposals.len();
             events += batch.events.len();
         }
         assert_eq!((decisions, events), (1_000, 1_000));

@@ -14,7 +14,9 @@ use scheduler::shares::{ShareAssignment, ShareReport};
 use scheduler::time::Uptime;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{DispatchStatus, Outbox, PollerActivity, PollerName, PollingWorker, ReadinessWaiter, TakenWork};
+use super::{
+    DispatchStatus, PolledWorkGuard, PollerActivity, PollerName, PollingWorker, SessionOutbox, WorkAvailabilityWaiter,
+};
 use crate::error::Error;
 
 /// A message from the dispatcher to an executor's session.
@@ -44,10 +46,10 @@ pub enum SessionMessage {
 /// A message from a session or a call to the dispatcher.
 pub enum DispatchEvent {
     /// Opens a session for an executor. `Hello` is its request, and `outbound` queues the [`SessionMessage`]s to it.
-    OpenSession { hello: Hello, outbound: Outbox, reply: oneshot::Sender<Welcome> },
+    OpenSession { hello: Hello, outbound: SessionOutbox, reply: oneshot::Sender<Welcome> },
     /// The session can accept this many more deliveries.
-    Credit(SessionId, u32),
-    /// Like `Credit`, after a change of the session's limits.
+    AddCredit(SessionId, u32),
+    /// Like `AddCredit`, after a change of the session's limits.
     ChangeLimitAndCredit {
         session: SessionId,
         /// The new limit of deliveries in flight, or 0 to keep the limit.
@@ -59,13 +61,13 @@ pub enum DispatchEvent {
     /// The session wants no further deliveries.
     Drain(SessionId),
     /// The session has ended.
-    Close(SessionId),
+    CloseSession(SessionId),
     /// A poll takes the work that is waiting now.
-    PollForWork(Hello, oneshot::Sender<TakenWork>),
+    PollForWork(Hello, oneshot::Sender<PolledWorkGuard>),
     /// The caller of a poll disconnected before the response, so none of its deliveries has arrived.
     AbandonPoll(SessionId),
     /// Extends the leases of a session.
-    Extend {
+    ExtendSessionLeases {
         session: SessionId,
         leases: Vec<ExecutorLeaseRef>,
         /// The handlers have not started before now, so their maximum run time counts from now. If false, the
@@ -87,7 +89,7 @@ pub enum DispatchEvent {
     /// A polling worker made a call, which may not have reached this partition.
     PollerSeen(PollerName, PollerActivity),
     /// Waits for a change in whether topics have deliverable work, and reports the workers that poll them.
-    AwaitWorkAvailabilityChange(ReadinessWaiter, Vec<PollingWorker>),
+    AwaitReadinessChange(WorkAvailabilityWaiter, Vec<PollingWorker>),
     /// The executor with this name reports outcomes on its stream.
     ReportOutcomes(SessionId, Arc<str>, Vec<ReportedOutcome>),
     /// An executor reports outcomes without a stream.
@@ -127,9 +129,9 @@ pub enum DispatchEvent {
 /// A request for the figures that a dispatcher keeps about its topics.
 pub enum ActivityRequest {
     /// Takes each topic's per-minute counts since the last request.
-    TakeActivity(oneshot::Sender<Vec<(Arc<Topic>, Vec<MinuteActivity>)>>),
+    TakePerMinuteCounts(oneshot::Sender<Vec<(Arc<Topic>, Vec<MinuteActivity>)>>),
     /// Takes the topics with triggers that are in flight or have become due, each with its number in flight.
-    TakeDueTopics(oneshot::Sender<BTreeMap<TopicId, u64>>),
+    TakeDueOrLeasedTopics(oneshot::Sender<BTreeMap<TopicId, u64>>),
     /// Counts the deliveries of a topic that each executor holds.
     InFlightByExecutor { namespace: String, topic: String, reply: oneshot::Sender<BTreeMap<Arc<str>, u64>> },
 }

@@ -49,12 +49,12 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 pub use messages::{ActivityRequest, DeliveryState, DispatchEvent, DispatcherHandle, SessionMessage, ShareReports};
-pub use outbox::{Outbox, OutboxReceiver, encoding_outbox, outbox};
+pub use outbox::{OutboxReceiver, SessionOutbox, encoding_outbox_channel, outbox_channel};
 pub use pollers::{PollerActivity, PollerName, is_poller};
 pub use status::DispatchStatus;
-pub use take::TakenWork;
+pub use take::PolledWorkGuard;
 pub use thread::DispatcherThread;
-pub use waiters::{PollingWorker, ReadinessWaiter};
+pub use waiters::{PollingWorker, WorkAvailabilityWaiter};
 pub use waiting_polls::{WaitingPolls, Wakeup};
 
 use super::activity::ActivityHistory;
@@ -84,7 +84,7 @@ pub struct DispatchContext {
     pub clock: Arc<LeaderClock>,
     pub proposer: Proposer,
     /// The delay after which a trigger counts as late.
-    pub late_bound: Duration,
+    pub lateness_threshold: Duration,
     pub default_lateness_target: Duration,
     pub late_triggers: LateTriggers,
     /// The recent figures of each topic, minute by minute.
@@ -103,7 +103,7 @@ struct DispatchLoop {
     has_more_work: bool,
     /// The origin of the driver's monotonic clock.
     started_at: Instant,
-    outboxes: HashMap<SessionId, Outbox>,
+    outboxes: HashMap<SessionId, SessionOutbox>,
     /// The session that completes canaries. The metrics of other triggers leave it out.
     canary_session: Option<SessionId>,
     /// Calls without a stream that wait for the dispatcher's response, by call number.
@@ -120,7 +120,7 @@ struct DispatchLoop {
     pollers: Pollers,
     readiness_waiters: Vec<waiters::PendingWaiter>,
     /// Polls that ask for work, each with its request to open a session. They are served after the streams.
-    work_requests: Vec<(Hello, oneshot::Sender<TakenWork>)>,
+    pending_polls: Vec<(Hello, oneshot::Sender<PolledWorkGuard>)>,
     /// The number of calls that have renewed a lease without a stream.
     unary_renewal_count: u64,
     /// Only on a virtual clock: the lanes that the dispatcher last found held back by the grace period, each with the
@@ -129,21 +129,21 @@ struct DispatchLoop {
     /// Status requests. They are answered after dispatching, so that causes and timers are current.
     status_requests: Vec<oneshot::Sender<DispatchStatus>>,
     /// Requests for reports on this partition's shares of topic limits. True asks for all, false for changed ones.
-    share_requests: Vec<(bool, oneshot::Sender<ShareReports>)>,
+    share_report_requests: Vec<(bool, oneshot::Sender<ShareReports>)>,
 }
 
 impl DispatchLoop {
     fn new(context: DispatchContext, handle: DispatcherHandle) -> DispatchLoop {
         let config = Config {
-            late_bound: duration_to_delay(context.late_bound),
+            lateness_threshold: duration_to_delay(context.lateness_threshold),
             lateness_excluded_namespace: Some(canary::NAMESPACE.into()),
             partition: context.partition,
             // The first leader has no earlier leases to wait for. On a virtual clock that stands still, that wait would
             // never end.
-            grace: if context.term.watermark_at_start == Timestamp::MIN {
+            failover_grace: if context.term.watermark_at_start == Timestamp::MIN {
                 Delay::ZERO
             } else {
-                Config::default().grace
+                Config::default().failover_grace
             },
             concurrency_key_grace: if context.clock.node_clock().is_virtual() {
                 Delay::ZERO
@@ -174,11 +174,11 @@ impl DispatchLoop {
             applied_index: 0,
             pollers: Pollers::default(),
             readiness_waiters: Vec::new(),
-            work_requests: Vec::new(),
+            pending_polls: Vec::new(),
             unary_renewal_count: 0,
             lanes_in_grace: HashMap::new(),
             status_requests: Vec::new(),
-            share_requests: Vec::new(),
+            share_report_requests: Vec::new(),
         }
     }
 
@@ -192,7 +192,7 @@ impl DispatchLoop {
         };
         self.context.activity.record(self.driver.dispatcher.take_activity());
         let (reason, leader) = match ended {
-            Err(error) if self.is_in_term() => {
+            Err(error) if self.still_leads_in_term() => {
                 tracing::error!(partition = self.context.partition, %error, "the dispatcher stopped");
                 (error, Err(()))
             }
@@ -214,10 +214,10 @@ impl DispatchLoop {
         if let Err(error) = self.load_topics(progress.watermark.max(self.context.term.watermark_at_start)) {
             return self.halt_after_read_error(error).await;
         }
-        let mut inputs = InputChannels { entries, decisions: FuturesUnordered::new(), events };
+        let mut inputs = InputChannels { entries, pending_proposals: FuturesUnordered::new(), events };
         loop {
             let may_send = self.has_leader_lease();
-            let readiness_changes_at = match self.serve_executors(&mut inputs.decisions) {
+            let readiness_changes_at = match self.serve_executors(&mut inputs.pending_proposals) {
                 Ok(at) => at,
                 Err(error) => return self.halt_after_read_error(error).await,
             };
@@ -225,7 +225,7 @@ impl DispatchLoop {
             self.report_shares();
             for reply in std::mem::take(&mut self.status_requests) {
                 // The argument is whether proposals are still in flight.
-                let _ = reply.send(self.status(!inputs.decisions.is_empty()));
+                let _ = reply.send(self.status(!inputs.pending_proposals.is_empty()));
             }
             let wake = self.driver.dispatcher.next_wake().into_iter().chain(readiness_changes_at).min();
             let raise_floors_at = self.driver.raise_floors_at().map(|at| self.started_at + at);
@@ -253,7 +253,7 @@ impl DispatchLoop {
             }
             let now = self.now();
             let elapsed = self.started_at.elapsed();
-            for DecidedProposal { proposal, decision } in batch.decisions {
+            for DecidedProposal { proposal, decision } in batch.decided_proposals {
                 self.driver.handle_proposal_result(now, elapsed, proposal, decision);
             }
             for event in batch.events {
@@ -261,7 +261,7 @@ impl DispatchLoop {
                     return self.halt_after_read_error(error).await;
                 }
             }
-            let level = self.context.published_state.watch_progress().borrow().feature_level;
+            let level = self.context.published_state.watch_apply_progress().borrow().feature_level;
             self.driver.raise_floors_if_due(elapsed, level);
         }
     }
@@ -271,7 +271,7 @@ impl DispatchLoop {
     fn serve_executors(&mut self, decisions: &mut PendingProposals) -> Result<Option<Uptime>, StoreError> {
         self.dispatch(decisions, None)?;
         for (hello, reply) in
-            std::mem::take(&mut self.work_requests).into_iter().filter(|(_, reply)| !reply.is_closed())
+            std::mem::take(&mut self.pending_polls).into_iter().filter(|(_, reply)| !reply.is_closed())
         {
             let _ = reply.send(self.take_work(hello, decisions)?);
         }
@@ -282,7 +282,7 @@ impl DispatchLoop {
     fn dispatch(
         &mut self,
         decisions: &mut PendingProposals,
-        mut taken: Option<&mut TakenWork>,
+        mut taken: Option<&mut PolledWorkGuard>,
     ) -> Result<(), StoreError> {
         if !self.has_leader_lease() {
             self.has_more_work = true;
@@ -314,10 +314,10 @@ impl DispatchLoop {
 
     /// Returns whether this node certainly leads in the dispatcher's term.
     fn has_leader_lease(&self) -> bool {
-        self.is_in_term() && self.context.group.has_valid_lease()
+        self.still_leads_in_term() && self.context.group.has_valid_leader_lease()
     }
 
-    fn is_in_term(&self) -> bool {
+    fn still_leads_in_term(&self) -> bool {
         let leadership = self.context.group.watch_leadership();
         let leadership = leadership.borrow();
         leadership.we_lead && leadership.term == self.context.term.term
@@ -354,9 +354,9 @@ impl DispatchLoop {
     fn load_topics(&mut self, watermark: Timestamp) -> Result<(), StoreError> {
         let now = self.now();
         let topics = read::topics(&StoreReadAdapter(&self.store()?.snapshot()))?;
-        topics
-            .iter()
-            .for_each(|topic| self.lateness_targets.set(topic, now.time, self.context.default_lateness_target));
+        topics.iter().for_each(|topic| {
+            self.lateness_targets.update_topic(topic, now.time, self.context.default_lateness_target)
+        });
         self.driver.start_with_topics(now, watermark, topics);
         Ok(())
     }
@@ -366,7 +366,7 @@ impl DispatchLoop {
         for entry in entries {
             self.applied_index = entry.index;
             for effect in &entry.effects {
-                if let Effect::Inserted { lane, .. } = effect
+                if let Effect::RowInserted { lane, .. } = effect
                     && lane.class() == Class::Dead
                     && let Some(topic) = self.context.published_state.topics().get(lane.topic().0 as usize)
                 {
@@ -375,8 +375,9 @@ impl DispatchLoop {
             }
             self.driver.handle_entry(now, entry, |id| {
                 let topic = read::topic(&StoreReadAdapter(&store_of(&self.context)?.snapshot()), id)?;
-                Ok(topic
-                    .inspect(|topic| self.lateness_targets.set(topic, now.time, self.context.default_lateness_target)))
+                Ok(topic.inspect(|topic| {
+                    self.lateness_targets.update_topic(topic, now.time, self.context.default_lateness_target)
+                }))
             })?;
         }
         Ok(())
@@ -388,7 +389,7 @@ impl DispatchLoop {
 }
 
 fn store_of(context: &DispatchContext) -> Result<raft::Store, StoreError> {
-    context.group.store().ok_or_else(|| StoreError(NOT_OPEN.into()))
+    context.group.store_if_open().ok_or_else(|| StoreError(NOT_OPEN.into()))
 }
 
 /// The error text for a replica whose store is not open.

@@ -12,44 +12,47 @@ use super::SessionMessage;
 const UNREAD_MAX: usize = 262_144;
 
 /// The dispatcher's end of the queue.
-pub struct Outbox {
+pub struct SessionOutbox {
     /// Queues a message with its number of items, and returns whether the session is connected.
-    queue: Box<dyn Fn(SessionMessage, usize) -> bool + Send + Sync>,
-    unread: Weak<AtomicUsize>,
+    enqueue: Box<dyn Fn(SessionMessage, usize) -> bool + Send + Sync>,
+    unread_items: Weak<AtomicUsize>,
 }
 
 /// The session's end of the queue. Dropping it disconnects the session.
 pub struct OutboxReceiver<T = SessionMessage> {
     receiver: mpsc::UnboundedReceiver<(T, usize)>,
-    unread: Arc<AtomicUsize>,
+    unread_items: Arc<AtomicUsize>,
 }
 
 /// Creates the queue of one session.
-pub fn outbox() -> (Outbox, OutboxReceiver) {
-    encoding_outbox(|message| message)
+pub fn outbox_channel() -> (SessionOutbox, OutboxReceiver) {
+    encoding_outbox_channel(|message| message)
 }
 
 /// Creates a queue of encoded messages. The dispatcher calls `encode` while the rows are in the processor's cache, and
 /// then uses their memory for the next rows.
-pub fn encoding_outbox<T: Send + 'static>(
+pub fn encoding_outbox_channel<T: Send + 'static>(
     encode: impl Fn(SessionMessage) -> T + Send + Sync + 'static,
-) -> (Outbox, OutboxReceiver<T>) {
+) -> (SessionOutbox, OutboxReceiver<T>) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let unread = Arc::new(AtomicUsize::new(0));
     let queue = Box::new(move |message: SessionMessage, count: usize| sender.send((encode(message), count)).is_ok());
-    (Outbox { queue, unread: Arc::downgrade(&unread) }, OutboxReceiver { receiver, unread })
+    (
+        SessionOutbox { enqueue: queue, unread_items: Arc::downgrade(&unread) },
+        OutboxReceiver { receiver, unread_items: unread },
+    )
 }
 
-impl Outbox {
+impl SessionOutbox {
     /// Queues a message. Returns false if the session has disconnected or reads too slowly.
     pub fn send(&self, message: SessionMessage) -> bool {
         let count = item_count(&message);
-        let unread = self.unread.upgrade().map(|unread| unread.fetch_add(count, Ordering::Relaxed));
-        unread.is_some_and(|unread| unread <= UNREAD_MAX) && (self.queue)(message, count)
+        let unread = self.unread_items.upgrade().map(|unread| unread.fetch_add(count, Ordering::Relaxed));
+        unread.is_some_and(|unread| unread <= UNREAD_MAX) && (self.enqueue)(message, count)
     }
 
     pub fn is_closed(&self) -> bool {
-        self.unread.strong_count() == 0
+        self.unread_items.strong_count() == 0
     }
 }
 
@@ -57,7 +60,7 @@ impl<T> OutboxReceiver<T> {
     /// Returns the next message, or `None` when the session has ended.
     pub async fn recv(&mut self) -> Option<T> {
         let (message, count) = self.receiver.recv().await?;
-        self.unread.fetch_sub(count, Ordering::Relaxed);
+        self.unread_items.fetch_sub(count, Ordering::Relaxed);
         Some(message)
     }
 }
@@ -81,7 +84,7 @@ mod tests {
 
     #[tokio::test]
     async fn unread_messages_are_bounded() {
-        let (outbox, mut unread) = outbox();
+        let (outbox, mut unread) = outbox_channel();
         for _ in 0..2 * UNREAD_MAX {
             assert!(outbox.send(message()));
             unread.recv().await.expect("it was sent");

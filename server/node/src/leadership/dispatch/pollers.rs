@@ -139,7 +139,7 @@ impl Pollers {
     }
 
     /// Records that a job of this worker has failed, expired or been snoozed.
-    pub fn record_retry(&mut self, namespace: &str, executor: &str) {
+    pub fn record_unsuccessful_job(&mut self, namespace: &str, executor: &str) {
         let name = PollerName { namespace: namespace.into(), executor: executor.into() };
         if let Some(poller) = self.workers.get_mut(&name) {
             self.retries += 1;
@@ -223,8 +223,8 @@ impl Pollers {
     }
 
     /// Adds a session for each connected worker, and marks lanes that wait for such a worker as waiting for credit.
-    /// `exists` returns whether a namespace has a topic in this partition.
-    pub fn add_to_status(&self, status: &mut Status, now: Instant, exists: impl Fn(&str, &str) -> bool) {
+    /// `topic_exists` returns whether a namespace has a topic in this partition.
+    pub fn add_workers_to_status(&self, status: &mut Status, now: Instant, topic_exists: impl Fn(&str, &str) -> bool) {
         let mut in_flight: HashMap<&PollerName, u32> = HashMap::new();
         self.worker_by_row.values().for_each(|name| *in_flight.entry(name).or_default() += 1);
         let mut served: HashSet<(&str, &str)> = HashSet::new();
@@ -235,7 +235,12 @@ impl Pollers {
                 session: POLLER_SESSION,
                 executor: name.executor.clone(),
                 namespace: name.namespace.clone(),
-                existing_topics: poller.topics.keys().filter(|topic| exists(&name.namespace, topic)).cloned().collect(),
+                existing_topics: poller
+                    .topics
+                    .keys()
+                    .filter(|topic| topic_exists(&name.namespace, topic))
+                    .cloned()
+                    .collect(),
                 subscribed_topics: poller.topics.keys().cloned().collect(),
                 in_flight,
                 in_flight_max: in_flight,
@@ -243,7 +248,7 @@ impl Pollers {
                 credit: 0,
                 draining: false,
                 stalled: false,
-                delivered: 0,
+                delivery_count: 0,
                 lost_lease_count: 0,
             });
         }
@@ -265,12 +270,12 @@ pub(crate) fn idle_status() -> Status {
         in_failover_grace: false,
         sessions: Vec::new(),
         lanes: Vec::new(),
-        undecided_outcomes: 0,
-        dispatched_unfinished: 0,
-        disconnected_work: Default::default(),
+        undecided_outcome_count: 0,
+        unfinished_delivery_count: 0,
+        work_of_disconnected_executors: Default::default(),
         polled_work: Default::default(),
         ready_bytes: 0,
-        delivered: 0,
+        delivery_count: 0,
         poll_deliveries: 0,
         lost_lease_count: 0,
     }
@@ -293,7 +298,7 @@ mod tests {
     /// Returns each connected worker as its name and its topics.
     fn connected(pollers: &Pollers, now: Instant) -> Vec<String> {
         let mut status = idle_status();
-        pollers.add_to_status(&mut status, now, |_, _| true);
+        pollers.add_workers_to_status(&mut status, now, |_, _| true);
         status.sessions.iter().map(|one| format!("{} {}", one.executor, one.subscribed_topics.join(","))).collect()
     }
 
@@ -324,15 +329,15 @@ mod tests {
             topic: topic.into(),
             ready_rows_in_memory: 1,
             may_have_unread_rows: false,
-            dispatched_unfinished: 0,
-            oldest: None,
+            unfinished_delivery_count: 0,
+            oldest_ready_or_dispatched: None,
             oldest_ready: None,
             wait_cause: Some(WaitCause::NoExecutor),
             floor: Position::MIN,
         };
         let lanes = [("shop", "mail"), ("shop", "sms"), ("other", "mail")].map(lane).into();
         let mut status = Status { lanes, ..idle_status() };
-        pollers.add_to_status(&mut status, now, |_, _| true);
+        pollers.add_workers_to_status(&mut status, now, |_, _| true);
         let causes: Vec<WaitCause> = status.lanes.iter().filter_map(|lane| lane.wait_cause).collect();
         assert_eq!(causes, [WaitCause::NoCredit, WaitCause::NoExecutor, WaitCause::NoExecutor]);
     }
@@ -362,7 +367,7 @@ mod tests {
         pollers.record_activity(later, name("unrelated"), poll(&["b"]));
         for broken in ["x", "y", "x"] {
             pollers.record_activity(later, name(broken), poll(&["a"]));
-            pollers.record_retry("shop", broken);
+            pollers.record_unsuccessful_job("shop", broken);
         }
         assert_eq!(
             ["healthy", "y", "x"].map(|worker| pollers.last_retry_number(&"shop".into(), &worker.into())),

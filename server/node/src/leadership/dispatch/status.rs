@@ -20,7 +20,7 @@ use crate::wire::progress_to_proto;
 /// The state of a dispatcher after it has dispatched all that it could.
 pub struct DispatchStatus {
     /// The dispatcher's executor sessions and lanes. Each connected polling worker has one session.
-    pub dispatcher: Status,
+    pub dispatcher_snapshot: Status,
     /// The topics that a worker has polled in the last ten minutes.
     pub recently_polled_topics: Vec<TopicName>,
     /// The lateness of its deliveries.
@@ -53,8 +53,9 @@ impl DispatchLoop {
         let topic_names: LazyCell<HashSet<(&str, &str)>, _> =
             LazyCell::new(|| topics.iter().map(|topic| (&*topic.namespace, &*topic.name)).collect());
         self.pollers.forget_ended_deliveries(|lane, position| self.driver.dispatcher.has_lease(lane, position));
-        self.pollers
-            .add_to_status(&mut status, Instant::now(), |namespace, topic| topic_names.contains(&(namespace, topic)));
+        self.pollers.add_workers_to_status(&mut status, Instant::now(), |namespace, topic| {
+            topic_names.contains(&(namespace, topic))
+        });
         // Between two polls, a worker has no credit. If a rate or concurrency limit would hold the work back anyway,
         // report that limit as the cause.
         for lane in status.lanes.iter_mut().filter(|lane| lane.wait_cause == Some(WaitCause::NoCredit)) {
@@ -64,14 +65,14 @@ impl DispatchLoop {
             }
         }
         DispatchStatus {
-            dispatcher: status,
+            dispatcher_snapshot: status,
             recently_polled_topics: self.pollers.recently_polled_topics(Instant::now()),
             lateness: self.lateness_histogram.clone(),
             lateness_targets: self.lateness_targets.clone(),
             applied_index: self.applied_index,
             is_proposing,
             unary_renewal_count: self.unary_renewal_count,
-            next_wake: wake.map(|at| now.time.after(at.since(now.uptime))),
+            next_wake: wake.map(|at| now.time.after(at.saturating_since(now.uptime))),
         }
     }
 
@@ -79,15 +80,15 @@ impl DispatchLoop {
     /// waits until a report has changed.
     pub(super) fn report_shares(&mut self) {
         let dispatcher = &mut self.driver.dispatcher;
-        for (all, reply) in std::mem::take(&mut self.share_requests) {
+        for (wants_all_reports, reply) in std::mem::take(&mut self.share_report_requests) {
             if reply.is_closed() {
                 continue;
             }
-            let reports = dispatcher.take_share_reports(all);
-            if all || !reports.is_empty() {
+            let reports = dispatcher.take_share_reports(wants_all_reports);
+            if wants_all_reports || !reports.is_empty() {
                 let _ = reply.send(ShareReports { reports, next_change: dispatcher.next_share_change() });
             } else {
-                self.share_requests.push((all, reply));
+                self.share_report_requests.push((wants_all_reports, reply));
             }
         }
     }
@@ -97,7 +98,7 @@ impl DispatchLoop {
         match request {
             // The caller adds the per-minute figures to the activity history, so that this thread does not wait for the
             // history's lock.
-            ActivityRequest::TakeActivity(reply) => {
+            ActivityRequest::TakePerMinuteCounts(reply) => {
                 let mut activity = dispatcher.take_activity();
                 for (topic, minutes) in &mut activity {
                     minutes
@@ -108,8 +109,8 @@ impl DispatchLoop {
                     self.context.activity.record(unsent);
                 }
             }
-            ActivityRequest::TakeDueTopics(reply) if reply.is_closed() => {}
-            ActivityRequest::TakeDueTopics(reply) => _ = reply.send(dispatcher.take_due_topics()),
+            ActivityRequest::TakeDueOrLeasedTopics(reply) if reply.is_closed() => {}
+            ActivityRequest::TakeDueOrLeasedTopics(reply) => _ = reply.send(dispatcher.take_due_or_leased_topics()),
             ActivityRequest::InFlightByExecutor { namespace, topic, reply } => {
                 let _ = reply.send(dispatcher.in_flight_by_executor(&namespace, &topic));
             }

@@ -10,9 +10,9 @@ use super::inputs::PendingProposals;
 use super::{DispatchEvent, DispatchLoop, DispatcherHandle, PollerActivity, PollerName};
 use crate::replica::machine::StoreReadAdapter;
 
-/// The work that a poll has taken. Unless [`TakenWork::keep_leases`] is called, dropping it returns the work to the
-/// dispatcher without using an attempt.
-pub struct TakenWork {
+/// The work that a poll has taken. Unless [`PolledWorkGuard::keep_leases`] is called, dropping it returns the work to
+/// the dispatcher without using an attempt.
+pub struct PolledWorkGuard {
     pub partition: u32,
     pub deliveries: Vec<Delivery>,
     pub(super) session: SessionId,
@@ -20,16 +20,16 @@ pub struct TakenWork {
     return_to: Option<DispatcherHandle>,
 }
 
-impl TakenWork {
+impl PolledWorkGuard {
     /// Leaves the leases with the caller of the poll.
     pub fn keep_leases(mut self) {
         self.return_to = None;
     }
 }
 
-impl Drop for TakenWork {
+impl Drop for PolledWorkGuard {
     fn drop(&mut self) {
-        let TakenWork { partition, session, .. } = *self;
+        let PolledWorkGuard { partition, session, .. } = *self;
         if let Some(dispatcher) = self.return_to.take()
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
@@ -45,8 +45,8 @@ impl DispatchLoop {
     pub(super) fn take_work(
         &mut self,
         mut hello: Hello,
-        decisions: &mut PendingProposals,
-    ) -> Result<TakenWork, StoreError> {
+        pending_proposals: &mut PendingProposals,
+    ) -> Result<PolledWorkGuard, StoreError> {
         let name = PollerName { namespace: hello.namespace.clone(), executor: hello.executor.clone() };
         self.pollers.record_activity(Instant::now(), name.clone(), PollerActivity::Poll(hello.topics.clone()));
         self.driver.dispatcher.remove_topics_without_work(&mut hello);
@@ -57,8 +57,8 @@ impl DispatchLoop {
             .open_session(self.now(), hello, &StoreAsRowSource(&StoreReadAdapter(&store)))?
             .session;
         let mut work =
-            TakenWork { partition: self.context.partition, deliveries: Vec::new(), session, return_to: None };
-        self.dispatch(decisions, Some(&mut work))?;
+            PolledWorkGuard { partition: self.context.partition, deliveries: Vec::new(), session, return_to: None };
+        self.dispatch(pending_proposals, Some(&mut work))?;
         // Note the lanes that a new leader holds back in its grace period, while it waits for executors to report their
         // leases. The dispatcher forgets them when the poll ends.
         self.remember_lanes_in_grace();
@@ -68,7 +68,7 @@ impl DispatchLoop {
         });
         work.return_to = (!work.deliveries.is_empty()).then(|| self.handle.clone());
         // The poll's shards belong to the streams again, so dispatch to those. `None`: no poll collects deliveries.
-        self.dispatch(decisions, None)?;
+        self.dispatch(pending_proposals, None)?;
         Ok(work)
     }
 }
@@ -82,7 +82,8 @@ mod tests {
     async fn only_unconfirmed_work_returns_even_while_the_dispatcher_is_full() {
         let (handle, mut events) = DispatcherHandle::new(1);
         handle.send(0, DispatchEvent::Drain(SessionId(1))).await.expect("there is room for one");
-        let work = |session| TakenWork { partition: 0, deliveries: vec![], session, return_to: Some(handle.clone()) };
+        let work =
+            |session| PolledWorkGuard { partition: 0, deliveries: vec![], session, return_to: Some(handle.clone()) };
         work(SessionId(2)).keep_leases();
         drop(work(SessionId(3)));
         assert!(matches!(events.recv().await, Some(DispatchEvent::Drain(SessionId(1)))));

@@ -41,7 +41,7 @@ impl DispatcherThread {
     }
 
     /// Stops the dispatcher. Its sessions receive the address of the new leader.
-    pub fn stop(self, leader: Option<String>) {
-        let _ = self.stop.send(leader);
+    pub fn stop(self, new_leader_address: Option<String>) {
+        let _ = self.stop.send(new_leader_address);
     }
 }

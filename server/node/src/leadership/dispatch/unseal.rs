@@ -4,7 +4,7 @@
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use scheduler::command::encrypted_payload::is_encrypted;
-use scheduler::dispatcher::{Action, Delivery, ExecutorLeaseRef, OutcomeSender, ReportedOutcome, WorkResult};
+use scheduler::dispatcher::{Action, Delivery, ExecutorLeaseRef, OutcomeReporterId, ReportedOutcome, WorkResult};
 use scheduler::record::Trigger;
 
 use super::DispatchLoop;
@@ -14,7 +14,7 @@ use crate::security::payload_keys::Keyring;
 const EXECUTOR: &str = "bosingakd";
 /// The dispatcher replies to the session or call that reported an outcome. Calls are numbered from 1, so the replies to
 /// call 0 go nowhere.
-const NO_CALLER: OutcomeSender = OutcomeSender::Call(0);
+const NO_CALLER: OutcomeReporterId = OutcomeReporterId::Call(0);
 /// The number of the field `payload` of a [`Trigger`].
 const PAYLOAD_FIELD: u32 = 2;
 
@@ -43,10 +43,10 @@ impl DispatchLoop {
 
 /// Decrypts the row of a delivery. The error names the part that cannot be decrypted.
 fn decrypt(keyring: &Keyring, delivery: &mut Delivery) -> Result<(), &'static str> {
-    if !delivery.row.has_links && !payload_of(&delivery.row.value).is_some_and(is_encrypted) {
+    if !delivery.row.has_links && !payload_of(&delivery.row.encoded_trigger).is_some_and(is_encrypted) {
         return Ok(());
     }
-    let mut trigger = Trigger::decode(delivery.row.value.clone()).map_err(|_| "the payload")?;
+    let mut trigger = Trigger::decode(delivery.row.encoded_trigger.clone()).map_err(|_| "the payload")?;
     let dependencies = trigger.links.iter_mut().flat_map(|links| &mut links.dependencies);
     let outputs = dependencies.map(|dependency| ("the output of a dependency", &mut dependency.output));
     let mut has_changed = false;
@@ -55,7 +55,7 @@ fn decrypt(keyring: &Keyring, delivery: &mut Delivery) -> Result<(), &'static st
         *part = keyring.decrypt_if_encrypted(&delivery.topic.namespace, std::mem::take(part)).map_err(|_| part_name)?;
     }
     if has_changed {
-        delivery.row.value = trigger.encode_to_vec().into();
+        delivery.row.encoded_trigger = trigger.encode_to_vec().into();
     }
     Ok(())
 }

@@ -23,19 +23,19 @@ use super::{DispatchLoop, PollerName, WaitingPolls, Wakeup};
 const YIELD_FOR: Delay = Delay::from_millis(20);
 
 /// A request for the next change in the readiness of some topics. Dropping the receiver of `reply` cancels it.
-pub struct ReadinessWaiter {
+pub struct WorkAvailabilityWaiter {
     pub namespace: Arc<str>,
     pub topics: Vec<Arc<str>>,
     /// The readiness that the requesting node knows. The reply is the first one that differs.
     pub known_readiness: Option<Readiness>,
     /// The polls for these topics, if the requesting node is this node.
-    pub polls: Option<Arc<WaitingPolls>>,
+    pub local_polls: Option<Arc<WaitingPolls>>,
     pub reply: oneshot::Sender<Readiness>,
 }
 
 /// A waiter that has no reply yet.
 pub(super) struct PendingWaiter {
-    waiter: ReadinessWaiter,
+    waiter: WorkAvailabilityWaiter,
     yields_until: Option<Uptime>,
 }
 
@@ -48,11 +48,11 @@ pub struct PollingWorker {
     #[prost(uint32, tag = "2")]
     pub time_without_poll_ms: u32,
     #[prost(uint32, tag = "3")]
-    pub handlers: u32,
+    pub handler_count: u32,
 }
 
 impl DispatchLoop {
-    pub(super) fn add_waiter(&mut self, waiter: ReadinessWaiter, workers: Vec<PollingWorker>) {
+    pub(super) fn add_waiter(&mut self, waiter: WorkAvailabilityWaiter, workers: Vec<PollingWorker>) {
         let now = Instant::now();
         if !workers.is_empty() {
             self.pollers.mark_topics_polled(now, &waiter.namespace, &waiter.topics);
@@ -60,11 +60,11 @@ impl DispatchLoop {
         for worker in workers {
             let name = PollerName { namespace: waiter.namespace.clone(), executor: worker.executor.into() };
             let polled_at = now.checked_sub(Duration::from_millis(worker.time_without_poll_ms.into())).unwrap_or(now);
-            self.pollers.record_poll(polled_at, name, &waiter.topics, worker.handlers);
+            self.pollers.record_poll(polled_at, name, &waiter.topics, worker.handler_count);
         }
         self.readiness_waiters.push(PendingWaiter { waiter, yields_until: None });
         // Serve this node's polls first. If they take all the work, no other node needs a message.
-        self.readiness_waiters.sort_by_key(|pending| pending.waiter.polls.is_none());
+        self.readiness_waiters.sort_by_key(|pending| pending.waiter.local_polls.is_none());
     }
 
     /// Replies to the waiters whose readiness has changed, and drops the cancelled ones. Returns when to call this
@@ -81,14 +81,14 @@ impl DispatchLoop {
             let (mut readiness, mut changes_at) = self.readiness_for(&waiter);
             if matches!(readiness, Readiness::Ready(_))
                 && waiter.known_readiness != Some(readiness)
-                && let Some(polls) = waiter.polls.as_ref().filter(|polls| !polls.is_empty())
+                && let Some(polls) = waiter.local_polls.as_ref().filter(|polls| !polls.is_empty())
             {
                 let now = self.now().uptime;
                 let until = yields_until.unwrap_or(now.after(YIELD_FOR));
                 let may_yield = now < until && !self.context.clock.node_clock().is_virtual();
                 // `hello` names the poll's executor, topics and limits.
                 if let Some((hello, wakeup_sender)) = self.choose_poll(&waiter, polls, may_yield) {
-                    let _ = wakeup_sender.send(Wakeup::Served(self.take_work(hello, pending_proposals)?));
+                    let _ = wakeup_sender.send(Wakeup::GotLocalWork(self.take_work(hello, pending_proposals)?));
                     (readiness, changes_at) = self.readiness_for(&waiter);
                 } else if may_yield && !polls.is_empty() {
                     next_change = next_change.into_iter().chain([until]).min();
@@ -107,10 +107,15 @@ impl DispatchLoop {
     }
 
     /// Removes the poll that gets the waiting work. Returns `None` if there is none, or if all of them yield.
-    fn choose_poll(&self, waiter: &ReadinessWaiter, polls: &WaitingPolls, may_yield: bool) -> Option<WaitingPoll> {
-        let ReadinessWaiter { namespace, topics, .. } = waiter;
+    fn choose_poll(
+        &self,
+        waiter: &WorkAvailabilityWaiter,
+        polls: &WaitingPolls,
+        may_yield: bool,
+    ) -> Option<WaitingPoll> {
+        let WorkAvailabilityWaiter { namespace, topics, .. } = waiter;
         if !self.driver.dispatcher.has_waiting_retries(namespace, topics) {
-            return polls.pop();
+            return polls.pop_oldest();
         }
         // Retries are numbered in ascending order, and a worker's rank is the number of the last retry that it caused.
         // While the polls may yield, only the lowest rank of all connected workers qualifies.
@@ -122,7 +127,7 @@ impl DispatchLoop {
     }
 
     /// Returns the readiness of a waiter's topics, and when it may change merely as time passes.
-    fn readiness_for(&mut self, waiter: &ReadinessWaiter) -> (Readiness, Option<Uptime>) {
+    fn readiness_for(&mut self, waiter: &WorkAvailabilityWaiter) -> (Readiness, Option<Uptime>) {
         self.driver.dispatcher.record_polls_and_get_readiness(self.now().uptime, &waiter.namespace, &waiter.topics)
     }
 }

@@ -11,12 +11,12 @@ use scheduler::dispatcher::Hello;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::TakenWork;
+use super::PolledWorkGuard;
 
 /// The reason why a poll has left the queue.
 pub enum Wakeup {
     /// A dispatcher of this node has served it.
-    Served(TakenWork),
+    GotLocalWork(PolledWorkGuard),
     /// This partition may have work.
     AskPartition(usize),
 }
@@ -60,8 +60,8 @@ impl WaitingPolls {
     }
 
     /// Makes the first poll ask a partition.
-    pub fn wake_one(&self, partition: usize) {
-        if let Some((_, poll)) = self.pop() {
+    pub fn wake_one_for_partition(&self, partition: usize) {
+        if let Some((_, poll)) = self.pop_oldest() {
             let _ = poll.send(Wakeup::AskPartition(partition));
         }
     }
@@ -84,7 +84,7 @@ impl WaitingPolls {
         self.0.lock().polls.is_empty()
     }
 
-    pub(super) fn pop(&self) -> Option<WaitingPoll> {
+    pub(super) fn pop_oldest(&self) -> Option<WaitingPoll> {
         self.0.lock().polls.pop_first().map(|(_, (poll, _))| poll)
     }
 }
@@ -114,10 +114,10 @@ mod tests {
             poll
         });
         drop(cancelled);
-        polls.wake_one(7);
+        polls.wake_one_for_partition(7);
         assert!(matches!(first.now_or_never(), Some(Some(Wakeup::AskPartition(7)))));
         assert!(second.now_or_never().is_none());
-        assert!(polls.pop().is_none());
+        assert!(polls.pop_oldest().is_none());
     }
 
     #[test]
@@ -142,7 +142,7 @@ mod tests {
         let (stop, stopped) = oneshot::channel::<()>();
         let mut poll = polls.wait(Hello::default(), stopped.map(drop)).boxed();
         assert!((&mut poll).now_or_never().is_none());
-        let (_, reply) = polls.pop().expect("it waits");
+        let (_, reply) = polls.pop_oldest().expect("it waits");
         drop(stop);
         assert!((&mut poll).now_or_never().is_none());
         assert!(reply.send(Wakeup::AskPartition(0)).is_ok());

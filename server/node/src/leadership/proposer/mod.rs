@@ -1,8 +1,8 @@
 //! Batches the concurrent commands of a partition into log entries. Without commands, it proposes empty entries to
 //! advance time.
 //!
-//! [`leader::queue`] and the node's [`SharedRounds`] decide when to propose an entry. This module adds the lock, the
-//! timers and the calls to Raft.
+//! [`leader::queue`] and the node's [`SharedProposalRounds`] decide when to propose an entry. This module adds the
+//! lock, the timers and the calls to Raft.
 
 use parking_lot::Mutex;
 
@@ -26,7 +26,7 @@ use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
 pub use reply::{AppliedCommand, PendingReplies, PendingReply, convert_propose_error, refusal_of};
-pub use rounds::SharedRounds;
+pub use rounds::SharedProposalRounds;
 
 use super::common_level::CommonFeatureLevel;
 use super::leader_clock::LeaderClock;
@@ -45,7 +45,7 @@ struct Shared {
     partition: u32,
     config: ProposerConfig,
     disk: DiskSpaceMonitor,
-    rounds: Arc<SharedRounds>,
+    rounds: Arc<SharedProposalRounds>,
     state: Mutex<ProposerState>,
     wake: Notify,
 }
@@ -95,15 +95,22 @@ impl TermContext<'_> {
     /// Returns the feature level for a new entry. It is never below that of the last applied entry, which may be newer
     /// than the members' reports.
     fn feature_level(&self) -> u32 {
-        self.common_feature_level.in_term(self.term).max(self.published_state.watch_progress().borrow().feature_level)
+        self.common_feature_level
+            .in_term(self.term)
+            .max(self.published_state.watch_apply_progress().borrow().feature_level)
     }
 }
 
 impl Proposer {
     /// Creates an empty queue. It rejects all commands until this node leads.
-    pub fn new(partition: u32, config: ProposerConfig, disk: DiskSpaceMonitor, rounds: Arc<SharedRounds>) -> Proposer {
-        let ProposerConfig { entry_bytes_max, entries_in_flight_max: outstanding_max, queue_bytes_max } = config;
-        let queue = Queue::new(Limits { entry_bytes_max, entries_in_flight_max: outstanding_max, queue_bytes_max });
+    pub fn new(
+        partition: u32,
+        config: ProposerConfig,
+        disk: DiskSpaceMonitor,
+        rounds: Arc<SharedProposalRounds>,
+    ) -> Proposer {
+        let ProposerConfig { entry_bytes_max, entries_in_flight_max: in_flight_max, queue_bytes_max } = config;
+        let queue = Queue::new(Limits { entry_bytes_max, entries_in_flight_max: in_flight_max, queue_bytes_max });
         let state = Mutex::new(ProposerState {
             queue,
             role: PartitionRole::Following { leader: None },
@@ -127,21 +134,22 @@ impl Proposer {
         kind: CommandKind,
         extra_triggers_max: usize,
     ) -> Result<PendingReply, Error> {
-        self.0.disk.check_free_space()?;
+        self.0.disk.require_free_space()?;
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Client);
-        self.enqueue(EncodedCommands::of(kind).with_reserved_generations(extra_triggers_max), reply).map(|()| pending)
+        self.enqueue(EncodedCommands::from_command(kind).with_reserved_generations(extra_triggers_max), reply)
+            .map(|()| pending)
     }
 
     /// Like [`propose`](Self::propose), for several commands of one client that go into one entry. They may have at
-    /// most [`bulk_bytes_max`](Self::bulk_bytes_max) bytes.
-    pub fn propose_bulk(&self, commands: EncodedCommands) -> Result<PendingReplies, Error> {
-        self.0.disk.check_free_space()?;
+    /// most [`command_group_bytes_max`](Self::command_group_bytes_max) bytes.
+    pub fn propose_in_one_entry(&self, commands: EncodedCommands) -> Result<PendingReplies, Error> {
+        self.0.disk.require_free_space()?;
         let (reply, pending) = ReplyTo::for_bulk();
         self.enqueue(commands, reply).map(|()| pending)
     }
 
     /// Returns the size limit of commands that are queued together.
-    pub fn bulk_bytes_max(&self) -> usize {
+    pub fn command_group_bytes_max(&self) -> usize {
         self.0.config.entry_bytes_max.min(FULL_BATCH_BYTES)
     }
 
@@ -158,21 +166,22 @@ impl Proposer {
         extra_triggers_max: usize,
     ) -> Result<PendingReply, Error> {
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Node);
-        self.enqueue(EncodedCommands::of(kind).with_reserved_generations(extra_triggers_max), reply).map(|()| pending)
+        self.enqueue(EncodedCommands::from_command(kind).with_reserved_generations(extra_triggers_max), reply)
+            .map(|()| pending)
     }
 
     /// Like [`propose_internal`](Self::propose_internal), for a command that may wait for a later entry instead of
     /// starting a [round](leader::rounds) of its own, such as a report of successful jobs.
     pub fn propose_deferred(&self, kind: CommandKind) -> Result<PendingReply, Error> {
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Node);
-        if self.push(EncodedCommands::of(kind), reply)? {
-            self.0.rounds.defer(self);
+        if self.push(EncodedCommands::from_command(kind), reply)? {
+            self.0.rounds.defer_successes(self);
         }
         Ok(pending)
     }
 
     /// Returns the rounds of this node.
-    pub fn rounds(&self) -> &SharedRounds {
+    pub fn rounds(&self) -> &SharedProposalRounds {
         &self.0.rounds
     }
 
@@ -289,7 +298,7 @@ impl Proposer {
                     }
                 }
             };
-            let mut progress = term.published_state.watch_progress();
+            let mut progress = term.published_state.watch_apply_progress();
             progress.mark_unchanged();
             tokio::select! {
                 () = time_needs_entry => {
@@ -311,14 +320,14 @@ impl Proposer {
     /// next round if the remaining commands must wait for it.
     fn next_batch(&self, in_flight: usize) -> Option<Vec<QueuedCommands<ReplyTo>>> {
         let mut state = self.0.state.lock();
-        for _ in 0..state.queue.drop_abandoned(ReplyTo::is_abandoned) {
+        for _ in 0..state.queue.drop_abandoned(ReplyTo::has_client_stopped_waiting) {
             crate::metrics::increment(crate::metrics::ABANDONED_COMMANDS);
         }
         let batch = state.queue.take_batch_if_ready(self.0.rounds.now(), in_flight);
         let joins_round = state.queue.try_join_round();
         drop(state);
         if joins_round {
-            self.0.rounds.join(self);
+            self.0.rounds.join_next_round(self);
         }
         batch
     }
@@ -347,7 +356,7 @@ impl Proposer {
         let mut proposed = Vec::new();
         for kind in missed.await {
             let time = self.0.state.lock().last_timestamp.max(term.published_state.watermark());
-            let payload = entry::encode(time, [EncodedCommands::of(kind)].iter(), term.feature_level());
+            let payload = entry::encode(time, [EncodedCommands::from_command(kind)].iter(), term.feature_level());
             proposed.push(term.group.submit(term.term, payload).await?);
         }
         for pending in proposed {

@@ -79,7 +79,7 @@ impl ReplyTo {
     }
 
     /// Returns whether the commands can be dropped because their client has stopped waiting.
-    pub(super) fn is_abandoned(&self) -> bool {
+    pub(super) fn has_client_stopped_waiting(&self) -> bool {
         match self {
             ReplyTo::Client(sender) => sender.is_closed(),
             ReplyTo::Bulk(sender) => sender.is_closed(),

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::Proposer;
 
 /// The rounds that the proposers of a node share.
-pub struct SharedRounds {
+pub struct SharedProposalRounds {
     /// Locked before the state of a proposer, never after it. The clock is read under this lock, so that no thread
     /// relies on a timer that has already expired.
     state: Mutex<leader::rounds::Rounds<Proposer>>,
@@ -25,14 +25,18 @@ pub struct SharedRounds {
     runtime: Handle,
 }
 
-impl SharedRounds {
+impl SharedProposalRounds {
     /// Runs the rounds until `runtime` ends. It should be the runtime of the Raft groups' main tasks, so that all
     /// entries of a round reach their groups before the first is sent.
-    pub fn start(runtime: &Handle) -> Arc<SharedRounds> {
+    pub fn start(runtime: &Handle) -> Arc<SharedProposalRounds> {
         // After a round with at least this many calls, the next one waits briefly for more.
         let state = Mutex::new(leader::rounds::Rounds::new(BUSY_ROUND_CALLS_MIN));
-        let rounds =
-            Arc::new(SharedRounds { state, started_at: Instant::now(), wake: Notify::new(), runtime: runtime.clone() });
+        let rounds = Arc::new(SharedProposalRounds {
+            state,
+            started_at: Instant::now(),
+            wake: Notify::new(),
+            runtime: runtime.clone(),
+        });
         runtime.spawn(rounds.clone().run());
         rounds
     }
@@ -62,7 +66,7 @@ impl SharedRounds {
     }
 
     /// Adds a proposer to the next round.
-    pub(super) fn join(&self, proposer: &Proposer) {
+    pub(super) fn join_next_round(&self, proposer: &Proposer) {
         self.update_and_wake(|rounds, _| rounds.join(proposer.clone()));
     }
 
@@ -84,14 +88,14 @@ impl SharedRounds {
     }
 
     /// Lets the successes in this proposer's queue wait until the deferral ends.
-    pub(super) fn defer(&self, proposer: &Proposer) {
-        self.update_and_wake(|rounds, now| rounds.defer(now, proposer.clone()));
+    pub(super) fn defer_successes(&self, proposer: &Proposer) {
+        self.update_and_wake(|rounds, now| rounds.join_deferred(now, proposer.clone()));
     }
 
     /// Lets the partitions with deferred successes propose now.
     pub fn release_deferred_successes(&self) {
         self.update_and_wake(|rounds, _| {
-            for proposer in rounds.take_deferred() {
+            for proposer in rounds.take_deferred_partitions() {
                 proposer.admit_to_round();
             }
         });

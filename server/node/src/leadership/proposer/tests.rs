@@ -12,7 +12,7 @@ fn cancel(id: &str) -> CommandKind {
 
 fn proposer(queue_bytes_max: usize) -> Proposer {
     let config = ProposerConfig { entry_bytes_max: 1_024, entries_in_flight_max: 3, queue_bytes_max };
-    Proposer::new(7, config, DiskSpaceMonitor::new(0), SharedRounds::start(&tokio::runtime::Handle::current()))
+    Proposer::new(7, config, DiskSpaceMonitor::new(0), SharedProposalRounds::start(&tokio::runtime::Handle::current()))
 }
 
 /// Returns the next entry, as if a round began at once.
@@ -111,10 +111,10 @@ async fn abandoned_commands_are_dropped_unless_they_are_internal() {
 async fn commands_in_bulk_get_their_own_replies() {
     let proposer = proposer(1 << 20);
     proposer.start_leading();
-    let mut two = EncodedCommands::of(cancel("b"));
-    assert!(two.try_push(&Command { kind: Some(cancel("c")) }, proposer.bulk_bytes_max()));
+    let mut two = EncodedCommands::from_command(cancel("b"));
+    assert!(two.try_push(&Command { kind: Some(cancel("c")) }, proposer.command_group_bytes_max()));
     let first = proposer.propose(cancel("a")).expect("queued");
-    let bulk = proposer.propose_bulk(two).expect("queued");
+    let bulk = proposer.propose_in_one_entry(two).expect("queued");
     let last = proposer.propose(cancel("d")).expect("queued");
     let replies = ["a", "b", "c", "d"].map(|id| Reply::Business(id.into()));
     let answers = EntryReplies { time: Timestamp::MIN, replies: replies.to_vec() };

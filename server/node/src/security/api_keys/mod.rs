@@ -180,7 +180,7 @@ impl ApiKeys {
     /// Identifies the caller by its `authorization` header, comparing secrets in constant time. Without a keys file,
     /// every caller is anonymous.
     pub fn identify_caller(&self, authorization: Option<&[u8]>) -> Result<CallerIdentity, Error> {
-        let Some(file) = self.current_file() else { return Ok(CallerIdentity::Anonymous) };
+        let Some(file) = self.loaded_keys_file() else { return Ok(CallerIdentity::Anonymous) };
         let unauthenticated = |why| Error::Unauthenticated { why };
         let credentials = authorization.ok_or(unauthenticated("no authorization: expected `Bearer ID.SECRET`"))?;
         let credentials = std::str::from_utf8(credentials).ok().and_then(parse_bearer);
@@ -201,7 +201,7 @@ impl ApiKeys {
 
     /// Returns the secret that this node sends to other nodes.
     fn node_secret(&self) -> Option<String> {
-        self.current_file()?.node_secrets.first().cloned()
+        self.loaded_keys_file()?.node_secrets.first().cloned()
     }
 }
 

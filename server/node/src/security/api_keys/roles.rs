@@ -114,7 +114,7 @@ fn roles_of_undeclared_method(path: &str) -> Option<&'static [Role]> {
 /// Returns whether an API key that is limited to certain namespaces may call a method. Such a method checks the
 /// caller's namespaces itself, or reveals nothing about any namespace.
 pub fn allows_namespace_limited_key(path: &str) -> bool {
-    const HANDWRITTEN_METHODS: &[&str] = &[
+    const UNDECLARED_METHODS: &[&str] = &[
         "BatchSchedule",
         "ScheduleStream",
         "BatchCancel",
@@ -130,7 +130,7 @@ pub fn allows_namespace_limited_key(path: &str) -> bool {
         "ServerReflectionInfo",
     ];
     CALLS.iter().any(|call| call.path == path)
-        || path.rsplit('/').next().is_some_and(|name| HANDWRITTEN_METHODS.contains(&name))
+        || path.rsplit('/').next().is_some_and(|name| UNDECLARED_METHODS.contains(&name))
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ pub(super) fn validate_bound_shop(role: Role, shop: Option<String>) -> Result<St
     let Some(shop) = shop else { return Ok(String::new()) };
     let mut violations = Violations::new();
     violations.require(role == Role::Shop, "shop", || "expected only with the role shop".into());
-    let shop = violations.check_and_normalize_name("shop", &shop, 1..=SHOP_CHARS_MAX);
+    let shop = violations.check_and_normalize_single_line("shop", &shop, 1..=SHOP_CHARS_MAX);
     violations.into_result(shop).map_err(|error| error.to_string())
 }
 
@@ -29,19 +29,19 @@ impl ApiKeys {
         if id.is_empty() {
             return Ok(None);
         }
-        let current = self.current_file();
+        let current = self.loaded_keys_file();
         let Some(key) = current.as_ref().and_then(|file| file.keys.get(id)) else {
             tracing::warn!(key = id, "a call was denied: its key is not in this node's api.keys_file");
             let why = format!("the key {id} is not in the leader's api.keys_file: give all nodes the same file");
             return Err(Error::ResourceDenied { why });
         };
-        Ok((key.role == Role::Shop).then(|| ShopApiKey { id: id.to_owned(), shop: key.shop.clone() }))
+        Ok((key.role == Role::Shop).then(|| ShopApiKey { id: id.to_owned(), bound_shop: key.shop.clone() }))
     }
 }
 
 /// Returns the shop under which a call is recorded. A bound key fills in its own shop, and may name no other.
 pub fn shop_from_key_or_request(key: Option<&ShopApiKey>, requested_shop: &str) -> Result<String, Error> {
-    let Some(ShopApiKey { id, shop }) = key.filter(|key| !key.shop.is_empty()) else {
+    let Some(ShopApiKey { id, bound_shop: shop }) = key.filter(|key| !key.bound_shop.is_empty()) else {
         return Ok(requested_shop.to_owned());
     };
     let requested_shop = input::text::normalize_single_line(requested_shop);

@@ -14,20 +14,20 @@ impl ApiKeys {
     /// All nodes share the file's `node_secrets`. The first one signs and any one verifies, so that they can be
     /// rotated.
     pub fn sign(&self, key: &ApiKey, text: &str) -> Option<String> {
-        let file = self.current_file()?;
+        let file = self.loaded_keys_file()?;
         Some(hex::encode(signer(file.node_secrets.first()?, key, text)?.finalize().into_bytes()))
     }
 
     /// Returns the key for which `text` was signed, unless the key was removed or changed since.
     pub fn verify_signature(&self, key_id: &str, text: &str, signature: &str) -> Option<Arc<ApiKey>> {
-        let file = self.current_file()?;
+        let file = self.loaded_keys_file()?;
         let signature = hex::decode(signature).ok()?;
         let key = file.keys.get(key_id)?;
         let mut signers = file.node_secrets.iter().filter_map(|secret| signer(secret, key, text));
         signers.any(|signer| signer.verify_slice(&signature).is_ok()).then(|| key.clone())
     }
 
-    pub(super) fn current_file(&self) -> Option<Arc<KeyFile>> {
+    pub(super) fn loaded_keys_file(&self) -> Option<Arc<KeyFile>> {
         Some(self.0.as_ref()?.current.read().clone())
     }
 }
@@ -60,7 +60,7 @@ mod tests {
     #[test]
     fn a_signature_outlives_a_rotation_but_not_a_change_of_the_key() {
         let first = keys(&['x'], 'a', "role = 'reader'");
-        let signature = first.sign(&first.current_file().expect("a file").keys["kim"], "text").expect("signed");
+        let signature = first.sign(&first.loaded_keys_file().expect("a file").keys["kim"], "text").expect("signed");
         assert!(keys(&['y', 'x'], 'a', "role = 'reader'").verify_signature("kim", "text", &signature).is_some());
         assert!(first.verify_signature("kim", "other text", &signature).is_none());
         for changed in [
@@ -72,7 +72,7 @@ mod tests {
             assert!(changed.verify_signature("kim", "text", &signature).is_none());
         }
         let denied = keys(&['x'], 'a', "role = 'support'\ndeny = ['full-data']");
-        let signature = denied.sign(&denied.current_file().expect("a file").keys["kim"], "text").expect("signed");
+        let signature = denied.sign(&denied.loaded_keys_file().expect("a file").keys["kim"], "text").expect("signed");
         assert!(keys(&['x'], 'a', "role = 'support'").verify_signature("kim", "text", &signature).is_none());
     }
 }

@@ -43,7 +43,8 @@ struct PublicCertificate {
 
 impl Certificates {
     pub fn open(node: u64, config: &TlsConfig) -> Result<Certificates, Error> {
-        let public = config.public_certificate.as_ref().map(PublicCertificate::watch).transpose()?.map(Arc::new);
+        let public =
+            config.public_certificate.as_ref().map(PublicCertificate::open_reloadable).transpose()?.map(Arc::new);
         let CertificateFiles { certificate, private_key } = &config.node_certificate;
         let shared_public = public.clone();
         let verifies_clients = config.requires_client_certificates;
@@ -126,7 +127,7 @@ impl NodeTlsConfigs {
 }
 
 impl PublicCertificate {
-    fn watch(files: &CertificateFiles) -> Result<ReloadableFromFiles<PublicCertificate>, Error> {
+    fn open_reloadable(files: &CertificateFiles) -> Result<ReloadableFromFiles<PublicCertificate>, Error> {
         ReloadableFromFiles::open(
             &[(PUBLIC_CERTIFICATE_OPTION, &files.certificate), ("tls.public_private_key_file", &files.private_key)],
             |files| {

@@ -55,7 +55,7 @@ pub struct MissingCertificate;
 impl Tls {
     /// Reads the certificates. Fails if a file is unreadable, a key does not match, or other nodes would reject the
     /// certificate.
-    pub fn open(config: &Config) -> Result<Arc<Tls>, config::Error> {
+    pub fn load_certificates(config: &Config) -> Result<Arc<Tls>, config::Error> {
         let section = config.tls.as_ref();
         let certificates = section.map(|section| Certificates::open(config.node_id, section)).transpose();
         Ok(Arc::new(Tls {
@@ -111,7 +111,9 @@ impl Tls {
             |error| {
                 let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
                 cause
-                    .map(|cause| rejection_error(&tls::explain_rejection(cause, &configs.ca_name_for_errors)))
+                    .map(|cause| {
+                        rejection_error(&tls::explain_certificate_rejection(cause, &configs.ca_name_for_errors))
+                    })
                     .unwrap_or(error)
             },
         )?;

@@ -19,8 +19,8 @@ pub(super) struct ReloadableFromFiles<T> {
 }
 
 struct ReloadState {
-    in_use: Vec<Pem>,
-    last_read: Result<Vec<Pem>, Error>,
+    contents_in_use: Vec<Pem>,
+    last_read_contents: Result<Vec<Pem>, Error>,
     error: Option<Error>,
 }
 
@@ -31,9 +31,10 @@ impl<T> ReloadableFromFiles<T> {
         build: impl Fn(&[Pem]) -> Result<T, Error> + Send + Sync + 'static,
     ) -> Result<Self, Error> {
         let files: Vec<_> = files.iter().map(|(option, path)| (*option, path.to_path_buf())).collect();
-        let in_use = read(&files)?;
+        let in_use = read_pem_files(&files)?;
         let current = RwLock::new(Arc::new(build(&in_use)?));
-        let state = Mutex::new(ReloadState { last_read: Ok(in_use.clone()), in_use, error: None });
+        let state =
+            Mutex::new(ReloadState { last_read_contents: Ok(in_use.clone()), contents_in_use: in_use, error: None });
         Ok(ReloadableFromFiles { files, build: Box::new(build), current, state })
     }
 
@@ -50,14 +51,14 @@ impl<T> ReloadableFromFiles<T> {
     /// Reads the files. A change takes effect only when two calls in a row see it, because a certificate and its key
     /// are replaced one after the other.
     pub fn poll_files(&self) {
-        let contents = read(&self.files);
+        let contents = read_pem_files(&self.files);
         let mut state = self.state.lock();
-        if contents != state.last_read {
-            state.last_read = contents;
+        if contents != state.last_read_contents {
+            state.last_read_contents = contents;
             state.error = None;
             return;
         }
-        if contents.as_ref() == Ok(&state.in_use) {
+        if contents.as_ref() == Ok(&state.contents_in_use) {
             return;
         }
         // Rejected files are tried again each time, because a certificate may become valid later.
@@ -65,7 +66,7 @@ impl<T> ReloadableFromFiles<T> {
             Ok((value, contents)) => {
                 tracing::info!(file = contents[0].origin, "new connections use the changed certificates");
                 *self.current.write() = Arc::new(value);
-                state.in_use = contents;
+                state.contents_in_use = contents;
                 state.error = None;
             }
             Err(error) if state.error.is_none() => {
@@ -77,6 +78,6 @@ impl<T> ReloadableFromFiles<T> {
     }
 }
 
-fn read(files: &[(&str, PathBuf)]) -> Result<Vec<Pem>, Error> {
+fn read_pem_files(files: &[(&str, PathBuf)]) -> Result<Vec<Pem>, Error> {
     files.iter().map(|(option, path)| Pem::read(format!("{option} = {}", path.display()), path)).collect()
 }

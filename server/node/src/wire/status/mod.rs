@@ -28,28 +28,28 @@ pub const ERROR_INFO_DOMAIN: &str = "bosingak";
 pub const LEADER_ENDPOINT_KEY: &str = "leader_endpoint";
 
 /// The metadata key of the number of invalid fields that an error has no room for.
-pub const OMITTED_FIELDS_KEY: &str = "omitted_fields";
+pub const OMITTED_FIELD_COUNT_KEY: &str = "omitted_fields";
 
 impl From<Error> for Status {
     fn from(error: Error) -> Status {
         match error {
             Error::Remote(status) => *status,
-            error => from_status_message(to_status_message(error)),
+            error => from_status_proto(to_status_proto(error)),
         }
     }
 }
 
 /// Returns the gRPC status that has a status message as its details.
-pub fn from_status_message(status: pb::Status) -> Status {
+pub fn from_status_proto(status: pb::Status) -> Status {
     let details = status.encode_to_vec().into();
     Status::with_details(Code::from_i32(status.code), status.message, details)
 }
 
 /// Converts an error into a status message, which is also the result of one item of a batch. It is shortened to the
 /// limits in [`error_limits`].
-pub fn to_status_message(error: Error) -> pb::Status {
+pub fn to_status_proto(error: Error) -> pb::Status {
     let message = match &error {
-        Error::BusinessRefused { refusal, .. } => domain_rejection_text(refusal),
+        Error::BusinessRefused { refusal, .. } => business_rejection_text(refusal),
         error => error.to_string(),
     };
     let message = error_limits::truncate_middle(&message, error_limits::MESSAGE_BYTES_MAX).into_owned();
@@ -70,14 +70,14 @@ pub fn to_status_message(error: Error) -> pb::Status {
         details.add_metadata("partition", partition);
     }
     let reason = match error {
-        Error::Remote(status) => return remote_status_message(&status),
+        Error::Remote(status) => return remote_status_proto(&status),
         Error::Invalid(violations) => {
             details.add_bad_request(violations);
             Reason::InvalidField
         }
-        Error::Refused { partition, refusal } => describe_rejection(partition, refusal, &mut details),
+        Error::Refused { partition, refusal } => add_rejection_details(partition, refusal, &mut details),
         Error::NoSuchTrigger { .. } | Error::NoSuchTopic { .. } => Reason::NotFound,
-        Error::BusinessRefused { refusal, .. } => describe_domain_rejection(refusal, &mut details),
+        Error::BusinessRefused { refusal, .. } => add_business_rejection_details(refusal, &mut details),
         Error::PaymentProviderNotReached { .. } => Reason::PaymentNotReached,
         Error::Unauthenticated { .. } => Reason::Unauthenticated,
         Error::RoleDenied { role, .. } => {
@@ -93,7 +93,7 @@ pub fn to_status_message(error: Error) -> pb::Status {
             details.add_metadata("node", node);
             Reason::NotConfigured
         }
-        Error::QuotaExceeded { exceeded, .. } => describe_exceeded_quota(exceeded, &mut details),
+        Error::QuotaExceeded { exceeded, .. } => add_quota_details(exceeded, &mut details),
         Error::WrongState { .. } | Error::NotPaused { .. } => Reason::WrongState,
         Error::NotLeader { leader, .. } => {
             if let Some(leader) = leader {
@@ -127,11 +127,11 @@ pub fn to_status_message(error: Error) -> pb::Status {
             Reason::Internal
         }
     };
-    details.into_status_message(reason, message)
+    details.into_status_proto(reason, message)
 }
 
 /// Adds the quota's name, limit and usage, and returns the public reason.
-fn describe_exceeded_quota(exceeded: ExceededQuota, details: &mut ErrorDetails) -> Reason {
+fn add_quota_details(exceeded: ExceededQuota, details: &mut ErrorDetails) -> Reason {
     let (quota, limit, used) = match exceeded {
         ExceededQuota::Pending { limit, used } | ExceededQuota::PendingOrInFlight { limit, used } => {
             ("pending_max", limit, used)
@@ -145,7 +145,7 @@ fn describe_exceeded_quota(exceeded: ExceededQuota, details: &mut ErrorDetails) 
 }
 
 /// Converts another node's error into a status message.
-fn remote_status_message(status: &Status) -> pb::Status {
+fn remote_status_proto(status: &Status) -> pb::Status {
     match pb::Status::decode(status.details()) {
         Ok(decoded) if !decoded.details.is_empty() => decoded,
         _ => pb::Status { code: status.code() as i32, message: status.message().into(), details: Vec::new() },
@@ -174,17 +174,17 @@ pub fn http_status(code: Code) -> u16 {
 
 /// Returns the reason in the details of a status.
 pub fn reason_of(status: &Status) -> Option<String> {
-    reason_of_status_message(&pb::Status::decode(status.details()).ok()?)
+    reason_of_status_proto(&pb::Status::decode(status.details()).ok()?)
 }
 
 /// Returns the reason in the details of a status message.
-pub fn reason_of_status_message(status: &pb::Status) -> Option<String> {
+pub fn reason_of_status_proto(status: &pb::Status) -> Option<String> {
     let info = status.details.iter().find(|any| any.type_url.ends_with("/google.rpc.ErrorInfo"))?;
     Some(pb::ErrorInfo::decode(info.value.as_slice()).ok()?.reason)
 }
 
 /// Returns the message of a business rejection, followed by the timestamps in its details.
-fn domain_rejection_text(refusal: &domain::Refusal) -> String {
+fn business_rejection_text(refusal: &domain::Refusal) -> String {
     // A detail is either a timestamp (`at`) or, if that is 0, a text.
     let timestamps = refusal.details.iter().filter(|detail| detail.at != 0);
     timestamps.fold(refusal.to_string(), |text, detail| format!("{text}, {} {}", detail.name, format_detail(detail)))
@@ -199,7 +199,7 @@ fn format_detail(detail: &domain::Detail) -> String {
 }
 
 /// Adds the details of a business's rejection, and returns its public reason.
-fn describe_domain_rejection(refusal: domain::Refusal, details: &mut ErrorDetails) -> Reason {
+fn add_business_rejection_details(refusal: domain::Refusal, details: &mut ErrorDetails) -> Reason {
     use domain::Reason as DomainReason;
     let add_states = |details: &mut ErrorDetails| {
         let (state, wanted) = refusal.current_and_target_state_names();
@@ -257,7 +257,7 @@ fn describe_domain_rejection(refusal: domain::Refusal, details: &mut ErrorDetail
 }
 
 /// Adds the details of the scheduler's rejection, and returns its public reason.
-fn describe_rejection(partition: u32, refusal: Refusal, details: &mut ErrorDetails) -> Reason {
+fn add_rejection_details(partition: u32, refusal: Refusal, details: &mut ErrorDetails) -> Reason {
     let mut with_receipt = |receipt: &Receipt, reason| {
         details.push("bosingak.v1.Receipt", &wire::receipt_to_proto(partition, receipt));
         reason
@@ -301,12 +301,12 @@ fn describe_rejection(partition: u32, refusal: Refusal, details: &mut ErrorDetai
             details.add_bad_request(vec![Violation { field: field.into(), description: expected.into() }]);
             Reason::InvalidField
         }
-        Refusal::Link { id, problem } => describe_link_problem(&id, problem, details),
+        Refusal::Link { id, problem } => add_link_problem_details(&id, problem, details),
         // One operation of a `Transact` was rejected.
         Refusal::Operation { index, refusal } => {
             details.add_metadata("operation", index);
             details.field_prefix = format!("operations[{index}].");
-            describe_rejection(partition, *refusal, details)
+            add_rejection_details(partition, *refusal, details)
         }
         Refusal::Business(_) => Reason::DomainRefused,
     }
@@ -314,7 +314,7 @@ fn describe_rejection(partition: u32, refusal: Refusal, details: &mut ErrorDetai
 
 /// Adds the metadata `what` and `id`, which show that the error concerns a dependency or a parent, and not the trigger
 /// of the request. Returns the public reason.
-fn describe_link_problem(id: &str, problem: LinkProblem, details: &mut ErrorDetails) -> Reason {
+fn add_link_problem_details(id: &str, problem: LinkProblem, details: &mut ErrorDetails) -> Reason {
     let (what, reason, max) = match problem {
         LinkProblem::UnknownDependency => ("dependency", Reason::NotFound, None),
         LinkProblem::FailedDependency => ("dependency", Reason::WrongState, None),
@@ -348,7 +348,7 @@ impl ErrorDetails {
     fn add_bad_request(&mut self, violations: Vec<Violation>) {
         let (violations, omitted) = first_violations_and_omitted_count(&violations);
         if omitted > 0 {
-            self.add_metadata(OMITTED_FIELDS_KEY, omitted);
+            self.add_metadata(OMITTED_FIELD_COUNT_KEY, omitted);
         }
         let field_violations = violations
             .into_iter()
@@ -366,7 +366,7 @@ impl ErrorDetails {
             .push(prost_types::Any { type_url: format!("type.googleapis.com/{name}"), value: message.encode_to_vec() });
     }
 
-    fn into_status_message(mut self, reason: Reason, message: String) -> pb::Status {
+    fn into_status_proto(mut self, reason: Reason, message: String) -> pb::Status {
         let info = pb::ErrorInfo {
             reason: reason.api_name().into(),
             domain: ERROR_INFO_DOMAIN.into(),
@@ -382,7 +382,7 @@ impl ErrorDetails {
 impl Reason {
     /// Returns whether `error` has this reason. The error may come from another node.
     pub fn matches(self, error: &Error) -> bool {
-        reason_of_status_message(&to_status_message(error.clone())).as_deref() == Some(self.api_name())
+        reason_of_status_proto(&to_status_proto(error.clone())).as_deref() == Some(self.api_name())
     }
 }
 

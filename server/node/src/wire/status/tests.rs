@@ -17,7 +17,7 @@ fn receipt() -> Receipt {
         decided_at: Timestamp::from_millis(1_001),
         executor: String::new(),
         attempt: 0,
-        token: None,
+        fencing_token: None,
     }
 }
 
@@ -125,7 +125,7 @@ fn each_error_has_its_code_reason_and_details() {
         ),
         (of_domain(domain::Refusal::too_late(State::Sent, State::Used, "once")), Code::FailedPrecondition, "TOO_LATE"),
         (of_domain(domain::Refusal::version_mismatch(7)), Code::Aborted, "VERSION_MISMATCH"),
-        (of_domain(domain::Refusal::stale_link("link")), Code::FailedPrecondition, "STALE_LINK"),
+        (of_domain(domain::Refusal::stale_link_or_nonce("link")), Code::FailedPrecondition, "STALE_LINK"),
         (of_domain(domain::Refusal::secret_collision("code")), Code::FailedPrecondition, "DOMAIN_REFUSED"),
         (of_domain(domain::Refusal::terminal_not_authenticated()), Code::Unauthenticated, "TERMINAL_NOT_AUTHENTICATED"),
         (
@@ -190,7 +190,7 @@ fn every_error_fits_into_trailers_and_a_thousand_into_a_response() {
         (Error::NoSuchCall { what: long.clone() }, "there is no begin", "end"),
         (of_domain(domain::Refusal::invalid(&long, &long)), "", ""),
     ] {
-        let item = to_status_message(error.clone());
+        let item = to_status_proto(error.clone());
         assert!(item.message.starts_with(start) && item.message.ends_with(end), "{}", item.message);
         assert!(item.encoded_len() * 1_000 < 3 << 20, "{}", item.encoded_len());
         let mut trailers = http::HeaderMap::new();
@@ -201,7 +201,7 @@ fn every_error_fits_into_trailers_and_a_thousand_into_a_response() {
     }
     let status = Status::from(many(&"가".repeat(30)));
     assert_eq!(status.get_details_bad_request().unwrap().field_violations.len(), 16);
-    assert_eq!(status.get_details_error_info().unwrap().metadata[OMITTED_FIELDS_KEY], "1984");
+    assert_eq!(status.get_details_error_info().unwrap().metadata[OMITTED_FIELD_COUNT_KEY], "1984");
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn not_leader_has_the_address_of_the_leader() {
 
 #[test]
 fn refusals_about_a_trigger_carry_its_receipt() {
-    let status = to_status_message(Error::Refused { partition: 2, refusal: Refusal::AlreadyFired(receipt()) });
+    let status = to_status_proto(Error::Refused { partition: 2, refusal: Refusal::AlreadyFired(receipt()) });
     let any = status.details.iter().find(|any| any.type_url.ends_with("/bosingak.v1.Receipt")).expect("receipt");
     let found = proto::v1::Receipt::decode(any.value.as_slice()).expect("decodes");
     assert_eq!((found.partition, found.fired_index), (2, 6));
@@ -229,6 +229,6 @@ fn refusals_about_a_trigger_carry_its_receipt() {
 #[test]
 fn a_forwarded_error_keeps_its_details() {
     let original = Status::from(Error::Refused { partition: 1, refusal: Refusal::NotFound });
-    let status = to_status_message(Error::Remote(Box::new(original)));
-    assert_eq!(reason_of_status_message(&status).as_deref(), Some("NOT_FOUND"));
+    let status = to_status_proto(Error::Remote(Box::new(original)));
+    assert_eq!(reason_of_status_proto(&status).as_deref(), Some("NOT_FOUND"));
 }

@@ -278,7 +278,7 @@ impl Schemas {
             let mut schema = self.field_schema(&field);
             schema["description"] = field_description(&field).into();
             let name = protojson::http_field_name(&field);
-            if json_options(&field).has_text_form {
+            if json_options(&field).allows_bytes_as_text {
                 let text = json!({ "type": "string", "description": format!("{name} as a string, if it is text.") });
                 // utoipa reads null as "no type", which client generators map to their type for any value.
                 let any =

@@ -165,8 +165,8 @@ async fn handle_request(
         request.set_text_field("token", &token);
     }
     let id = apply_idempotency_key(call, &mut request, key)?;
-    let handle = async |message, call: node::call::CallContext| {
-        api.gateway.answer(&handler, &head.caller, head.address, message, call.with_trace(head.trace)).await
+    let handle = async |message, call_context: node::call::CallContext| {
+        api.gateway.answer(&handler, &head.caller, head.address, message, call_context.with_trace(head.trace)).await
     };
     let answer = api.answer_within_deadline(call.name, head.timeout, request.into_bytes().into(), handle).await;
     let answer = answer.map_err(|problem| problem.with_renamed_fields(|field| http_field_name(call, field)))?;

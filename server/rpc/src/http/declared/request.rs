@@ -54,9 +54,9 @@ pub(super) fn build(
         };
         // A client may send back a whole record that it has read, including the id that is also in the path.
         let in_body = message.text_field(field).ok_or_else(|| internal_problem(format!("{path} is no field")))?;
-        let given = path_params.get(&name).map_or("", String::as_str);
-        check_matches_path(in_body, given, name)?;
-        message.set_text_field(field, given);
+        let in_path = path_params.get(&name).map_or("", String::as_str);
+        check_matches_path(in_body, in_path, name)?;
+        message.set_text_field(field, in_path);
     }
     if let Some(record) = record {
         request.set_message_field(call.body, &record);

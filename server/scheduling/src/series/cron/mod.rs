@@ -50,8 +50,8 @@ impl Cron {
     /// Parses a rule. Without a dialect, five fields are UNIX and seven are QUARTZ, and six are rejected if SPRING and
     /// QUARTZ give them different meanings. The error is a message for the caller.
     pub fn parse(text: &str, dialect: Option<Dialect>) -> Result<Cron, String> {
-        let (rule, implied) = pasted::extract_fields(text)?;
-        if let (Some(requested), Some(implied)) = (dialect, implied)
+        let (rule, implied_dialect) = pasted::extract_fields(text)?;
+        if let (Some(requested), Some(implied)) = (dialect, implied_dialect)
             && requested != implied
         {
             return Err(format!("{text:?} is a {implied} rule, but cron_dialect is {requested}"));
@@ -60,7 +60,7 @@ impl Cron {
             return Err(format!("{EXPECTED_FIELDS}, got characters that are not ASCII"));
         }
         let is_inferred = dialect.is_none();
-        let (dialect, pattern) = match dialect.or(implied) {
+        let (dialect, pattern) = match dialect.or(implied_dialect) {
             Some(dialect) => {
                 (dialect, dialect.parse(&rule).map_err(|error| dialect.invalid_rule_message(text, &error))?)
             }
@@ -81,7 +81,7 @@ impl Cron {
     }
 
     /// Returns the times of a matching day, earliest first.
-    pub fn times(&self) -> Vec<Time> {
+    pub fn times_of_day(&self) -> Vec<Time> {
         self.pattern.times_of_day().collect()
     }
 

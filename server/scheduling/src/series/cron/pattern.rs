@@ -5,18 +5,18 @@ use std::collections::BTreeSet;
 use jiff::ToSpan;
 use jiff::civil::{Date, Time, Weekday};
 
-pub type Values = BTreeSet<i16>;
+pub type FieldValueSet = BTreeSet<i16>;
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Pattern {
-    pub seconds: Values,
-    pub minutes: Values,
-    pub hours: Values,
-    pub days: BTreeSet<MonthDay>,
-    pub months: Values,
+    pub seconds: FieldValueSet,
+    pub minutes: FieldValueSet,
+    pub hours: FieldValueSet,
+    pub days_of_month: BTreeSet<MonthDay>,
+    pub months: FieldValueSet,
     pub weekdays: BTreeSet<WeekDay>,
     /// `None` matches every year.
-    pub years: Option<Values>,
+    pub years: Option<FieldValueSet>,
     /// Whether a match of either `days` or `weekdays` is enough. Otherwise both must match.
     pub matches_day_or_weekday: bool,
 }
@@ -45,7 +45,7 @@ pub enum WeekDay {
 
 impl Pattern {
     pub fn matches(&self, date: Date) -> bool {
-        let day = || self.days.iter().any(|day| day.matches(date));
+        let day = || self.days_of_month.iter().any(|day| day.matches(date));
         let weekday = || self.weekdays.iter().any(|weekday| weekday.matches(date));
         self.months.contains(&date.month().into())
             && self.years.as_ref().is_none_or(|years| years.contains(&date.year()))

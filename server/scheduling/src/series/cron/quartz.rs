@@ -25,7 +25,7 @@ pub fn parse(rule: &str) -> Result<Pattern, String> {
         seconds: parse_list(SECOND, seconds)?,
         minutes: parse_list(MINUTE, minutes)?,
         hours: parse_list(HOUR, hours)?,
-        days: DAY.parse_list(question_to_star(days), parse_day_item)?,
+        days_of_month: DAY.parse_list(question_to_star(days), parse_day_item)?,
         months: parse_list(MONTH, months)?,
         weekdays: WEEKDAY.parse_list(question_to_star(weekdays), parse_weekday_item)?,
         years: (years != "*").then(|| parse_list(YEAR, years)).transpose()?,

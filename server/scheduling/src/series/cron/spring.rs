@@ -19,7 +19,7 @@ pub fn parse(rule: &str) -> Result<Pattern, String> {
         seconds: parse_list(SECOND, seconds)?,
         minutes: parse_list(MINUTE, minutes)?,
         hours: parse_list(HOUR, hours)?,
-        days: DAY.parse_list(days, parse_day_item)?,
+        days_of_month: DAY.parse_list(days, parse_day_item)?,
         months: parse_list(MONTH, months)?,
         weekdays: WEEKDAY.parse_list(weekdays, |item| parse_weekday_item(&item.to_ascii_uppercase()))?,
         years: None,

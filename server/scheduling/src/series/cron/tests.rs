@@ -43,7 +43,7 @@ fn each_dialect_matches_its_own_days() {
 #[test]
 fn times_have_seconds_and_are_in_order() {
     let cron = Cron::parse("10/30 5 23-0 * * *", None).unwrap();
-    let times: Vec<String> = cron.times().iter().map(ToString::to_string).collect();
+    let times: Vec<String> = cron.times_of_day().iter().map(ToString::to_string).collect();
     assert_eq!(times, ["00:05:10", "00:05:40", "23:05:10", "23:05:40"]);
     assert!(!cron.runs_every_hour());
     assert!(Cron::parse("@hourly", None).unwrap().runs_every_hour());

@@ -74,7 +74,7 @@ fn to_pattern(parsed: &CronPattern) -> Pattern {
         seconds: [0].into(),
         minutes: signed(parsed.minutes.values()).collect(),
         hours: signed(parsed.hours.values()).collect(),
-        days: (days(PLAIN_FLAG).map(MonthDay::Number))
+        days_of_month: (days(PLAIN_FLAG).map(MonthDay::Number))
             // The "nearest weekday" is the closest day from Monday to Friday, as in `15W`.
             .chain(days(NEAREST_WEEKDAY_FLAG).map(MonthDay::NearestWeekday))
             // Zero days before the last day is the last day of the month itself.

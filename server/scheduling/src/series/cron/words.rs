@@ -1,6 +1,6 @@
 //! Describes a cron pattern in English.
 
-use super::pattern::{MonthDay, Pattern, Values, WeekDay};
+use super::pattern::{FieldValueSet, MonthDay, Pattern, WeekDay};
 
 const WEEKDAYS: [&str; 7] = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 const ORDINALS: [&str; 5] = ["first", "second", "third", "fourth", "fifth"];
@@ -47,18 +47,18 @@ fn describe_times(pattern: &Pattern) -> String {
 }
 
 /// Describes seconds or minutes that start at 0, and are evenly spaced around the clock.
-fn describe_interval(unit: &str, values: &Values) -> Option<String> {
+fn describe_interval(unit: &str, values: &FieldValueSet) -> Option<String> {
     let step = common_step(values).filter(|step| values.contains(&0) && values.len() as i16 * step == 60)?;
     Some(if step == 1 { format!("every {unit}") } else { format!("every {step} {unit}s") })
 }
 
 /// Returns the distance between the values, if there are several and it is always the same.
-fn common_step(values: &Values) -> Option<i16> {
+fn common_step(values: &FieldValueSet) -> Option<i16> {
     let mut steps = values.iter().zip(values.iter().skip(1)).map(|(value, next)| next - value);
     steps.next().filter(|first| steps.all(|step| step == *first))
 }
 
-fn describe_years(years: &Values) -> String {
+fn describe_years(years: &FieldValueSet) -> String {
     match (years.first(), years.last(), common_step(years)) {
         (Some(first), Some(last), Some(step @ 2..)) if years.len() > 3 => {
             format!("every {step} years from {first} to {last}")
@@ -69,7 +69,7 @@ fn describe_years(years: &Values) -> String {
 
 /// Returns `None` if every day matches.
 fn describe_days(pattern: &Pattern) -> Option<String> {
-    let has_all_days = (1..=31).all(|day| pattern.days.contains(&MonthDay::Number(day)));
+    let has_all_days = (1..=31).all(|day| pattern.days_of_month.contains(&MonthDay::Number(day)));
     let has_all_weekdays = (1..=7).all(|weekday| pattern.weekdays.contains(&WeekDay::Every(weekday)));
     // With `matches_day_or_weekday`, a date needs to match only one of the two fields. Otherwise it must match both.
     Some(match (has_all_days, has_all_weekdays, pattern.matches_day_or_weekday) {
@@ -95,9 +95,9 @@ fn describe_month_days(pattern: &Pattern, conjunction: &str) -> String {
         1 => "the day before the last day of the month".to_owned(),
         _ => format!("the day {offset} days before the last day of the month"),
     };
-    let mut plain = Values::new();
+    let mut plain = FieldValueSet::new();
     let mut items = Vec::new();
-    for day in &pattern.days {
+    for day in &pattern.days_of_month {
         match *day {
             MonthDay::Number(day) => plain.extend([day]),
             MonthDay::NearestWeekday(day) => items.push(format!("the weekday nearest to day {day}")),
@@ -119,7 +119,7 @@ fn describe_month_days(pattern: &Pattern, conjunction: &str) -> String {
 
 fn describe_weekdays(pattern: &Pattern, conjunction: &str) -> String {
     let name = |weekday: i16| WEEKDAYS[weekday as usize - 1].to_owned();
-    let mut plain = Values::new();
+    let mut plain = FieldValueSet::new();
     let mut items = Vec::new();
     for weekday in &pattern.weekdays {
         match *weekday {
@@ -134,13 +134,13 @@ fn describe_weekdays(pattern: &Pattern, conjunction: &str) -> String {
 }
 
 /// Returns text such as "hour 9" or "hours 9 to 12 and 18".
-fn describe_numbers(unit: &str, values: &Values, conjunction: &str) -> String {
+fn describe_numbers(unit: &str, values: &FieldValueSet, conjunction: &str) -> String {
     let plural = if values.len() > 1 { "s" } else { "" };
     format!("{unit}{plural} {}", join(&name_ranges(values, |value| value.to_string()), conjunction))
 }
 
 /// Names the values. Three or more in a row become one item.
-fn name_ranges(values: &Values, name: impl Fn(i16) -> String) -> Vec<String> {
+fn name_ranges(values: &FieldValueSet, name: impl Fn(i16) -> String) -> Vec<String> {
     let values: Vec<i16> = values.iter().copied().collect();
     let items = values.chunk_by(|value, next| value + 1 == *next).flat_map(|run| match *run {
         [first, _, .., last] => vec![format!("{} to {}", name(first), name(last))],

@@ -70,26 +70,27 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
         let now = self.node.current_time();
         let query =
             TopicActivityQuery { namespace: namespace.into(), topic: message.name.clone(), now_ms: now.as_millis() };
-        let (parts, is_partial) = query_all_nodes(&self.node, query, call).await;
-        let led_partitions: usize = parts.iter().map(|part| part.led_partitions as usize).sum();
-        let first_node_started_ms = parts.iter().map(|part| part.node_started_ms).min().unwrap_or(now.as_millis());
-        let retained_from_ms = parts.iter().map(|part| part.retained_from_ms).max().unwrap_or(0);
+        let (node_responses, is_partial) = query_all_nodes(&self.node, query, call).await;
+        let led_partitions: usize = node_responses.iter().map(|part| part.led_partition_count as usize).sum();
+        let first_node_started_ms =
+            node_responses.iter().map(|part| part.node_started_ms).min().unwrap_or(now.as_millis());
+        let retained_from_ms = node_responses.iter().map(|part| part.retained_from_ms).max().unwrap_or(0);
         let mut minutes = Vec::new();
         let mut errors = BTreeMap::<_, Vec<_>>::new();
         let mut executors = BTreeMap::new();
-        for part in parts {
+        for part in node_responses {
             part.executors.into_iter().for_each(|executor| add_executor(&mut executors, executor));
             for mut minute in part.minutes.into_iter().filter(|minute| minute.start_ms >= retained_from_ms) {
                 for error in std::mem::take(&mut minute.errors) {
                     let sum = errors.entry(error.error.clone()).or_default();
                     // Each error text has a list of its own, so the limit of one entry drops nothing.
-                    error.add_to(sum, 1);
+                    error.merge_into_bounded_list(sum, 1);
                 }
                 activity::insert_or_merge_minute(&mut minutes, minute);
             }
         }
         let mut errors: Vec<ErrorCount> = errors.into_values().flatten().collect();
-        errors.sort_by_key(|error| Reverse((error.count, error.last_ms)));
+        errors.sort_by_key(|error| Reverse((error.count, error.last_seen_at_ms)));
         Ok(v1::GetTopicActivityResponse {
             // In this response, a step is one interval of the time series, and `step` is its length.
             steps: minutes
@@ -123,7 +124,7 @@ fn minute_to_proto(minute: &MinuteActivity) -> v1::ActivityStep {
 
 fn error_to_proto(
     topic: &str,
-    ErrorCount { error, count, first_ms, last_ms, example_id }: ErrorCount,
+    ErrorCount { error, count, first_ms, last_seen_at_ms: last_ms, example_id }: ErrorCount,
 ) -> v1::ErrorGroup {
     v1::ErrorGroup {
         topic: topic.into(),
@@ -187,7 +188,7 @@ struct NodeTopicActivity {
     executors: Vec<v1::TopicExecutor>,
     /// The number of partitions whose dispatcher has responded.
     #[prost(uint32, tag = "5")]
-    led_partitions: u32,
+    led_partition_count: u32,
 }
 
 impl NodeQuery for TopicActivityQuery {
@@ -201,16 +202,17 @@ impl NodeQuery for TopicActivityQuery {
         first_partition: Partition,
     ) -> Result<NodeTopicActivity, Error> {
         let executors: Vec<_> = partitions.iter().map(|partition| self.executors(partition)).collect();
-        let ((), executors) = tokio::join!(sampling::move_counts_into_history(&partitions), join_all(executors));
+        let ((), executors) =
+            tokio::join!(sampling::move_dispatcher_counts_into_history(&partitions), join_all(executors));
         // All partitions of a node share one history.
         let history = first_partition.node_activity_history();
         let (from, minutes) =
-            history.minutes_without_gaps(&self.namespace, &self.topic, Timestamp::from_millis(self.now_ms));
+            history.retention_start_and_minutes(&self.namespace, &self.topic, Timestamp::from_millis(self.now_ms));
         Ok(NodeTopicActivity {
             minutes,
             retained_from_ms: from.as_millis(),
             node_started_ms: history.counting_since().as_millis(),
-            led_partitions: executors.iter().flatten().count() as u32,
+            led_partition_count: executors.iter().flatten().count() as u32,
             executors: executors.into_iter().flatten().flatten().collect(),
         })
     }
@@ -228,7 +230,7 @@ impl TopicActivityQuery {
         });
         let (lease_counts, dispatch_status) = tokio::join!(lease_counts, backlog::dispatch_status(partition));
         let leases_by_executor = lease_counts?;
-        let sessions = dispatch_status?.dispatcher.sessions;
+        let sessions = dispatch_status?.dispatcher_snapshot.sessions;
         // A worker that polls other topics meanwhile may still hold work of this one.
         let serves = |session: &&SessionStatus| {
             let is_subscribed = session.subscribed_topics.iter().any(|name| **name == self.topic);
@@ -268,7 +270,7 @@ impl NodeQuery for RecentActivityQuery {
     type State = Vec<Partition>;
 
     async fn run(self, partitions: Arc<Vec<Partition>>, first_partition: Partition) -> Result<TopicSummaries, Error> {
-        sampling::move_counts_into_history(&partitions).await;
+        sampling::move_dispatcher_counts_into_history(&partitions).await;
         let is_wanted = |namespace: &str| [EVERY_NAMESPACE, namespace].contains(&self.namespace.as_str());
         Ok(TopicSummaries { topics: first_partition.node_activity_history().summaries(is_wanted) })
     }

@@ -28,8 +28,10 @@ pub(crate) async fn run_sampling(node: Node) {
     let mut sample_number = node.current_time().as_millis() / BACKLOG_SAMPLE_INTERVAL_MS;
     loop {
         let next = Timestamp::from_millis((sample_number + 1) * BACKLOG_SAMPLE_INTERVAL_MS + SAMPLE_DELAY_MS);
-        let wait_ms =
-            next.since(node.current_time()).as_millis().clamp(1, BACKLOG_SAMPLE_INTERVAL_MS + SAMPLE_DELAY_MS);
+        let wait_ms = next
+            .saturating_since(node.current_time())
+            .as_millis()
+            .clamp(1, BACKLOG_SAMPLE_INTERVAL_MS + SAMPLE_DELAY_MS);
         node.clock().sleep_until(node.clock().wall_time().after(Delay::from_millis(wait_ms))).await;
         let now = node.current_time();
         if now < next {
@@ -38,20 +40,20 @@ pub(crate) async fn run_sampling(node: Node) {
         sample_number = now.as_millis() / BACKLOG_SAMPLE_INTERVAL_MS;
         let samples = node.partitions().iter().zip(&mut topics_to_sample);
         let samples: Vec<_> = samples.map(|(partition, watched)| sample_waiting(partition, watched, now)).collect();
-        tokio::join!(move_counts_into_history(node.partitions()), join_all(samples));
+        tokio::join!(move_dispatcher_counts_into_history(node.partitions()), join_all(samples));
         // All partitions of a node share one history.
         node.partitions()[0].node_activity_history().trim(now);
     }
 }
 
 /// Moves the per-minute counts of this node's dispatchers into the history.
-pub(super) async fn move_counts_into_history(partitions: &[Partition]) {
+pub(super) async fn move_dispatcher_counts_into_history(partitions: &[Partition]) {
     let mut collecting = Vec::new();
     for partition in partitions {
         collecting.push(async {
             partition
                 .node_activity_history()
-                .record(ask_dispatcher(partition, ActivityRequest::TakeActivity).await.unwrap_or_default());
+                .record(ask_dispatcher(partition, ActivityRequest::TakePerMinuteCounts).await.unwrap_or_default());
         });
     }
     join_all(collecting).await;
@@ -71,12 +73,12 @@ pub(super) async fn ask_dispatcher<T>(
 /// read. Returns `None` if it takes no sample, for example because this node does not lead the partition.
 async fn sample_waiting(partition: &Partition, topics_to_sample: &mut BTreeSet<TopicId>, now: Timestamp) -> Option<()> {
     // The topics whose triggers are in flight or have become due, each with its number in flight.
-    let in_flight = ask_dispatcher(partition, ActivityRequest::TakeDueTopics).await?;
+    let in_flight = ask_dispatcher(partition, ActivityRequest::TakeDueOrLeasedTopics).await?;
     topics_to_sample.extend(in_flight.keys());
     let replica = partition.replica_if_leader().filter(|_| !topics_to_sample.is_empty())?;
     let not_due =
-        replica.read_wheel_with_snapshot(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
-    let (not_due, topics, snapshot) = tokio::time::timeout(DISPATCHER_TIMEOUT, not_due).await.ok()?.ok()?;
+        replica.read_wheel_with_snapshot(|wheel| wheel.not_yet_due_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
+    let (not_due, topics_by_id, snapshot) = tokio::time::timeout(DISPATCHER_TIMEOUT, not_due).await.ok()?.ok()?;
     let count = |rows: &dyn Read| {
         let mut due = BTreeMap::<TopicId, u64>::new();
         for lane in topics_to_sample.iter().flat_map(|topic| Class::DELIVERABLE.map(|class| LaneId::new(*topic, class)))
@@ -88,7 +90,7 @@ async fn sample_waiting(partition: &Partition, topics_to_sample: &mut BTreeSet<T
         Ok(due)
     };
     for (id, due) in replica.read_snapshot(&snapshot, count).ok()? {
-        match (due.saturating_sub(in_flight.get(&id).copied().unwrap_or(0)), topics.get(id.0 as usize)) {
+        match (due.saturating_sub(in_flight.get(&id).copied().unwrap_or(0)), topics_by_id.get(id.0 as usize)) {
             _ if due == 0 => _ = topics_to_sample.remove(&id),
             (0, _) | (_, None) => {}
             (waiting, Some(topic)) => {

@@ -7,8 +7,8 @@ use std::time::Duration;
 use domain::series::{
     self, Command as SeriesCommand, CommandKind as SeriesKind, SeriesBusiness, Settings, TIMER_TOPIC,
 };
-use domain::{BusinessCommand, Domains};
-use leader::driver::{Driver, Proposal};
+use domain::{AllBusinesses, BusinessCommand};
+use leader::driver::{DispatcherProposal, Driver};
 use leader::due_times::{DueTracker, NextEntry};
 use leader::rows::StoreAsRowSource;
 use node::leadership::activity::ActivityHistory;
@@ -19,7 +19,7 @@ use node::time::zones::TimeZones;
 use prost::Message;
 use scheduler::command::{Business, Command, CommandKind, Entry};
 use scheduler::dispatcher::{
-    Action, Config, Delivery, ExecutorLeaseRef, Hello, OutcomeSender, ProposalResult, ReportedOutcome, SessionId,
+    Action, Config, Delivery, ExecutorLeaseRef, Hello, OutcomeReporterId, ProposalResult, ReportedOutcome, SessionId,
     TermStart, WorkResult,
 };
 use scheduler::machine::{FEATURE_LEVEL, Machine};
@@ -67,7 +67,7 @@ pub struct World {
 }
 
 struct Partition {
-    machine: Machine<Domains>,
+    machine: Machine<AllBusinesses>,
     store: MemoryStore,
     dues: DueTracker,
     driver: Driver,
@@ -96,7 +96,7 @@ impl Partition {
     fn new(partition: u32, now: u64) -> Partition {
         let term = TermStart { epoch: 1, term: 1, first_index: 1, watermark_at_start: Timestamp::MIN };
         let mut new = Partition {
-            machine: Machine::new(Domains),
+            machine: Machine::new(AllBusinesses),
             store: MemoryStore::default(),
             dues: DueTracker::default(),
             driver: Driver::new(
@@ -121,13 +121,13 @@ impl Partition {
         let fed = self.dues.handle_entry(applied, |_, _| {});
         let topic = |id| {
             let found = read::topic(&self.store, id);
-            found.iter().flatten().for_each(|topic| self.targets.set(topic, clock(now).time, DEFAULT_TARGET));
+            found.iter().flatten().for_each(|topic| self.targets.update_topic(topic, clock(now).time, DEFAULT_TARGET));
             found
         };
         self.driver.handle_entry(clock(now), fed, topic).unwrap();
         while let splits @ [_, ..] = &self.dues.begin_splits()[..] {
             for split in splits {
-                self.dues.finish_split(*split, split.count_due_triggers(&self.store).unwrap());
+                self.dues.finish_split(*split, split.count_triggers_in_slot(&self.store).unwrap());
             }
         }
         replies
@@ -135,7 +135,7 @@ impl Partition {
 
     fn evidence(&self, now: u64) -> PartitionEvidence {
         let dispatch_status = DispatchStatus {
-            dispatcher: self.driver.dispatcher.status(clock(now)),
+            dispatcher_snapshot: self.driver.dispatcher.status(clock(now)),
             recently_polled_topics: Vec::new(),
             lateness: Default::default(),
             lateness_targets: Default::default(),
@@ -270,7 +270,7 @@ impl World {
             };
             let worker = &mut self.workers[worker];
             worker.free += 1;
-            let origin = OutcomeSender::Session(worker.sessions[partition]);
+            let origin = OutcomeReporterId::Session(worker.sessions[partition]);
             let outcomes = vec![ReportedOutcome { sequence, lease, result }];
             self.partitions[partition].driver.dispatcher.report_outcomes(
                 now,
@@ -321,7 +321,7 @@ impl World {
                     deliveries.into_iter().for_each(|it| self.start(number, session, it));
                 }
                 Action::Propose { ticket, command } => {
-                    let proposal = Proposal::new(ticket, &command);
+                    let proposal = DispatcherProposal::new(ticket, &command);
                     let reply = partition.apply(self.now, vec![command]).remove(0);
                     let decision =
                         ProposalResult::Applied { index: partition.machine.applied_index(), time: now.time, reply };

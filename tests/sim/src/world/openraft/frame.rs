@@ -4,7 +4,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
     VoteResponse,
 };
-use raft_tuning::fitness::Report;
+use raft_tuning::fitness::FitnessReport;
 
 use super::port::Rows;
 use super::types::{Mark, TypeConfig, Vote};
@@ -73,9 +73,9 @@ pub enum Body {
     /// The response to `Transfer`.
     Transferred(TransferLeaderResponse<TypeConfig>),
     /// A fitness probe, with the sender's measurements.
-    Probe(ProbeId, Report),
+    Probe(ProbeId, FitnessReport),
     /// The response to `Probe`.
-    Probed(ProbeId, Report),
+    Probed(ProbeId, FitnessReport),
     /// The request was rejected without any effect.
     Refusal(String),
 }

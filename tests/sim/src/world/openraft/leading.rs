@@ -38,7 +38,7 @@ impl Cluster {
         }
         Some(Lease {
             raft,
-            acks: host.acks.clone(),
+            follower_acks: host.acks.clone(),
             last_transfer_term: host.handing_over.clone(),
             duration: self.setting.timing.leader_lease(),
         })

@@ -1,4 +1,4 @@
-//! Reads xlsx, xlsb and xls. An error or a warning is a [`Message`], a text in English and Korean.
+//! Reads xlsx, xlsb and xls. An error or a warning is a [`LocalizedMessage`], a text in English and Korean.
 //!
 //! `binary` has the parts that xls and xlsb share. `relations` finds the sheets in a zip archive, and `styles` converts
 //! numbers to text.
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use super::chooser::{self, BestSheetChooser};
 use super::damaged_file_error;
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::shared_texts::SharedTexts;
 use crate::spreadsheet::sheet::Sheet;
 use styles::Styles;
@@ -29,7 +29,7 @@ struct Workbook {
     sheets: Vec<SheetEntry>,
     /// Whether the program that opens it must calculate its formulas. A library that cannot calculate sets this, and
     /// saves 0 or an empty text in place of each result.
-    needs_calculation: bool,
+    has_uncalculated_formulas: bool,
 }
 
 /// A worksheet in the list of a workbook.
@@ -42,7 +42,7 @@ struct SheetEntry {
 }
 
 impl Workbook {
-    fn add_sheet(&mut self, name: &str, is_hidden: bool, location: Option<usize>) -> Result<(), Message> {
+    fn add_sheet(&mut self, name: &str, is_hidden: bool, location: Option<usize>) -> Result<(), LocalizedMessage> {
         self.sheets.push(SheetEntry { name: chooser::truncate_name(name).to_owned(), is_hidden, location });
         chooser::check_sheet_count(self.sheets.len())
     }
@@ -52,9 +52,9 @@ impl Workbook {
     fn read_sheets(
         &self,
         chooser: &mut BestSheetChooser<'_>,
-        mut fill: impl FnMut(usize, &mut Sheet<'_>) -> Result<(), Message>,
-    ) -> Result<(), Message> {
-        chooser.has_several_visible = self.sheets.iter().filter(|sheet| !sheet.is_hidden).count() > 1;
+        mut fill: impl FnMut(usize, &mut Sheet<'_>) -> Result<(), LocalizedMessage>,
+    ) -> Result<(), LocalizedMessage> {
+        chooser.has_several_visible_sheets = self.sheets.iter().filter(|sheet| !sheet.is_hidden).count() > 1;
         for entry in &self.sheets {
             let mut sheet = chooser.start_sheet(&entry.name, entry.is_hidden);
             sheet.uses_1904_epoch = self.styles.uses_1904_epoch;
@@ -73,7 +73,7 @@ impl Workbook {
         sheet: &mut Sheet<'_>,
         (row, column): (u32, u32),
         text_index: u32,
-    ) -> Result<(), Message> {
+    ) -> Result<(), LocalizedMessage> {
         self.shared_texts
             .get(text_index)
             .ok_or_else(|| damaged_file_error("a workbook", "the text of a cell is missing"))?;
@@ -81,7 +81,7 @@ impl Workbook {
     }
 }
 
-fn ignored_formatting_warning(format: &str) -> Message {
+fn ignored_formatting_warning(format: &str) -> LocalizedMessage {
     message!(
         "in an {format} file, hidden rows are read like all others, and a number that is only formatted as 007 is read \
          as 7: save it as xlsx if that matters",

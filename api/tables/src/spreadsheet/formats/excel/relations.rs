@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::Workbook;
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::formats::archive::Archive;
 use crate::spreadsheet::formats::damaged_file_error;
 use crate::spreadsheet::formats::xml::{self, XmlEvent, attributes};
@@ -24,7 +24,7 @@ enum Target {
 impl Relations {
     /// Reads the relationships of the part `workbook` in `folder`. The folder is empty or ends with a slash. The error
     /// is a localized text for the user.
-    pub fn read(archive: &mut Archive<'_>, folder: &str, workbook: &str) -> Result<Relations, Message> {
+    pub fn read(archive: &mut Archive<'_>, folder: &str, workbook: &str) -> Result<Relations, LocalizedMessage> {
         let part = archive.require_part_index(&format!("{folder}_rels/{workbook}.rels"))?;
         let budget = archive.budget;
         let mut paths = BTreeMap::new();
@@ -43,8 +43,14 @@ impl Relations {
     }
 
     /// Adds a sheet to the workbook, unless it is a chart, a dialog or a macro.
-    pub fn add_sheet(&self, workbook: &mut Workbook, id: &str, name: &str, is_hidden: bool) -> Result<(), Message> {
-        match self.0.get(id) {
+    pub fn add_sheet(
+        &self,
+        workbook: &mut Workbook,
+        relationship_id: &str,
+        name: &str,
+        is_hidden: bool,
+    ) -> Result<(), LocalizedMessage> {
+        match self.0.get(relationship_id) {
             Some(Target::Worksheet(part)) => workbook.add_sheet(name, is_hidden, *part),
             Some(Target::Other) => Ok(()),
             None => Err(damaged_file_error("a workbook", "a sheet has no part")),
@@ -53,7 +59,7 @@ impl Relations {
 }
 
 /// Returns the path of the workbook's part.
-pub fn workbook_path(archive: &mut Archive<'_>) -> Result<String, Message> {
+pub fn workbook_path(archive: &mut Archive<'_>) -> Result<String, LocalizedMessage> {
     let part = archive.require_part_index("_rels/.rels")?;
     let mut path = None;
     xml::walk(archive, part, |event| {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use jiff::Span;
 use jiff::civil::date;
 
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::budget::FileReadBudget;
 use crate::spreadsheet::cell::is_digits;
 
@@ -29,7 +29,7 @@ pub struct Styles {
     /// The id of each style's format.
     format_id_by_style: Vec<u32>,
     /// The number of formats and styles that were added.
-    count: usize,
+    format_and_style_count: usize,
 }
 
 enum NumberFormat {
@@ -40,13 +40,18 @@ enum NumberFormat {
 }
 
 impl Styles {
-    pub fn add_number_format(&mut self, id: u32, format: &str, budget: &FileReadBudget) -> Result<(), Message> {
+    pub fn add_number_format(
+        &mut self,
+        id: u32,
+        format: &str,
+        budget: &FileReadBudget,
+    ) -> Result<(), LocalizedMessage> {
         self.charge_entry(FORMAT_BYTES, budget)?;
         self.formats.insert(id, NumberFormat::parse(format));
         Ok(())
     }
 
-    pub fn add_style(&mut self, format_id: u32, budget: &FileReadBudget) -> Result<(), Message> {
+    pub fn add_style(&mut self, format_id: u32, budget: &FileReadBudget) -> Result<(), LocalizedMessage> {
         self.charge_entry(2 * size_of::<u32>(), budget)?;
         self.format_id_by_style.push(format_id);
         Ok(())
@@ -69,9 +74,9 @@ impl Styles {
         pattern.apply(&number_text(number))
     }
 
-    fn charge_entry(&mut self, bytes: usize, budget: &FileReadBudget) -> Result<(), Message> {
-        self.count += 1;
-        budget.check_style_count(self.count)?;
+    fn charge_entry(&mut self, bytes: usize, budget: &FileReadBudget) -> Result<(), LocalizedMessage> {
+        self.format_and_style_count += 1;
+        budget.check_style_count(self.format_and_style_count)?;
         budget.charge_memory(bytes)
     }
 

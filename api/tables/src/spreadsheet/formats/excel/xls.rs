@@ -8,7 +8,7 @@ use encoding_rs::Encoding;
 
 use super::binary::{FieldReader, cell_error_text, record_too_short_error, utf16_text, utf16_units};
 use super::{Workbook, boolean_text, ignored_formatting_warning};
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::budget::FileReadBudget;
 use crate::spreadsheet::formats::chooser::BestSheetChooser;
 use crate::spreadsheet::formats::{damaged_file_error, password_error};
@@ -48,7 +48,7 @@ struct TextEncoding {
     encoding: Option<&'static Encoding>,
 }
 
-pub fn read(bytes: &[u8], chooser: &mut BestSheetChooser<'_>) -> Result<(), Message> {
+pub fn read(bytes: &[u8], chooser: &mut BestSheetChooser<'_>) -> Result<(), LocalizedMessage> {
     let stream = workbook_stream(bytes)?;
     chooser.budget.charge_memory(stream.len())?;
     let (workbook, text_encoding) = read_workbook(&stream, chooser.budget)?;
@@ -64,7 +64,7 @@ pub fn read(bytes: &[u8], chooser: &mut BestSheetChooser<'_>) -> Result<(), Mess
     })
 }
 
-fn workbook_stream(bytes: &[u8]) -> Result<Vec<u8>, Message> {
+fn workbook_stream(bytes: &[u8]) -> Result<Vec<u8>, LocalizedMessage> {
     let to_message = |error: io::Error| damaged_file_error("xls", error);
     // The library rejects loops in the chains of sectors, and its tables are proportional to the file.
     let mut file = cfb::CompoundFile::open(Cursor::new(bytes)).map_err(to_message)?;
@@ -80,7 +80,7 @@ fn workbook_stream(bytes: &[u8]) -> Result<Vec<u8>, Message> {
     Ok(content)
 }
 
-fn read_workbook(mut stream: &[u8], budget: &FileReadBudget) -> Result<(Workbook, TextEncoding), Message> {
+fn read_workbook(mut stream: &[u8], budget: &FileReadBudget) -> Result<(Workbook, TextEncoding), LocalizedMessage> {
     let mut workbook = Workbook::default();
     let mut text_encoding = TextEncoding::default();
     while !stream.is_empty() {
@@ -102,7 +102,7 @@ fn read_workbook(mut stream: &[u8], budget: &FileReadBudget) -> Result<(Workbook
             }
             DATE_SYSTEM => workbook.styles.uses_1904_epoch = fields.u16_as_u32()? == 1,
             FORMAT => {
-                let mut read_format = || -> Result<_, Message> {
+                let mut read_format = || -> Result<_, LocalizedMessage> {
                     let id = record.fields.u16_as_u32()?;
                     let length = if text_encoding.is_before_97 {
                         record.fields.u8()?.into()
@@ -138,7 +138,7 @@ fn read_workbook(mut stream: &[u8], budget: &FileReadBudget) -> Result<(Workbook
     Ok((workbook, text_encoding))
 }
 
-fn read_shared_texts(mut record: Record<'_>, budget: &FileReadBudget) -> Result<SharedTexts, Message> {
+fn read_shared_texts(mut record: Record<'_>, budget: &FileReadBudget) -> Result<SharedTexts, LocalizedMessage> {
     let mut texts = SharedTexts::default();
     // Skip the two counts at the start, which are often wrong.
     record.fields.bytes(8)?;
@@ -166,7 +166,7 @@ struct CellRecord {
 }
 
 /// Returns the records of a sheet that hold cells, in the order of their rows. Records its merged cells.
-fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<CellRecord>, Message> {
+fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<CellRecord>, LocalizedMessage> {
     let mut cell_records = Vec::new();
     let mut rest = records;
     // A chart in the sheet has a start and an end of its own.
@@ -190,7 +190,7 @@ fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<CellRecord>, 
                     let last_row = fields.u16_as_u32()?;
                     let column = fields.u16_as_u32()?;
                     let _ = fields.u16_as_u32()?;
-                    sheet.record_merged_area((row, column), last_row)?;
+                    sheet.record_vertical_merge((row, column), last_row)?;
                 }
             }
             FORMULA_TEXT => cell_records.push(CellRecord { row: last_formula.0, column: last_formula.1, offset }),
@@ -216,7 +216,7 @@ fn put_cells(
     workbook: &Workbook,
     text_encoding: TextEncoding,
     sheet: &mut Sheet<'_>,
-) -> Result<(), Message> {
+) -> Result<(), LocalizedMessage> {
     let fields = &mut record.fields;
     let styles = &workbook.styles;
     let mut style = 0;
@@ -267,7 +267,7 @@ struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    fn parse_first(stream: &'a [u8]) -> Result<Self, Message> {
+    fn parse_first(stream: &'a [u8]) -> Result<Self, LocalizedMessage> {
         let mut stream = FieldReader(stream);
         let kind = stream.u16_as_u32()?;
         let length = stream.u16_as_u32()?;
@@ -298,7 +298,7 @@ impl<'a> Record<'a> {
     }
 
     /// Reads a text of up to `length` characters, or bytes in an old file.
-    fn read_text(&mut self, length: u32, text_encoding: TextEncoding) -> Result<String, Message> {
+    fn read_text(&mut self, length: u32, text_encoding: TextEncoding) -> Result<String, LocalizedMessage> {
         if length == 0 {
             Ok(String::new())
         } else if text_encoding.is_before_97 {

@@ -1,6 +1,6 @@
 //! Reads xlsb: a zip archive whose files, called parts, are sequences of binary records (MS-XLSB).
 //!
-//! An error is a `Message`, a text for the user in each language.
+//! An error is a `LocalizedMessage`, a text for the user in each language.
 
 use std::io::{self, BufRead, Read};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use super::binary::{FieldReader, cell_error_text, utf16_text, utf16_units};
 use super::relations::Relations;
 use super::styles::Styles;
 use super::{Workbook, boolean_text, ignored_formatting_warning};
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::budget::check_buffered_item_size;
 use crate::spreadsheet::formats::archive::{Archive, read_error_message};
 use crate::spreadsheet::formats::chooser::BestSheetChooser;
@@ -48,7 +48,7 @@ const MERGED_CELLS: usize = 0xb0;
 const STYLES_START: usize = 0x269;
 const STYLES_END: usize = 0x26a;
 
-pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Result<(), Message> {
+pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Result<(), LocalizedMessage> {
     let relations = Relations::read(archive, "xl/", "workbook.bin")?;
     let part = archive.require_part_index("xl/workbook.bin")?;
     let mut workbook = Workbook::default();
@@ -81,7 +81,7 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Re
     workbook.read_sheets(chooser, |part, sheet| read_sheet(archive, part, &workbook, sheet))
 }
 
-fn read_styles(archive: &mut Archive<'_>, part: usize, styles: &mut Styles) -> Result<(), Message> {
+fn read_styles(archive: &mut Archive<'_>, part: usize, styles: &mut Styles) -> Result<(), LocalizedMessage> {
     let budget = archive.budget;
     let mut is_in_styles = false;
     for_each_record(archive, part, |kind, mut fields| {
@@ -99,7 +99,7 @@ fn read_styles(archive: &mut Archive<'_>, part: usize, styles: &mut Styles) -> R
     })
 }
 
-fn read_shared_texts(archive: &mut Archive<'_>, part: usize) -> Result<SharedTexts, Message> {
+fn read_shared_texts(archive: &mut Archive<'_>, part: usize) -> Result<SharedTexts, LocalizedMessage> {
     let budget = archive.budget;
     let mut texts = SharedTexts::default();
     let mut is_in_extension = false;
@@ -119,7 +119,7 @@ fn read_sheet(
     part: usize,
     workbook: &Workbook,
     sheet: &mut Sheet<'_>,
-) -> Result<(), Message> {
+) -> Result<(), LocalizedMessage> {
     sheet.warnings.push(ignored_formatting_warning("xlsb"));
     let mut row = 0;
     let mut next_column = 0;
@@ -131,7 +131,7 @@ fn read_sheet(
                 let first_row = fields.u32()?;
                 let last_row = fields.u32()?;
                 let column = fields.u32()?;
-                sheet.record_merged_area((first_row, column), last_row)?;
+                sheet.record_vertical_merge((first_row, column), last_row)?;
             }
             _ if !is_in_cells => {}
             ROW => {
@@ -159,7 +159,7 @@ fn put_cell(
     (row, column): (u32, u32),
     workbook: &Workbook,
     sheet: &mut Sheet<'_>,
-) -> Result<(), Message> {
+) -> Result<(), LocalizedMessage> {
     if kind == BLANK {
         return Ok(());
     }
@@ -177,13 +177,13 @@ fn put_cell(
     sheet.put_cell(row, column, &text)
 }
 
-fn read_text(fields: &mut FieldReader<'_>) -> Result<String, Message> {
+fn read_text(fields: &mut FieldReader<'_>) -> Result<String, LocalizedMessage> {
     let units = fields.u32()? as usize;
     Ok(utf16_text(utf16_units(fields.bytes(2 * units)?)))
 }
 
 /// Reads the text that follows a byte of flags.
-fn read_rich_text(fields: &mut FieldReader<'_>) -> Result<String, Message> {
+fn read_rich_text(fields: &mut FieldReader<'_>) -> Result<String, LocalizedMessage> {
     fields.u8().and_then(|_| read_text(fields))
 }
 
@@ -191,14 +191,14 @@ fn read_rich_text(fields: &mut FieldReader<'_>) -> Result<String, Message> {
 fn for_each_record(
     archive: &mut Archive<'_>,
     part: usize,
-    mut visit: impl FnMut(usize, FieldReader<'_>) -> Result<(), Message>,
-) -> Result<(), Message> {
+    mut visit: impl FnMut(usize, FieldReader<'_>) -> Result<(), LocalizedMessage>,
+) -> Result<(), LocalizedMessage> {
     let to_message = |error: io::Error| read_error_message(&error);
     let mut part = archive.open_part(part)?;
     let mut record = Vec::new();
     while !part.fill_buf().map_err(to_message)?.is_empty() {
         // The archive limits the bytes that are read for one item in memory. Restart that count for each record.
-        part.get_mut().start_buffered_item();
+        part.get_mut().restart_item_size_count();
         // The kind takes at most 2 bytes, and the length at most 4.
         let kind = read_varint(&mut part, 2).map_err(to_message)?;
         let length = read_varint(&mut part, 4).map_err(to_message)?;

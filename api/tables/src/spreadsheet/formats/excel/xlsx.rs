@@ -7,7 +7,7 @@ use quick_xml::events::BytesStart;
 use super::relations::{self, Relations};
 use super::styles::{Styles, number_text};
 use super::{Workbook, boolean_text};
-use crate::message::Message;
+use crate::message::LocalizedMessage;
 use crate::spreadsheet::budget::check_buffered_item_size;
 use crate::spreadsheet::cell::UNCALCULATED_FORMULA_TEXT;
 use crate::spreadsheet::formats::archive::Archive;
@@ -17,7 +17,7 @@ use crate::spreadsheet::formats::xml::{self, XmlEvent, attribute, attributes};
 use crate::spreadsheet::shared_texts::SharedTexts;
 use crate::spreadsheet::sheet::Sheet;
 
-pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Result<(), Message> {
+pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Result<(), LocalizedMessage> {
     let path = relations::workbook_path(archive)?;
     let (folder, name) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
     // The relationships map the id of each sheet to its part.
@@ -34,7 +34,7 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Re
             Ok(())
         }
         XmlEvent::Start("calcPr", properties) => {
-            workbook.needs_calculation = is_true(attribute(properties, "fullCalcOnLoad").as_deref());
+            workbook.has_uncalculated_formulas = is_true(attribute(properties, "fullCalcOnLoad").as_deref());
             Ok(())
         }
         _ => Ok(()),
@@ -51,13 +51,13 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Re
     })
 }
 
-fn read_styles(archive: &mut Archive<'_>, part_index: usize, styles: &mut Styles) -> Result<(), Message> {
+fn read_styles(archive: &mut Archive<'_>, part_index: usize, styles: &mut Styles) -> Result<(), LocalizedMessage> {
     let budget = archive.budget;
     // Named styles and conditional formats have elements of the same names, so the enclosing element is tracked.
     let mut is_in_formats = false;
     let mut is_in_styles = false;
     xml::walk(archive, part_index, |event| {
-        let id = |element: &BytesStart<'_>| attribute(element, "numFmtId").and_then(|id| id.parse().ok());
+        let number_format_id = |element: &BytesStart<'_>| attribute(element, "numFmtId").and_then(|id| id.parse().ok());
         match event {
             XmlEvent::Start("numFmts", _) | XmlEvent::End("numFmts") => {
                 is_in_formats = matches!(event, XmlEvent::Start(..))
@@ -66,19 +66,21 @@ fn read_styles(archive: &mut Archive<'_>, part_index: usize, styles: &mut Styles
                 is_in_styles = matches!(event, XmlEvent::Start(..))
             }
             XmlEvent::Start("numFmt", format) if is_in_formats => {
-                if let (Some(id), Some(code)) = (id(format), attribute(format, "formatCode")) {
+                if let (Some(id), Some(code)) = (number_format_id(format), attribute(format, "formatCode")) {
                     styles.add_number_format(id, &code, budget)?;
                 }
             }
             // `u32::MAX` stands for no number format. The style is still added, because cells refer to styles by index.
-            XmlEvent::Start("xf", style) if is_in_styles => styles.add_style(id(style).unwrap_or(u32::MAX), budget)?,
+            XmlEvent::Start("xf", style) if is_in_styles => {
+                styles.add_style(number_format_id(style).unwrap_or(u32::MAX), budget)?
+            }
             _ => {}
         }
         Ok(())
     })
 }
 
-fn read_shared_texts(archive: &mut Archive<'_>, part_index: usize) -> Result<SharedTexts, Message> {
+fn read_shared_texts(archive: &mut Archive<'_>, part_index: usize) -> Result<SharedTexts, LocalizedMessage> {
     let budget = archive.budget;
     let mut texts = SharedTexts::default();
     let mut current = RichText::default();
@@ -100,7 +102,7 @@ struct RichText {
 }
 
 impl RichText {
-    fn visit(&mut self, event: XmlEvent<'_>) -> Result<(), Message> {
+    fn visit(&mut self, event: XmlEvent<'_>) -> Result<(), LocalizedMessage> {
         match event {
             XmlEvent::Start("rPh", _) | XmlEvent::End("rPh") => self.is_phonetic = matches!(event, XmlEvent::Start(..)),
             XmlEvent::Start("t", run) if !self.is_phonetic => {
@@ -148,7 +150,12 @@ struct OpenCell {
 }
 
 impl SheetReader {
-    fn visit(&mut self, event: XmlEvent<'_>, workbook: &Workbook, sheet: &mut Sheet<'_>) -> Result<(), Message> {
+    fn visit(
+        &mut self,
+        event: XmlEvent<'_>,
+        workbook: &Workbook,
+        sheet: &mut Sheet<'_>,
+    ) -> Result<(), LocalizedMessage> {
         let cell = &mut self.cell;
         match event {
             XmlEvent::Start("sheetData", _) | XmlEvent::End("sheetData") => {
@@ -159,7 +166,7 @@ impl SheetReader {
                     let (first_row, first_column) = parse_cell_name(first)?;
                     let (last_row, last_column) = parse_cell_name(last)?;
                     // The arguments are the area's top left cell and its last row.
-                    sheet.record_merged_area(
+                    sheet.record_vertical_merge(
                         (first_row.min(last_row), first_column.min(last_column)),
                         first_row.max(last_row),
                     )?;
@@ -203,7 +210,7 @@ impl SheetReader {
 }
 
 impl OpenCell {
-    fn put_into_sheet(self, workbook: &Workbook, sheet: &mut Sheet<'_>) -> Result<(), Message> {
+    fn put_into_sheet(self, workbook: &Workbook, sheet: &mut Sheet<'_>) -> Result<(), LocalizedMessage> {
         let (row, column) = self.position;
         let invalid_value =
             || damaged_file_error("xlsx", format!("a cell in row {} has a wrong value", row.saturating_add(1)));
@@ -212,7 +219,7 @@ impl OpenCell {
         }
         let text = match (self.kind.as_str(), self.value.as_deref().map(str::trim_ascii)) {
             // A program that cannot calculate formulas saves 0 or an empty text in place of each result.
-            ("" | "n" | "str", Some("0" | "")) if self.has_formula && workbook.needs_calculation => {
+            ("" | "n" | "str", Some("0" | "")) if self.has_formula && workbook.has_uncalculated_formulas => {
                 UNCALCULATED_FORMULA_TEXT.to_owned()
             }
             ("str", Some(value)) => {
@@ -254,7 +261,7 @@ fn is_true(value: Option<&str>) -> bool {
 }
 
 /// Returns the row and the column of a name such as `B7`.
-fn parse_cell_name(name: &str) -> Result<(u32, u32), Message> {
+fn parse_cell_name(name: &str) -> Result<(u32, u32), LocalizedMessage> {
     let (letters, number) = name.split_at(name.bytes().take_while(u8::is_ascii_alphabetic).count());
     if !(1..=3).contains(&letters.len()) {
         return Err(damaged_file_error("xlsx", format!("{name} is not the name of a cell")));
@@ -263,7 +270,7 @@ fn parse_cell_name(name: &str) -> Result<(u32, u32), Message> {
     Ok((row_index(number)?, column - 1))
 }
 
-fn row_index(number: &str) -> Result<u32, Message> {
+fn row_index(number: &str) -> Result<u32, LocalizedMessage> {
     let index = number.parse::<u32>().ok().and_then(|number| number.checked_sub(1));
     index.ok_or_else(|| damaged_file_error("xlsx", format!("{number} is not the number of a row")))
 }

@@ -11,7 +11,7 @@ use ratatui::text::{Line, Span as TextSpan};
 use ratatui::widgets::{Block, Clear, Paragraph, Sparkline};
 use unicode_width::UnicodeWidthStr;
 
-use super::snapshot::{ClusterSnapshot, PartitionHealth, PartitionSummary, text_or_question_mark};
+use super::snapshot::{ClusterSnapshot, PartitionHealth, PartitionSummary, question_mark_unless_known};
 use super::view::{ForecastSpan, View};
 use crate::common::table::{escape_controls, truncate_to_width};
 use crate::common::{duration, text_fit, timestamp};
@@ -170,10 +170,10 @@ fn header_lines<'a>(view: &View, snapshot: &ClusterSnapshot, style: &Styles, wid
     let has_current_counts = snapshot.has_current_counts();
     let all_leaders_responded = snapshot.all_leaders_responded();
     let sum = |value_of: fn(&PartitionSummary) -> u64| {
-        text_or_question_mark(has_current_counts, format_with_commas(snapshot.sum(value_of)))
+        question_mark_unless_known(has_current_counts, format_with_commas(snapshot.sum(value_of)))
     };
     let rate = |value_of: fn(&PartitionSummary) -> Option<f64>| {
-        text_or_question_mark(has_current_counts, format_rate(snapshot.total_rate(value_of)))
+        question_mark_unless_known(has_current_counts, format_rate(snapshot.total_rate(value_of)))
     };
     let oldest = snapshot
         .oldest_overdue_age()
@@ -181,8 +181,8 @@ fn header_lines<'a>(view: &View, snapshot: &ClusterSnapshot, style: &Styles, wid
         .map(|oldest| format!(", the oldest for {}", format_age(oldest)));
     let counts = format!(
         "pending {}  overdue {}{}  dead {}  fired {}/s  completed {}/s",
-        sum(|partition| partition.pending),
-        sum(|partition| partition.overdue),
+        sum(|partition| partition.unfired),
+        sum(|partition| partition.fired_unfinished),
         oldest.unwrap_or_default(),
         sum(|partition| partition.dead_letters),
         rate(|partition| partition.fired_per_s),
@@ -194,13 +194,13 @@ fn header_lines<'a>(view: &View, snapshot: &ClusterSnapshot, style: &Styles, wid
     };
     let delivery = format!(
         "lateness {}  executors {}  in flight {}  credit {}",
-        text_or_question_mark(all_leaders_responded, lateness),
-        text_or_question_mark(all_leaders_responded, snapshot.executors.len().to_string()),
-        text_or_question_mark(
+        question_mark_unless_known(all_leaders_responded, lateness),
+        question_mark_unless_known(all_leaders_responded, snapshot.executors.len().to_string()),
+        question_mark_unless_known(
             all_leaders_responded,
             format_with_commas(snapshot.executors.iter().map(|executor| executor.in_flight).sum::<u64>())
         ),
-        text_or_question_mark(
+        question_mark_unless_known(
             all_leaders_responded,
             format_with_commas(snapshot.executors.iter().map(|executor| executor.credit).sum::<u64>())
         ),
@@ -258,14 +258,14 @@ fn partition_lines<'a>(view: &View, style: &Styles, area: Rect) -> (Vec<Line<'a>
     // `PartitionHealth` is ordered from best to worst.
     let is_unhealthy = |index: usize| partitions[index].health > PartitionHealth::Good;
     let mut lines = highlight_table(table, style, is_unhealthy);
-    let shown = usize::from(area.height).saturating_sub(1);
+    let visible_rows = usize::from(area.height).saturating_sub(1);
     // Do not scroll past the last full page.
-    let first = view.scroll_offset.min(partitions.len().saturating_sub(shown));
+    let first = view.scroll_offset.min(partitions.len().saturating_sub(visible_rows));
     lines.drain(1..=first);
-    let scroll_position = if first == 0 && lines.len() <= shown + 1 {
+    let scroll_position = if first == 0 && lines.len() <= visible_rows + 1 {
         String::new()
     } else {
-        let last = (first + shown).min(partitions.len());
+        let last = (first + visible_rows).min(partitions.len());
         format!("  partitions {} to {last} of {}", first + 1, partitions.len())
     };
     (lines, scroll_position)
@@ -319,16 +319,19 @@ fn partition_cells(partition: &PartitionSummary, is_narrow: bool) -> Vec<String>
     let answered = partition.health != PartitionHealth::Unknown;
     vec![
         partition.partition.to_string(),
-        text_or_question_mark(answered, if partition.leader == 0 { "-".into() } else { partition.leader.to_string() }),
-        text_or_question_mark(answered, number(partition.term, 4)),
-        text_or_question_mark(answered, number(partition.applied_index, 7)),
-        text_or_question_mark(partition.is_from_leader, number(partition.follower_lag_entries, 4)),
-        text_or_question_mark(partition.has_current_counts, count(partition.pending, 7)),
-        text_or_question_mark(partition.has_current_counts, count(partition.overdue, 7)),
-        text_or_question_mark(partition.is_from_leader, oldest),
-        text_or_question_mark(partition.is_from_leader, count(partition.in_flight, 4)),
-        text_or_question_mark(partition.has_current_counts, rate(partition.fired_per_s, 7)),
-        text_or_question_mark(partition.has_current_counts, rate(partition.completed_per_s, 6)),
+        question_mark_unless_known(
+            answered,
+            if partition.leader_node_id == 0 { "-".into() } else { partition.leader_node_id.to_string() },
+        ),
+        question_mark_unless_known(answered, number(partition.term, 4)),
+        question_mark_unless_known(answered, number(partition.applied_index, 7)),
+        question_mark_unless_known(partition.is_from_leader, number(partition.follower_lag_entries, 4)),
+        question_mark_unless_known(partition.has_current_counts, count(partition.unfired, 7)),
+        question_mark_unless_known(partition.has_current_counts, count(partition.fired_unfinished, 7)),
+        question_mark_unless_known(partition.is_from_leader, oldest),
+        question_mark_unless_known(partition.is_from_leader, count(partition.in_flight, 4)),
+        question_mark_unless_known(partition.has_current_counts, rate(partition.fired_per_s, 7)),
+        question_mark_unless_known(partition.has_current_counts, rate(partition.completed_per_s, 6)),
         health,
     ]
 }

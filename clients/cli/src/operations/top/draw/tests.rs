@@ -52,7 +52,7 @@ fn after(events: impl IntoIterator<Item = Event>) -> View {
 }
 
 fn answered(round: PollRound) -> Event {
-    Event::RoundFinished(Box::new(round))
+    Event::PollRoundFinished(Box::new(round))
 }
 
 fn press(letter: char) -> Event {

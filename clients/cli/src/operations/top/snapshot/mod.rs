@@ -70,16 +70,16 @@ pub struct NodeSummary {
 pub struct PartitionSummary {
     pub partition: u32,
     /// 0 if no node knows a leader.
-    pub leader: u64,
+    pub leader_node_id: u64,
     pub term: u64,
     /// The index of the last applied entry.
     pub applied_index: u64,
     /// The number of entries that the slowest follower is behind.
     pub follower_lag_entries: u64,
     /// Triggers that are not due yet, or are held back from firing.
-    pub pending: u64,
+    pub unfired: u64,
     /// Triggers that have fired and not ended, also called *overdue*.
-    pub overdue: u64,
+    pub fired_unfinished: u64,
     /// The time since the oldest overdue trigger was due.
     pub oldest_overdue_age: Option<Duration>,
     /// Triggers that were dispatched and have not ended.
@@ -251,7 +251,7 @@ impl PollRound {
     fn nodes(&self, partitions: &[PartitionSummary]) -> (Vec<NodeSummary>, Vec<(String, String)>) {
         let mut nodes: BTreeMap<u64, NodeSummary> = BTreeMap::new();
         for member in self.statuses().flat_map(|status| &status.nodes) {
-            let leads = partitions.iter().filter(|partition| partition.leader == member.node).count();
+            let leads = partitions.iter().filter(|partition| partition.leader_node_id == member.node).count();
             let node = nodes.entry(member.node).or_insert_with(|| NodeSummary {
                 node: member.node,
                 endpoint: member.endpoint.clone(),
@@ -290,7 +290,9 @@ impl PollRound {
         let mut executors: BTreeMap<&str, ExecutorSummary> = BTreeMap::new();
         for status in self.statuses() {
             let leads = |number: u32| {
-                partitions.iter().any(|partition| partition.partition == number && partition.leader == status.node)
+                partitions
+                    .iter()
+                    .any(|partition| partition.partition == number && partition.leader_node_id == status.node)
             };
             for stream in status.executors.iter().filter(|stream| leads(stream.partition)) {
                 let executor = executors.entry(&stream.executor).or_insert_with(|| ExecutorSummary {
@@ -328,12 +330,12 @@ fn summarize_partition(status: &PartitionStatus, node: u64, halted: bool) -> Par
     let is_current = status.leader != 0 && is_running && is_reported("scheduled");
     PartitionSummary {
         partition: status.partition,
-        leader: status.leader,
+        leader_node_id: status.leader,
         term: status.term,
         applied_index: status.applied_index,
         follower_lag_entries: status.lag.values().copied().max().unwrap_or(0),
-        pending: status.scheduled,
-        overdue: status.fired,
+        unfired: status.scheduled,
+        fired_unfinished: status.fired,
         oldest_overdue_age: duration::from_proto(status.oldest_overdue),
         in_flight: status.in_flight,
         dead_letters: status.dead_lettered,
@@ -408,7 +410,7 @@ impl ClusterSnapshot {
         for partition in &mut self.partitions {
             partition.has_current_counts = false;
             partition.is_from_leader = false;
-            partition.leader = 0;
+            partition.leader_node_id = 0;
             partition.health = PartitionHealth::Unknown;
         }
         self.executors.clear();
@@ -464,12 +466,12 @@ impl ClusterSnapshot {
 impl PartitionSummary {
     /// Returns the number of triggers that have ever fired, except aborted triggers and dropped dead letters.
     fn ever_fired(&self) -> u64 {
-        self.completed_total + self.overdue + self.dead_letters
+        self.completed_total + self.fired_unfinished + self.dead_letters
     }
 }
 
 /// Returns the text, or a question mark if the value is unknown.
-pub fn text_or_question_mark(is_known: bool, text: String) -> String {
+pub fn question_mark_unless_known(is_known: bool, text: String) -> String {
     if is_known { text } else { "?".to_owned() }
 }
 

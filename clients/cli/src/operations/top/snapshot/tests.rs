@@ -17,10 +17,10 @@ fn the_leader_of_a_partition_is_preferred() {
         let seen: Vec<_> = snapshot
             .partitions
             .iter()
-            .map(|one| (one.partition, one.leader, one.applied_index, one.in_flight))
+            .map(|one| (one.partition, one.leader_node_id, one.applied_index, one.in_flight))
             .collect();
         assert_eq!(seen, [(0, 1, 1_000, 40), (1, 1, 1_000, 40), (2, 2, 1_000, 40)]);
-        assert_eq!(snapshot.sum(|one| one.pending), 1_200_000);
+        assert_eq!(snapshot.sum(|one| one.unfired), 1_200_000);
         assert_eq!(snapshot.oldest_overdue_age(), Some(Duration::from_millis(2_250)));
         assert!(snapshot.partitions.iter().all(|one| one.health == PartitionHealth::Good), "{snapshot:?}");
         let leads: Vec<usize> = snapshot.nodes.iter().map(|node| node.led_partition_count).collect();
@@ -42,7 +42,7 @@ fn a_leader_of_an_older_term_is_ignored() {
         round.responses[2].1.as_mut().unwrap().partitions[0] = PartitionStatus { term: 5, applied_index: 900, ..new };
         round.responses.rotate_left(turn);
         let snapshot = round.to_snapshot(None);
-        assert_eq!((snapshot.partitions[0].leader, snapshot.partitions[0].applied_index), (3, 900));
+        assert_eq!((snapshot.partitions[0].leader_node_id, snapshot.partitions[0].applied_index), (3, 900));
         let gifts = snapshot.executors.iter().find(|one| one.executor == "gift-worker").unwrap();
         // Only partitions 1 and 2 count, because node 1's view of partition 0 is stale.
         assert_eq!((gifts.partition_count, gifts.in_flight, gifts.credit), (2, 80, 1_920));
@@ -96,7 +96,7 @@ fn a_follower_that_knows_the_leader_is_preferred() {
         round.responses.rotate_left(turn);
         let snapshot = round.to_snapshot(None);
         assert_eq!(
-            (snapshot.partitions[0].leader, &snapshot.partitions[0].health),
+            (snapshot.partitions[0].leader_node_id, &snapshot.partitions[0].health),
             (1, &PartitionHealth::LeaderSilent)
         );
     }

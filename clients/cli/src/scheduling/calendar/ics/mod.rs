@@ -73,7 +73,7 @@ impl CalendarFile<'_> {
         let name = event.unescaped_text("SUMMARY");
         let (first, last) = value::first_and_last_day(event)?;
         if self.is_observance(event) {
-            days.add_to_warning("observances are not days off, and are left out", &name, first);
+            days.list_day_in_warning("observances are not days off, and are left out", &name, first);
             return Ok(());
         }
         // Outlook writes a lunar recurrence this way.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use input::rrule::Rrule;
 use jiff::civil::{Date, DateTime, date};
 
-use super::super::days::{DayCollector, SUPPORTED_YEARS, days_between};
+use super::super::days::{DayCollector, SUPPORTED_YEARS, days_between_inclusive};
 use super::syntax::Event;
 use super::value;
 
@@ -79,7 +79,7 @@ fn expand(
     // Some programs write the year 9999 for "never".
     let (first, last) = if last >= last_supported_day {
         let last = date((this_year.max(start.year()) + YEARS_AHEAD).min(last_supported_day.year()), 12, 31);
-        collector.add_to_warning(
+        collector.list_day_in_warning(
             "events that repeat without an end are listed from last year until the day shown",
             name,
             last,
@@ -89,12 +89,12 @@ fn expand(
         (start.max(date(*SUPPORTED_YEARS.start(), 1, 1)), last)
     };
     if first == start && !rule.matches(start) {
-        collector.add_to_warning(
+        collector.list_day_in_warning(
             "events whose start does not match their rule begin with the first day that does",
             name,
             start,
         );
     }
     collector.charge_day_budget(first, last)?;
-    Ok(days_between(first, last).filter(|day| rule.matches(*day)).collect())
+    Ok(days_between_inclusive(first, last).filter(|day| rule.matches(*day)).collect())
 }

@@ -125,10 +125,11 @@ fn detect_fields(table: &Table<DayField>) -> Vec<(DayField, usize)> {
         values.peek()?;
         let field = match column.field {
             None | Some(DayField::Name) if contains_word(MAYBE_DAY_OFF_HEADERS, &header) => {
-                values.all(|cell| parse_flag(cell).is_some()).then_some(DayField::IsDayOff)
+                values.all(|cell| parse_plain_yes_or_no(cell).is_some()).then_some(DayField::IsDayOff)
             }
             None if contains_word(KIND_HEADERS, &header) => {
-                let has_holidays = values.clone().any(|cell| parse_yes_or_no(DayField::IsDayOff, cell) == Some(true));
+                let has_holidays =
+                    values.clone().any(|cell| parse_bool_with_field_synonyms(DayField::IsDayOff, cell) == Some(true));
                 values.any(|cell| is_working_kind(cell, has_holidays)).then_some(DayField::Kind)
             }
             None => {
@@ -152,7 +153,7 @@ fn check_columns_agree(
     first: &spreadsheet::Column<DayField>,
     index: usize,
 ) -> Result<(), String> {
-    let meaning = |text: &str| (parse_flag(text), DateNotation::default().parse_day(text).ok());
+    let meaning = |text: &str| (parse_plain_yes_or_no(text), DateNotation::default().parse_day(text).ok());
     let is_same =
         |left: &str, right: &str| left == right || (meaning(left) != (None, None) && meaning(left) == meaning(right));
     let Some(row) = table.rows.iter().find(|row| !is_same(row.cell(first.index), row.cell(index))) else {
@@ -166,7 +167,7 @@ fn check_columns_agree(
 }
 
 /// Parses yes or no.
-pub fn parse_flag(text: &str) -> Option<bool> {
+pub fn parse_plain_yes_or_no(text: &str) -> Option<bool> {
     const YES: &str = "y yes true t 1 o ○ ◯ ● ✓ ✔ v 예 네 참";
     const NO: &str = "n no false f 0 x × - none 아니오 아니요 거짓 없음 안함";
     let text = input::text::fold_lookalikes_and_trim(&input::text::to_nfc(text)).to_lowercase();
@@ -174,7 +175,7 @@ pub fn parse_flag(text: &str) -> Option<bool> {
 }
 
 /// Parses yes or no, or a word that means one of them in this field's column, such as "closed" or "open".
-pub fn parse_yes_or_no(field: DayField, text: &str) -> Option<bool> {
+pub fn parse_bool_with_field_synonyms(field: DayField, text: &str) -> Option<bool> {
     const OFF: &str = "휴일 공휴일 대체공휴일 임시공휴일 법정공휴일 대체휴일 임시휴일 휴무 휴무일 대체휴무 임시휴무 \
                        정기휴무 휴업 휴장 closed holiday publicholiday";
     const ONCE: &str = "반복안함 반복없음 반복하지않음 1회 한번 일회성 단발 doesnotrepeat norepeat never once onetime";
@@ -188,7 +189,7 @@ pub fn parse_yes_or_no(field: DayField, text: &str) -> Option<bool> {
         // 종일 means "all day".
         _ => ("종일", ""),
     };
-    parse_flag(text).or_else(|| {
+    parse_plain_yes_or_no(text).or_else(|| {
         Some(normalize_header(text))
             .filter(|word| contains_word(yes, word) || contains_word(no, word))
             .map(|word| contains_word(yes, &word))

@@ -15,7 +15,7 @@ use tables::spreadsheet::{LunarColumns, RowByField, Table, cell, normalize_heade
 
 use super::days::{DayCollector, SUPPORTED_YEARS};
 use super::notation::{self, DateNotation, Error};
-use columns::{DayField, parse_yes_or_no};
+use columns::{DayField, parse_bool_with_field_synonyms};
 
 type Row<'a> = RowByField<'a, DayField>;
 
@@ -37,7 +37,7 @@ pub fn read(
     let has_explicit_no = |field| {
         let column = table.columns.for_field(field);
         column.is_some_and(|column| {
-            table.rows.iter().any(|row| parse_yes_or_no(field, row.cell(column.index)) == Some(false))
+            table.rows.iter().any(|row| parse_bool_with_field_synonyms(field, row.cell(column.index)) == Some(false))
         })
     };
     let reader = DayReader {
@@ -57,9 +57,11 @@ pub fn read(
     }
     let mut days = DayCollector::default();
     table.parse_rows(|row| reader.add_row_days(&row, &mut days))?;
-    days.warnings =
-        [table.warnings(|column| column.field.is_some() || lunar.applies_or_warns_about(column)), lunar.warnings()]
-            .concat();
+    days.warnings = [
+        table.warnings_given_used_columns(|column| column.field.is_some() || lunar.applies_or_warns_about(column)),
+        lunar.warnings(),
+    ]
+    .concat();
     Ok(days)
 }
 
@@ -121,20 +123,20 @@ impl DayReader<'_> {
         let name = row.text(DayField::Name)?;
         let dates = self.read_dates(row)?;
         if !self.is_day_off(row)? {
-            days.add_to_warning("rows that are marked as no day off are left out", name, dates.first);
+            days.list_day_in_warning("rows that are marked as no day off are left out", name, dates.first);
             return Ok(());
         }
         let repeats = row.text(DayField::Repeats)?;
-        if !repeats.is_empty() && parse_yes_or_no(DayField::Repeats, repeats) != Some(false) {
+        if !repeats.is_empty() && parse_bool_with_field_synonyms(DayField::Repeats, repeats) != Some(false) {
             let expected = format!("no repetition (list each year or use an iCalendar file, {IGNORE_ADVICE})");
             return Err(row.invalid_value_error(DayField::Repeats, &expected));
         }
         let first = dates.first;
         let last = self.last_day(row, &dates)?;
         if last > first && self.has_column(DayField::IsAllDay) && dates.end_time.is_none() {
-            days.add_to_warning("all-day rows without an end time include their end date", name, last);
+            days.list_day_in_warning("all-day rows without an end time include their end date", name, last);
         } else if last > first && self.has_inclusive_ends {
-            days.add_to_warning(
+            days.list_day_in_warning(
                 "rows include their end date, because a row of one day ends at 00:00 of that day",
                 name,
                 last,
@@ -155,7 +157,7 @@ impl DayReader<'_> {
             ..self.notation
         };
         let text = |field| {
-            let (lunar_prefix, text) = self.lunar.prefix_and_date(row, field)?;
+            let (lunar_prefix, text) = self.lunar.calendar_prefix_and_date_text(row, field)?;
             Ok::<_, String>(format!("{lunar_prefix}{}", cell::expand_scientific_notation(text)))
         };
         let to_row_error = |field| move |error: Error| row.invalid_value_error(field, &error.expected_input());
@@ -232,7 +234,8 @@ fn optional_yes_or_no(row: &Row<'_>, field: DayField) -> Result<Option<bool>, St
     if row.text(field)?.is_empty() {
         return Ok(None);
     }
-    row.parse_field(field, &format!("Y or N ({IGNORE_ADVICE})"), |text| parse_yes_or_no(field, text)).map(Some)
+    row.parse_field(field, &format!("Y or N ({IGNORE_ADVICE})"), |text| parse_bool_with_field_synonyms(field, text))
+        .map(Some)
 }
 
 fn read_time(row: &Row<'_>, field: DayField) -> Result<Option<SignedDuration>, String> {

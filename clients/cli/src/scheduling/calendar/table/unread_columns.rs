@@ -9,7 +9,7 @@ use tables::spreadsheet::{self, Table, normalize_header};
 use tables::text::truncate_to_width;
 
 use super::super::notation::DateNotation;
-use super::columns::{DayField, parse_flag};
+use super::columns::{DayField, parse_plain_yes_or_no};
 
 /// A date that is at most this far before or after the date of its row may be the row's end, or a substitute holiday.
 const BEFORE_MAX: SignedDuration = SignedDuration::from_hours(7 * 24);
@@ -30,7 +30,7 @@ pub fn check_safe_to_ignore(
     column: &spreadsheet::Column<DayField>,
     notation: DateNotation,
 ) -> Result<(), String> {
-    let Some(date) = table.columns.for_field(DayField::Date) else { return Ok(()) };
+    let Some(date_column) = table.columns.for_field(DayField::Date) else { return Ok(()) };
     let header = normalize_header(&column.header);
     let mentions = |parts: &str| parts.split_whitespace().any(|part| header.contains(part));
     let rows = || table.rows.iter().filter(|row| !row.cell(column.index).is_empty());
@@ -39,18 +39,19 @@ pub fn check_safe_to_ignore(
     // No default year here: with one, a number such as 8.2 would be read as a date.
     let day_in_column =
         |row: &spreadsheet::Row| DateNotation { default_year: None, ..notation }.parse_day(row.cell(column.index)).ok();
-    let distances = || rows().filter_map(|row| Some(day_in_column(row)?.duration_since(day(row, date.index)?)));
+    let distances = || rows().filter_map(|row| Some(day_in_column(row)?.duration_since(day(row, date_column.index)?)));
     let is_near = |distance: &SignedDuration| (-BEFORE_MAX..=AFTER_MAX).contains(distance);
     let has_near_days = || {
         distances().filter(is_near).any(|distance| !distance.is_zero())
             && 2 * distances().filter(is_near).count() > rows().count()
     };
-    let has_flag = |value| rows().any(|row| parse_flag(row.cell(column.index)) == Some(value));
-    let is_flag = rows().all(|row| parse_flag(row.cell(column.index)).is_some()) && has_flag(true) && has_flag(false);
+    let has_flag = |value| rows().any(|row| parse_plain_yes_or_no(row.cell(column.index)) == Some(value));
+    let is_flag =
+        rows().all(|row| parse_plain_yes_or_no(row.cell(column.index)).is_some()) && has_flag(true) && has_flag(false);
     let lists_every_day = || {
         let is_consecutive = |pair: &[spreadsheet::Row]| {
-            let next = day(&pair[0], date.index).and_then(|day| day.tomorrow().ok());
-            next.is_some() && next == day(&pair[1], date.index)
+            let next = day(&pair[0], date_column.index).and_then(|day| day.tomorrow().ok());
+            next.is_some() && next == day(&pair[1], date_column.index)
         };
         table.rows.len() >= EVERY_DAY_ROWS_MIN && table.rows.windows(2).all(is_consecutive)
     };

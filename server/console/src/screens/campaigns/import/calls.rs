@@ -14,26 +14,30 @@ use prost::Message as _;
 use proto::v1::{Execution, GetRequest, IfExists, ScheduleRequest, Trigger, TriggerState};
 use tables::import::due::DueTime;
 use tables::import::entry::{
-    RowOutcome, RowReportEntry, RowResult, ambiguous_time_warnings, ready_indexes, set_results,
+    RowOutcome, RowOutcomeAndNote, RowReportEntry, ambiguous_time_warnings, ready_indexes, set_results,
 };
 use tables::import::sending::{BatchResults, BatchSender, send_rows};
 use tables::import::triggers::TriggerImport;
 
-use super::form::{allowed_topics, message_language, translate_message};
+use super::form::{allowed_topics, message_audience, translate_message};
 use super::rows::{ImportFile, ImportRows};
 use crate::cache;
-use crate::calls::{error_reason, none_if_not_found, retry};
+use crate::calls::{error_reason, none_if_not_found, retry_idempotent_call};
 use crate::context::Cx;
-use crate::worker::ImportThread;
+use crate::import_thread::ImportThread;
 
 const CONCURRENT_CALLS_MAX: usize = 128;
 
 /// Finds the rows that exist already, and those that the cluster would reject.
-pub async fn compare_with_cluster(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportThread) -> Result<(), Error> {
+pub async fn compare_with_cluster(
+    cx: &Cx,
+    rows: &mut ImportRows,
+    import_thread: &mut ImportThread,
+) -> Result<(), Error> {
     cx.caller()?.check_namespace_access(&cx.namespace)?;
     let builder = rows.file.request_builder();
     for chunk in ready_indexes(&rows.entries).chunks(CONCURRENT_CALLS_MAX) {
-        let requests = rows.file.build_requests(&rows.entries, chunk, worker).await?;
+        let requests = rows.file.build_requests(&rows.entries, chunk, import_thread).await?;
         let lookups: Vec<_> = chunk
             .iter()
             .zip(&requests)
@@ -42,10 +46,10 @@ pub async fn compare_with_cluster(cx: &Cx, rows: &mut ImportRows, worker: &mut I
         let answers = join_all(lookups).await;
         for ((index, request), answer) in chunk.iter().zip(requests).zip(answers) {
             let ((outcome, detail), stored) = answer?;
-            // `Ready` means valid and not sent yet. If such a row has a trigger, that was cancelled and can be
+            // `ReadyToSend` means valid and not sent yet. If such a row has a trigger, that was cancelled and can be
             // restarted.
             match (outcome, stored) {
-                (RowOutcome::Ready, Some(stored)) => {
+                (RowOutcome::ReadyToSend, Some(stored)) => {
                     _ = rows.restartable_cancelled_rows.insert(*index, stored.generation)
                 }
                 (RowOutcome::AlreadyExists, Some(stored)) if stored.state() == TriggerState::DeadLettered => {
@@ -58,7 +62,8 @@ pub async fn compare_with_cluster(cx: &Cx, rows: &mut ImportRows, worker: &mut I
                 _ => {}
             }
             if outcome.is_ready_or_imported() {
-                let payload = || input::text::truncate(&String::from_utf8_lossy(&request.payload), 300).to_owned();
+                let payload =
+                    || input::text::truncate_to_code_points(&String::from_utf8_lossy(&request.payload), 300).to_owned();
                 rows.first_payload_preview.get_or_insert_with(payload);
                 rows.topics.insert(request.topic);
             }
@@ -75,7 +80,7 @@ async fn check_row_in_cluster(
     builder: &TriggerImport,
     entry: &RowReportEntry,
     request: &ScheduleRequest,
-) -> Result<(RowResult, Option<Trigger>), Error> {
+) -> Result<(RowOutcomeAndNote, Option<Trigger>), Error> {
     let Some(due) = &entry.due else { return Ok(((entry.outcome, entry.detail.clone()), None)) };
     if cx.caller()?.check_may_schedule(request).is_err() {
         return Ok(((RowOutcome::Invalid, forbidden_topic_text(cx, &request.topic)), None));
@@ -100,15 +105,16 @@ async fn check_row_in_cluster(
                 "{topic} 토픽에 예약({time})되었다가 발송 전에 취소되었습니다.",
                 "It was scheduled for {time} in the topic {topic}, and was cancelled before it was sent.",
             );
-            (RowOutcome::Ready, note)
+            (RowOutcome::ReadyToSend, note)
         }
-        (None, None) => (RowOutcome::Ready, String::new()),
+        (None, None) => (RowOutcome::ReadyToSend, String::new()),
     };
     Ok((row_result, stored))
 }
 
 async fn find_trigger(cx: &Cx, id: &str) -> Result<Option<Trigger>, Error> {
-    let stored = retry(|| cx.call_unaudited(GetRequest { id: id.to_owned(), ..Default::default() })).await;
+    let stored =
+        retry_idempotent_call(|| cx.call_unaudited(GetRequest { id: id.to_owned(), ..Default::default() })).await;
     Ok(none_if_not_found(stored)?.and_then(|stored| stored.trigger))
 }
 
@@ -137,11 +143,11 @@ fn forbidden_topic_text(cx: &Cx, topic: &str) -> String {
 }
 
 /// Returns the result of a row whose trigger is waiting, or may have been delivered.
-fn result_for_existing(cx: &Cx, stored: &Trigger, request: &ScheduleRequest, due: &DueTime) -> RowResult {
+fn result_for_existing(cx: &Cx, stored: &Trigger, request: &ScheduleRequest, due: &DueTime) -> RowOutcomeAndNote {
     let difference = TriggerImport::first_differing_field(stored, request, due);
     let state = stored.state();
     let campaign = stored.labels.get("campaign");
-    let why = match (difference.as_ref().map(|field| field.text(message_language(cx))), campaign) {
+    let why = match (difference.as_ref().map(|field| field.text(message_audience(cx))), campaign) {
         // Do not advise cancelling a trigger without a campaign: no import created it.
         (_, None) if state == TriggerState::Scheduled => tr!(
             cx,
@@ -197,7 +203,7 @@ pub fn skip_cancelled_rows(cx: &Cx, rows: &mut ImportRows) {
         .for_each(|index| rows.entries[index].set_result(cancelled_result(cx)));
 }
 
-fn cancelled_result(cx: &Cx) -> RowResult {
+fn cancelled_result(cx: &Cx) -> RowOutcomeAndNote {
     let why = cx.t(
         "이전에 취소되어 예약하지 않았습니다. 다시 예약하려면 파일을 다시 검사하세요.",
         "It was cancelled, and is not scheduled. To schedule it again, check the file again.",
@@ -207,7 +213,11 @@ fn cancelled_result(cx: &Cx) -> RowResult {
 
 /// Schedules the rows that are *ready*: valid, and not sent yet. Stops if the cluster does not answer, and returns the
 /// first error.
-pub async fn schedule_ready_rows(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportThread) -> Result<(), Error> {
+pub async fn schedule_ready_rows(
+    cx: &Cx,
+    rows: &mut ImportRows,
+    import_thread: &mut ImportThread,
+) -> Result<(), Error> {
     let ready = ready_indexes(&rows.entries);
     let advice = cx.t("같은 파일을 다시 가져오세요.", "Import the same file again.");
     set_results(&mut rows.entries, &ready, RowOutcome::NotSent, advice);
@@ -215,7 +225,7 @@ pub async fn schedule_ready_rows(cx: &Cx, rows: &mut ImportRows, worker: &mut Im
         cx,
         file: &rows.file,
         restartable_cancelled_rows: &rows.restartable_cancelled_rows,
-        worker,
+        import_thread,
         first_error: None,
     };
     let sent = send_rows(&mut sender, &mut rows.entries, &ready).await;
@@ -228,7 +238,7 @@ struct InProcessSender<'a> {
     file: &'a Arc<ImportFile>,
     /// The generation of the cancelled trigger that a row may replace, by the row's index.
     restartable_cancelled_rows: &'a BTreeMap<usize, u64>,
-    worker: &'a mut ImportThread,
+    import_thread: &'a mut ImportThread,
     first_error: Option<Error>,
 }
 
@@ -237,7 +247,7 @@ impl BatchSender for InProcessSender<'_> {
     const BATCH_ROWS: usize = CONCURRENT_CALLS_MAX;
 
     async fn send(&mut self, entries: &[RowReportEntry], batch: &[usize]) -> BatchResults<Error> {
-        let requests = self.file.build_requests(entries, batch, self.worker).await?;
+        let requests = self.file.build_requests(entries, batch, self.import_thread).await?;
         let call = |(index, request): (&usize, _)| {
             schedule_row(self.cx, request, self.restartable_cancelled_rows.get(index).copied())
         };
@@ -245,9 +255,9 @@ impl BatchSender for InProcessSender<'_> {
         Ok(join_all(calls).await)
     }
 
-    fn handle_error(&mut self, error: &Error) -> RowResult {
+    fn row_result_for_error(&mut self, error: &Error) -> RowOutcomeAndNote {
         self.first_error.get_or_insert_with(|| error.clone());
-        let outcome = if Self::should_stop_import(error) { RowOutcome::Unknown } else { RowOutcome::Rejected };
+        let outcome = if Self::should_stop_import(error) { RowOutcome::EffectUnknown } else { RowOutcome::Rejected };
         (outcome, self.cx.error_text(error))
     }
 
@@ -262,7 +272,7 @@ async fn schedule_row(
     cx: &Cx,
     mut request: ScheduleRequest,
     cancelled_generation: Option<u64>,
-) -> Result<RowResult, Error> {
+) -> Result<RowOutcomeAndNote, Error> {
     // `IfExists::Restart` takes no expected generation, and the check of a large file is minutes old by now. So read
     // the trigger again. If it has changed, send a plain request, which the cluster treats as a duplicate or rejects.
     if let Some(checked_generation) = cancelled_generation
@@ -277,7 +287,7 @@ async fn schedule_row(
         request.request_id = hex::encode(cache::hash_parts([&generation[..], &content[..]]));
         request.set_if_exists(IfExists::Restart);
     }
-    Ok(match retry(|| cx.call_unaudited(request.clone())).await?.state() {
+    Ok(match retry_idempotent_call(|| cx.call_unaudited(request.clone())).await?.state() {
         TriggerState::Cancelled | TriggerState::Aborted => cancelled_result(cx),
         _ => (RowOutcome::Scheduled, String::new()),
     })

@@ -3,8 +3,8 @@
 use node::error::Error;
 use pages::Language;
 use tables::import::columns::{self, Field};
-use tables::import::{Settings, parse_date_order};
-use tables::message::{Audience, Message};
+use tables::import::{ImportSettings, parse_date_order};
+use tables::message::{Audience, LocalizedMessage};
 use tables::spreadsheet::{ReadOptions, cell};
 
 use crate::cache;
@@ -32,10 +32,10 @@ const OPTION_FIELDS: [&str; 11] = [
 
 /// Returns the page with the form, and below it the `result` of a dry run or an import.
 pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
-    let key_topics = allowed_topics(cx);
-    let topic = key_topics.first().filter(|topic| !topic.ends_with('*')).map_or("", String::as_str);
+    let api_key_topics = allowed_topics(cx);
+    let topic = api_key_topics.first().filter(|topic| !topic.ends_with('*')).map_or("", String::as_str);
     let zone = cx.zone_name();
-    let allowed = key_topics.join(", ");
+    let allowed = api_key_topics.join(", ");
     let date_orders = [
         ("", cx.t("자동", "Detect")),
         ("ymd", cx.t("연, 월, 일", "Year, month, day")),
@@ -63,7 +63,7 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
         cx.checkbox("allow-past", "yes", cx.t("지난 시각은 바로 발동", "Fire past times at once")),
     ];
     // The form has no hidden fields.
-    let form = cx.new_post_form("import", &[], cx.t("파일 검사", "Check file")).side_by_side().fields([
+    let form = cx.new_post_form("import", &[], cx.t("파일 검사", "Check file")).with_fields_in_row().fields([
         cx.field("file", cx.t("파일", "File"))
             .with_input_type(Input::File)
             .required()
@@ -71,7 +71,7 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
         cx.field("campaign", cx.t("캠페인 이름", "Campaign name"))
             .required()
             .hint(cx.t("나중에 이 이름으로 취소하거나 옮깁니다.", "You cancel or shift it by this name.")),
-        cx.field_with_default("topic", cx.t("토픽", "Topic"), topic).hint(if key_topics.is_empty() {
+        cx.field_with_default("topic", cx.t("토픽", "Topic"), topic).hint(if api_key_topics.is_empty() {
             tr!(cx, "토픽이 없는 행에 적용됩니다.", "For rows without a topic.")
         } else {
             tr!(cx, "토픽이 없는 행에 적용됩니다. 허용: {allowed}", "For rows without a topic. Allowed: {allowed}")
@@ -101,12 +101,12 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
 pub fn allowed_topics(cx: &Cx) -> &[String] {
     cx.signed_in_caller
         .as_ref()
-        .and_then(|caller| caller.key_scope())
+        .and_then(|caller| caller.api_key_scope())
         .map(|scope| &scope.topics[..])
         .unwrap_or_default()
 }
 
-pub fn message_language(cx: &Cx) -> Audience {
+pub fn message_audience(cx: &Cx) -> Audience {
     match cx.language {
         Language::Korean => Audience::Korean,
         Language::English => Audience::English,
@@ -114,21 +114,21 @@ pub fn message_language(cx: &Cx) -> Audience {
 }
 
 /// Returns a message in the person's language, with a final period.
-pub fn translate_message(cx: &Cx, message: &Message) -> String {
-    let text = message.sentence(message_language(cx));
-    let short = input::text::truncate(&text, MESSAGE_CHARS_MAX);
+pub fn translate_message(cx: &Cx, message: &LocalizedMessage) -> String {
+    let text = message.sentence(message_audience(cx));
+    let short = input::text::truncate_to_code_points(&text, MESSAGE_CHARS_MAX);
     if short.len() < text.len() { format!("{short}...") } else { text }
 }
 
 pub fn read_campaign(cx: &Cx) -> Result<String, Error> {
-    let campaign = cx.required_text("campaign")?;
+    let campaign = cx.read_required_text("campaign")?;
     if campaign.len() > OPTION_BYTES_MAX {
         return Err(cx.invalid_field("campaign", "더 짧은 이름을 입력하세요.", "Enter a shorter name."));
     }
     Ok(campaign)
 }
 
-pub fn read_settings(cx: &Cx) -> Result<Settings, Error> {
+pub fn read_settings(cx: &Cx) -> Result<ImportSettings, Error> {
     if let Some(name) = ["topic", "at", "id-prefix"].into_iter().find(|name| cx.param(name).len() > OPTION_BYTES_MAX) {
         return Err(cx.invalid_field(name, "더 짧게 입력하세요.", "Enter a shorter text."));
     }
@@ -159,7 +159,7 @@ pub fn read_settings(cx: &Cx) -> Result<Settings, Error> {
             "Enter ASCII characters without spaces.",
         ));
     }
-    Ok(Settings {
+    Ok(ImportSettings {
         read_options: ReadOptions {
             sheet: optional_text("sheet"),
             column_mappings: columns.map_err(|error| Error::invalid("column", translate_message(cx, &error)))?,
@@ -169,7 +169,7 @@ pub fn read_settings(cx: &Cx) -> Result<Settings, Error> {
         id_prefix: cx.param("id-prefix").to_owned(),
         date_order: parse_date_order(cx.param("date-order")).ok(),
         default_time_of_day: optional_text("time").map(time).transpose()?,
-        audience: message_language(cx),
+        audience: message_audience(cx),
     })
 }
 

@@ -34,15 +34,15 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     // rows that are confirmed as well.
     let confirmed_fingerprint = form::confirmed_restarts_fingerprint(cx, &input_hash)?;
     // This task goes on if the browser disconnects, so the lock is held for as long as the rows are in memory.
-    let mut worker = cx.console.import_worker.try_lock().map_err(|_| upload::IMPORT_BUSY_ERROR)?;
+    let mut import_thread = cx.console.import_thread.try_lock().map_err(|_| upload::IMPORT_BUSY_ERROR)?;
     let file = cx.uploaded_file.clone();
     let name = campaign.clone();
     let allow_past = cx.has_non_empty_param("allow-past");
-    let rows = worker.run(move || ImportRows::read(&file.bytes, settings, name, allow_past)).await?;
+    let rows = import_thread.run(move || ImportRows::parse_and_check(&file.bytes, settings, name, allow_past)).await?;
     let mut rows = rows.map_err(|error| Error::invalid("file", form::translate_message(cx, &error)))?;
-    calls::compare_with_cluster(cx, &mut rows, &mut worker).await?;
+    calls::compare_with_cluster(cx, &mut rows, &mut import_thread).await?;
 
-    let invalid_count = rows.count(RowOutcome::Invalid);
+    let invalid_count = rows.count_with_outcome(RowOutcome::Invalid);
     let stage = match confirmed_fingerprint {
         _ if invalid_count > 0 && !cx.has_non_empty_param("skip-wrong") => ImportStage::HasInvalidRows,
         // Rows that were cancelled after the dry run change the fingerprint, and need a new confirmation. Otherwise a
@@ -52,26 +52,27 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
                 || rows.restartable_cancelled_rows.is_empty()
                 || fingerprint == rows.restarts_fingerprint() =>
         {
-            ImportStage::Confirmed
+            ImportStage::ConfirmedAndRun
         }
         _ => ImportStage::AwaitingConfirmation,
     };
     let topic_warning = topics::undeliverable_warning(cx, &rows.topics).await;
-    if stage == ImportStage::Confirmed {
+    if stage == ImportStage::ConfirmedAndRun {
         if confirmed_fingerprint == Some("") {
             calls::skip_cancelled_rows(cx, &mut rows);
         }
         let sha256 = hex::encode(cx.uploaded_file.sha256);
-        let existing = rows.count(RowOutcome::AlreadyExists);
-        let new = rows.count(RowOutcome::Ready) - rows.restartable_cancelled_rows.len();
+        let existing = rows.count_with_outcome(RowOutcome::AlreadyExists);
+        let new = rows.count_with_outcome(RowOutcome::ReadyToSend) - rows.restartable_cancelled_rows.len();
         let restarts = rows.restartable_cancelled_rows.len();
         let repeated = if restarts == 0 { String::new() } else { format!(" repeated={restarts}") };
         let audit_details = format!(
             "sha256={sha256} new={new}{repeated} existing={existing} wrong={invalid_count} campaign={campaign}"
         );
         // A failure to send is already in the results of the rows, so the returned error is only audited.
-        let _ =
-            cx.with_audit_entry("Import", &audit_details, calls::schedule_ready_rows(cx, &mut rows, &mut worker)).await;
+        let _ = cx
+            .with_audit_entry("Import", &audit_details, calls::schedule_ready_rows(cx, &mut rows, &mut import_thread))
+            .await;
     }
     let mut blocks = report::blocks(cx, &rows, stage, topic_warning);
     if stage == ImportStage::AwaitingConfirmation {
@@ -79,15 +80,17 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     }
 
     let topic = rows.topics.first().filter(|_| rows.topics.len() == 1).cloned().unwrap_or_default();
-    let has_triggers =
-        rows.count(RowOutcome::Scheduled) + rows.count(RowOutcome::Unknown) + rows.count(RowOutcome::AlreadyExists) > 0;
-    let link = |text, screen, name| {
-        cx.link_if_permitted(text, screen, &[name, ("topic", topic.as_str())]).filter(|_| has_triggers)
+    let has_triggers = rows.count_with_outcome(RowOutcome::Scheduled)
+        + rows.count_with_outcome(RowOutcome::EffectUnknown)
+        + rows.count_with_outcome(RowOutcome::AlreadyExists)
+        > 0;
+    let link = |text, screen, campaign_param| {
+        cx.link_if_permitted(text, screen, &[campaign_param, ("topic", topic.as_str())]).filter(|_| has_triggers)
     };
     let label = format!("campaign={campaign}");
     let progress = link(cx.t("진행 상황 보기", "Show progress"), "campaigns", ("name", campaign.as_str()));
     let change = link(cx.t("이 캠페인 취소 또는 옮기기", "Cancel or shift this campaign"), "bulk", ("label", &label));
-    let href = worker
+    let href = import_thread
         .run(move || report::result_csv_data_url(rows))
         .await?
         .map_err(|error| Error::Internal(error.to_string()))?;
@@ -96,7 +99,7 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
         ..Link::new(cx.t("결과 내려받기 (CSV)", "Download result (CSV)"), href)
     };
     let title = match stage {
-        ImportStage::Confirmed => cx.t("가져오기 결과", "Result of the import"),
+        ImportStage::ConfirmedAndRun => cx.t("가져오기 결과", "Result of the import"),
         ImportStage::AwaitingConfirmation | ImportStage::HasInvalidRows => cx.t("검사 결과", "Result of the check"),
     };
     let result = Section::new(title, blocks).actions([progress, Some(download), change]);
@@ -106,7 +109,7 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
 
 /// Returns the buttons that confirm a check. Cancelled rows have their own, so that they are never sent by accident.
 fn confirm_buttons(cx: &Cx, rows: &ImportRows, input_hash: &str) -> Vec<Block> {
-    let ready = rows.count(RowOutcome::Ready);
+    let ready = rows.count_with_outcome(RowOutcome::ReadyToSend);
     let restarts = rows.restartable_cancelled_rows.len();
     let [all, new, restarted] = [ready, ready - restarts, restarts].map(|count| cx.format_trigger_count(count as u64));
     let fingerprint = rows.restarts_fingerprint();

@@ -24,14 +24,14 @@ pub enum ImportStage {
     HasInvalidRows,
     /// The dry run has passed.
     AwaitingConfirmation,
-    Confirmed,
+    ConfirmedAndRun,
 }
 
 /// Returns the blocks of the result. `topic_warning` is the warning about its topics.
 pub fn blocks(cx: &Cx, rows: &ImportRows, stage: ImportStage, topic_warning: Option<Notice>) -> Vec<Block> {
     let mut blocks = vec![summary(cx, rows, stage).into()];
     blocks.extend(topic_warning.map(Block::from));
-    blocks.extend(cancelled_rows_warning(cx, rows).filter(|_| stage != ImportStage::Confirmed).map(Block::from));
+    blocks.extend(cancelled_rows_warning(cx, rows).filter(|_| stage != ImportStage::ConfirmedAndRun).map(Block::from));
     blocks.extend(dead_letters_warning(cx, rows).map(Block::from));
     if !rows.warnings.is_empty() {
         let title =
@@ -48,7 +48,7 @@ pub fn blocks(cx: &Cx, rows: &ImportRows, stage: ImportStage, topic_warning: Opt
         let row = |entry: &&RowReportEntry| {
             let cells = [
                 Cell::text(entry.row_number.to_string()),
-                Cell::Id(input::text::truncate(&entry.id, 60).into()),
+                Cell::Id(input::text::truncate_to_code_points(&entry.id, 60).into()),
                 Cell::Badge(Tone::Bad, outcome_name(cx, entry.outcome).into()),
                 Cell::text(&entry.detail),
             ];
@@ -68,17 +68,22 @@ pub fn blocks(cx: &Cx, rows: &ImportRows, stage: ImportStage, topic_warning: Opt
 }
 
 fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
-    let count = cx.format_trigger_count(rows.count(RowOutcome::Scheduled) as u64);
+    let count = cx.format_trigger_count(rows.count_with_outcome(RowOutcome::Scheduled) as u64);
     let (tone, title) = match stage {
-        ImportStage::Confirmed if rows.count(RowOutcome::Unknown) + rows.count(RowOutcome::NotSent) > 0 => (
-            Tone::Bad,
-            tr!(
-                cx,
-                "{count}만 예약했습니다. 같은 파일을 다시 가져오면 나머지를 예약합니다.",
-                "Scheduled only {count}. Import the same file again for the rest."
-            ),
-        ),
-        ImportStage::Confirmed if rows.count(RowOutcome::Rejected) > 0 => (
+        ImportStage::ConfirmedAndRun
+            if rows.count_with_outcome(RowOutcome::EffectUnknown) + rows.count_with_outcome(RowOutcome::NotSent)
+                > 0 =>
+        {
+            (
+                Tone::Bad,
+                tr!(
+                    cx,
+                    "{count}만 예약했습니다. 같은 파일을 다시 가져오면 나머지를 예약합니다.",
+                    "Scheduled only {count}. Import the same file again for the rest."
+                ),
+            )
+        }
+        ImportStage::ConfirmedAndRun if rows.count_with_outcome(RowOutcome::Rejected) > 0 => (
             Tone::Bad,
             tr!(
                 cx,
@@ -86,7 +91,7 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
                 "Scheduled only {count}. The rows below were rejected."
             ),
         ),
-        ImportStage::Confirmed => (Tone::Good, tr!(cx, "{count}를 예약했습니다.", "Scheduled {count}.")),
+        ImportStage::ConfirmedAndRun => (Tone::Good, tr!(cx, "{count}를 예약했습니다.", "Scheduled {count}.")),
         ImportStage::HasInvalidRows => (
             Tone::Bad,
             tr!(
@@ -95,7 +100,7 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
                 "Nothing is scheduled. Correct the wrong rows, and choose the file again."
             ),
         ),
-        ImportStage::AwaitingConfirmation if rows.count(RowOutcome::Ready) == 0 => {
+        ImportStage::AwaitingConfirmation if rows.count_with_outcome(RowOutcome::ReadyToSend) == 0 => {
             (Tone::Info, tr!(cx, "새로 예약할 행이 없습니다.", "The file has no new rows."))
         }
         ImportStage::AwaitingConfirmation => (
@@ -153,10 +158,12 @@ fn dead_letters_warning(cx: &Cx, rows: &ImportRows) -> Option<Notice> {
 }
 
 fn outcome_counts_block(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Block {
-    let success_outcome = if stage == ImportStage::Confirmed { RowOutcome::Scheduled } else { RowOutcome::Ready };
+    let success_outcome =
+        if stage == ImportStage::ConfirmedAndRun { RowOutcome::Scheduled } else { RowOutcome::ReadyToSend };
     let mut counts = BTreeMap::from([(success_outcome, 0), (RowOutcome::AlreadyExists, 0), (RowOutcome::Invalid, 0)]);
     for (index, entry) in rows.entries.iter().enumerate() {
-        let is_cancelled = entry.outcome == RowOutcome::Ready && rows.restartable_cancelled_rows.contains_key(&index);
+        let is_cancelled =
+            entry.outcome == RowOutcome::ReadyToSend && rows.restartable_cancelled_rows.contains_key(&index);
         *counts.entry(if is_cancelled { RowOutcome::CancelledEarlier } else { entry.outcome }).or_default() += 1;
     }
     Block::figures(
@@ -167,11 +174,11 @@ fn outcome_counts_block(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Block
 fn file_details_block(cx: &Cx, rows: &ImportRows) -> Block {
     let good_rows = || rows.entries.iter().filter(|entry| entry.outcome.is_ready_or_imported());
     let due_times = || good_rows().filter_map(|entry| Some(entry.due.as_ref()?.timestamp()));
-    let truncated_cell = |text: &str| Cell::text(input::text::truncate(text, MESSAGE_CHARS_MAX));
+    let truncated_cell = |text: &str| Cell::text(input::text::truncate_to_code_points(text, MESSAGE_CHARS_MAX));
     let table = &rows.file.table;
     let topics = Vec::from_iter(rows.topics.iter().map(String::as_str));
     Block::non_empty_facts([
-        (cx.t("토픽", "Topics"), Cell::text(input::text::truncate(&topics.join(", "), 300))),
+        (cx.t("토픽", "Topics"), Cell::text(input::text::truncate_to_code_points(&topics.join(", "), 300))),
         (cx.t("첫 예정 시각", "First due"), Cell::Text(cx.format_long_time(due_times().min().and_then(to_proto_time)))),
         (
             cx.t("마지막 예정 시각", "Last due"),
@@ -203,14 +210,14 @@ fn outcome_name(cx: &Cx, outcome: RowOutcome) -> &'static str {
 
 fn outcome_names(outcome: RowOutcome) -> (&'static str, &'static str) {
     match outcome {
-        RowOutcome::Ready => ("예약 가능", "Ready"),
+        RowOutcome::ReadyToSend => ("예약 가능", "Ready"),
         RowOutcome::Scheduled | RowOutcome::GiftReserved => ("예약됨", "Scheduled"),
         RowOutcome::AlreadyExists => ("이미 있음", "Existing"),
         RowOutcome::CancelledEarlier => ("이전에 취소됨", "Cancelled before"),
         RowOutcome::AbortedEarlier => ("중단됨", "Aborted"),
         RowOutcome::Invalid => ("잘못됨", "Wrong"),
         RowOutcome::Rejected | RowOutcome::GiftFailed => ("거부됨", "Rejected"),
-        RowOutcome::Unknown | RowOutcome::PaymentPending => ("알 수 없음", "Unknown"),
+        RowOutcome::EffectUnknown | RowOutcome::PaymentPending => ("알 수 없음", "Unknown"),
         RowOutcome::NotSent => ("보내지 않음", "Not sent"),
     }
 }
@@ -257,7 +264,7 @@ mod tests {
             RowOutcome::AlreadyExists,
             RowOutcome::Invalid,
             RowOutcome::Invalid,
-            RowOutcome::Ready,
+            RowOutcome::ReadyToSend,
         ]
         .map(entry);
         limit_error_details(&mut entries, 14);

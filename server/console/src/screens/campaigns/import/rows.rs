@@ -7,17 +7,17 @@ use node::error::Error;
 use proto::v1::ScheduleRequest;
 use tables::import::entry::{RowOutcome, RowReportEntry};
 use tables::import::triggers::TriggerImport;
-use tables::import::{ImportTable, Settings};
-use tables::message::Message;
+use tables::import::{ImportSettings, ImportTable};
+use tables::message::LocalizedMessage;
 
 use crate::cache;
-use crate::worker::ImportThread;
+use crate::import_thread::ImportThread;
 
 /// A parsed file. Its requests are built only when needed, because all payloads together may be far larger than the
 /// file.
 pub struct ImportFile {
     pub table: ImportTable,
-    pub settings: Settings,
+    pub settings: ImportSettings,
     campaign: String,
     allow_past_due_times: bool,
 }
@@ -27,7 +27,7 @@ pub struct ImportRows {
     pub file: Arc<ImportFile>,
     /// One entry for each row, with its outcome so far.
     pub entries: Vec<RowReportEntry>,
-    pub warnings: Vec<Message>,
+    pub warnings: Vec<LocalizedMessage>,
     /// The rows that can be scheduled again, because their trigger was cancelled before any executor received it. Maps
     /// the row's index to that trigger's generation.
     pub restartable_cancelled_rows: BTreeMap<usize, u64>,
@@ -52,7 +52,7 @@ impl ImportFile {
         self: &Arc<Self>,
         entries: &[RowReportEntry],
         indexes: &[usize],
-        worker: &mut ImportThread,
+        import_thread: &mut ImportThread,
     ) -> Result<Vec<ScheduleRequest>, Error> {
         let entries = Vec::from_iter(indexes.iter().map(|index| (*index, entries[*index].clone())));
         let source = self.clone();
@@ -63,12 +63,17 @@ impl ImportFile {
                 .map(|(index, entry)| source.table.build_request(&mut builder, &source.settings, *index, entry))
                 .collect()
         };
-        worker.run(build).await
+        import_thread.run(build).await
     }
 }
 
 impl ImportRows {
-    pub fn read(file: &[u8], settings: Settings, campaign: String, allow_past: bool) -> Result<ImportRows, Message> {
+    pub fn parse_and_check(
+        file: &[u8],
+        settings: ImportSettings,
+        campaign: String,
+        allow_past: bool,
+    ) -> Result<ImportRows, LocalizedMessage> {
         let source = Arc::new(ImportFile {
             table: ImportTable::read(file, &settings)?,
             settings,
@@ -87,7 +92,7 @@ impl ImportRows {
         })
     }
 
-    pub fn count(&self, outcome: RowOutcome) -> usize {
+    pub fn count_with_outcome(&self, outcome: RowOutcome) -> usize {
         self.entries.iter().filter(|entry| entry.outcome == outcome).count()
     }
 

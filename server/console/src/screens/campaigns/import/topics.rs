@@ -9,7 +9,7 @@ use crate::context::Cx;
 use crate::screens::campaigns::progress::undeliverable_reason;
 use crate::view::{Notice, Tone};
 
-const LINES_MAX: usize = 10;
+const LISTED_PROBLEMS_MAX: usize = 10;
 /// The largest edit distance at which the name of an existing topic is suspected to be a typo of another.
 const TYPO_EDIT_DISTANCE_MAX: usize = 2;
 
@@ -29,9 +29,12 @@ pub async fn undeliverable_warning(cx: &Cx, topic_names: &BTreeSet<String>) -> O
             return Some(Notice::new(Tone::Warning, title, [cx.error_text(&error)]));
         }
     };
-    let mut lines: Vec<String> =
-        topic_names.iter().filter_map(|name| problem_text(cx, name, &existing_topics)).take(LINES_MAX + 1).collect();
-    if let Some(last) = lines.get_mut(LINES_MAX) {
+    let mut lines: Vec<String> = topic_names
+        .iter()
+        .filter_map(|name| problem_text(cx, name, &existing_topics))
+        .take(LISTED_PROBLEMS_MAX + 1)
+        .collect();
+    if let Some(last) = lines.get_mut(LISTED_PROBLEMS_MAX) {
         *last = tr!(cx, "다른 토픽에도 문제가 있습니다.", "Further topics have problems too.");
     }
     let title = cx.t(
@@ -57,7 +60,7 @@ fn problem_text(cx: &Cx, name: &str, existing_topics: &[CampaignTopic]) -> Optio
     };
     let with_executor = existing_topics.iter().filter(|topic| topic.has_executor);
     let nearest = with_executor.map(|topic| (edit_distance(name, &topic.name), &topic.name)).min();
-    Some(match nearest.filter(|(changes, _)| *changes <= edit_distance_max) {
+    Some(match nearest.filter(|(distance, _)| *distance <= edit_distance_max) {
         Some((_, nearest)) => tr!(cx, "{text} 혹시 {nearest} 토픽인가요?", "{text} Did you mean {nearest}?"),
         None => text,
     })

@@ -143,7 +143,7 @@ impl Caller {
             labels: vec![label("a", &mut self.rng), label("b", &mut self.rng), label("c", &mut self.rng)],
             priority: self.rng.below(3) as u32,
             retry: None,
-            skip_when_later_ms: if self.rng.chance(30_000) { self.rng.between(1_000, 3_000) } else { 0 },
+            dead_letter_lateness_ms: if self.rng.chance(30_000) { self.rng.between(1_000, 3_000) } else { 0 },
             ..Schedule::default()
         }
     }

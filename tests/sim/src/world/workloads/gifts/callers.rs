@@ -189,7 +189,7 @@ impl Gifts {
             request_id: request,
             expected_version: 0,
             kind: Some(kind),
-            secrets: None,
+            replacement_secrets: None,
         };
         Some((gift, asked, CommandKind::Business(BusinessCommand::wrap::<GiftSupportBusiness>(&command))))
     }

@@ -109,7 +109,7 @@ fn read(rows: &dyn Read, now: Timestamp) -> Result<(Vec<FinalGift>, Books), Stor
 }
 
 fn last(gift: Gift, captured_won: u64) -> FinalGift {
-    let sent = gift.send_progress.as_ref().and_then(|sending| sending.accepted_attempt.as_ref());
+    let sent = gift.send_progress.as_ref().and_then(|sending| sending.attempt_accepted_by_provider.as_ref());
     FinalGift {
         gift: super::key(&gift.id),
         state: State::from_name(gift.state().name()).unwrap_or(State::Absent),

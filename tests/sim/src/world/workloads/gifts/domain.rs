@@ -2,7 +2,7 @@
 //! [`crate::world::upgrade`].
 
 use bytes::Bytes;
-use domain::Domains;
+use domain::AllBusinesses;
 use scheduler::domain::{Domain, DomainContext, DomainError};
 
 use crate::world::upgrade::{self, Changed};
@@ -18,11 +18,11 @@ impl Domain for Composed {
     fn apply(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, body: &Bytes) -> Result<Bytes, DomainError> {
         match namespace {
             upgrade::NAMESPACE => self.changed.apply(cx, namespace, body),
-            _ => Domains.apply(cx, namespace, body),
+            _ => AllBusinesses.apply(cx, namespace, body),
         }
     }
 
     fn on_dead_letter(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, id: &str) -> Result<(), DomainError> {
-        Domains.on_dead_letter(cx, namespace, id)
+        AllBusinesses.on_dead_letter(cx, namespace, id)
     }
 }

@@ -237,7 +237,7 @@ impl World {
                 };
                 next = Some(next.map_or(due, |next| next.min(due)));
             }
-            after = page.next;
+            after = page.next_cursor;
             if after.is_none() {
                 return next;
             }

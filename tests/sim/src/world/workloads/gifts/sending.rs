@@ -144,7 +144,7 @@ impl Sending {
         let granted = reply
             .decode_business_answer::<prepared::PreparedGiftBusiness>()
             .ok()
-            .and_then(|mut reply| reply.answer.granted.pop());
+            .and_then(|mut reply| reply.answer.granted_turns.pop());
         let Some((granted, mut gift)) = granted.zip(gifts.prepared.get(&self.work.gift).cloned()) else {
             return self.ask(gifts, Place::Asks, true_ms);
         };
@@ -191,7 +191,7 @@ impl Sending {
         if is_renewal && turn.number != self.number() + 1 {
             return Next::again("another turn was granted", None);
         }
-        let first_channel = gift.recipient().gift_channels().into_iter().next();
+        let first_channel = gift.recipient().gift_delivery_channels().into_iter().next();
         let passes_over = first_channel.is_some_and(|first| first != channel && self.missing.contains(&first));
         coverage.channels_passed_over += u64::from(passes_over);
         let key = key_of(&gift, channel);

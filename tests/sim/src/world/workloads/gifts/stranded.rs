@@ -13,11 +13,11 @@ pub const PROMISE: &str = "a gift that can be sent is sent";
 #[must_use]
 pub fn check(gift: &Gift, provider: &Provider) -> Option<String> {
     let (sending, shop) = (gift.send_progress.as_ref()?, &provider.shop);
-    if sending.accepted_attempt.is_some() {
+    if sending.attempt_accepted_by_provider.is_some() {
         return None;
     }
     let takes = |channel: &Channel| !shop.missing.contains(channel) && !provider::rejects(*channel, &gift.id);
-    let channel = gift.recipient().gift_channels().into_iter().find(takes)?;
+    let channel = gift.recipient().gift_delivery_channels().into_iter().find(takes)?;
     // A turn can stay in doubt only if some executor could send on its channel, and some cannot search it.
     let is_unknowable = |begun: Channel| match shop.missing.contains(&begun) {
         true => shop.is_mixed,

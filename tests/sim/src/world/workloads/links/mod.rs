@@ -13,7 +13,7 @@ use checkers::links::model::{Linked, Model, Stage};
 use proto::v1;
 use scheduler::command::{
     self, Abort, Cancel, CloseChildren, CommandKind, Concurrency, IfExists, Operation, ParentOptions, Requeue,
-    Reschedule, RunNow, Schedule, Skip, Transact, TransactChange, When,
+    Reschedule, RunNow, Schedule, SkipToDeadLetters, Transact, TransactChange, When,
 };
 use scheduler::upgrade::LEVEL_0_4;
 
@@ -96,7 +96,7 @@ impl Links {
                 request_id: request,
                 undelivered_generation: 0,
             }),
-            28..31 => CommandKind::Skip(Skip { namespace, id, generation }),
+            28..31 => CommandKind::Skip(SkipToDeadLetters { namespace, id, generation }),
             31..35 => CommandKind::Cancel(Cancel { namespace, id, expected_generation, request_id: request }),
             35..40 => {
                 let when = Some(self.when(now_ms));
@@ -149,7 +149,7 @@ impl Links {
             topic: TOPICS[self.rng.below(TOPICS.len() as u64) as usize].into(),
             when: Some(self.when(now_ms)),
             priority: self.rng.below(3) as u32,
-            skip_when_later_ms: if self.rng.chance(50_000) { 1_000 } else { 0 },
+            dead_letter_lateness_ms: if self.rng.chance(50_000) { 1_000 } else { 0 },
             ..Schedule::default()
         })
     }
@@ -175,7 +175,10 @@ impl Links {
             ignore_failed_dependencies: !depends_on.is_empty() && self.rng.chance(400_000),
             depends_on,
             parent,
-            children: self.rng.chance(100_000).then(|| ParentOptions { wait_for_dead_letters: self.rng.coin() }),
+            options_as_parent: self
+                .rng
+                .chance(100_000)
+                .then(|| ParentOptions { wait_for_dead_letters: self.rng.coin() }),
             concurrency: (key < 3).then(|| Concurrency { key: format!("key-{key}"), limit, strict }),
         };
         let links = (links != command::Links::default()).then(|| Box::new(links));
@@ -189,7 +192,9 @@ impl Links {
             depends_on: old.depends_on,
             ignore_failed_dependencies: old.ignore_failed_dependencies,
             parent: old.parent,
-            children: old.children.map(|old| ParentOptions { wait_for_dead_letters: old.wait_for_dead_letters }),
+            options_as_parent: old
+                .children
+                .map(|old| ParentOptions { wait_for_dead_letters: old.wait_for_dead_letters }),
             concurrency: old.concurrency.map(|old| Concurrency { key: old.key, limit, strict: old.strict }),
         };
         let links = (links != command::Links::default()).then(|| Box::new(links));

@@ -87,7 +87,7 @@ impl Links {
             (_, Reply::Ended(receipt) | Reply::OutcomeDecided(receipt))
                 if receipt.outcome != TriggerStatus::Retrying =>
             {
-                self.decide(receipt.generation.number(), receipt.outcome, receipt.token);
+                self.decide(receipt.generation.number(), receipt.outcome, receipt.fencing_token);
             }
             _ => {}
         }
@@ -110,7 +110,9 @@ fn request(command: Schedule) -> v1::ScheduleRequest {
         depends_on: links.depends_on,
         ignore_failed_dependencies: links.ignore_failed_dependencies,
         parent: links.parent,
-        children: links.children.map(|given| v1::Children { wait_for_dead_letters: given.wait_for_dead_letters }),
+        children: links
+            .options_as_parent
+            .map(|given| v1::Children { wait_for_dead_letters: given.wait_for_dead_letters }),
         concurrency: links.concurrency.map(|one| v1::Concurrency {
             key: one.key,
             limit: one.limit,
@@ -129,9 +131,11 @@ fn get(rows: &dyn Read, id: &str) -> v1::Trigger {
         due: Some(wire::moment(view.due)),
         output: view.output,
         blocked: view.blocked_by.map(
-            |read::Obstacles { dependencies, waits_for_children: children, slot_holder_ids: key_holders }| {
-                v1::Blocked { dependencies, children, key_holders }
-            },
+            |read::Obstacles {
+                 dependencies,
+                 waits_for_children: children,
+                 concurrency_slot_holder_ids: key_holders,
+             }| { v1::Blocked { dependencies, children, key_holders } },
         ),
         child_counts: view.child_counts.map(counts),
         dependencies: view.content.as_ref().map(dependencies).unwrap_or_default(),

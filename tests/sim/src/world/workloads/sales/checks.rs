@@ -84,7 +84,7 @@ impl World {
         {
             if let Some(place) = &status.place {
                 let name = format!("{} {} {}", place.user, place.created_generation, place.number);
-                sales.seen.position(&format!("{name} {}", place.priority), status.line.position(place) as u32);
+                sales.seen.position(&format!("{name} {}", place.priority), status.counters.position(place) as u32);
             }
         }
     }

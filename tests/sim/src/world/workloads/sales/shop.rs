@@ -60,14 +60,14 @@ impl Shop {
         if let Some(request) = self.cards.undo_doubtful() {
             return request;
         }
-        if self.rng.chance(10_000) || !sale::item(rows, NAMESPACE, SHOP, CARD).is_ok_and(|item| item.is_some()) {
+        if self.rng.chance(10_000) || !sale::get_item(rows, NAMESPACE, SHOP, CARD).is_ok_and(|item| item.is_some()) {
             return (self.put(began_ms), Asked::Other);
         }
-        let orders = sale::orders(rows, NAMESPACE, SHOP, "", usize::MAX).unwrap_or_default();
+        let orders = sale::list_orders(rows, NAMESPACE, SHOP, "", usize::MAX).unwrap_or_default();
         // Every seventh order is abandoned.
         let is_payable = |order: &&Order| {
             order.state() == OrderState::Pending
-                && order.paying_since == 0
+                && order.payment_started_at == 0
                 && !order.awaits_approval
                 && !order.number.is_multiple_of(7)
         };

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use domain::sale::{
-    self, CancelOrder, CommandKind, Item, LineAction, LineSettings, MoveInLine, Order, OrderState, PayOrder,
+    self, CancelOrder, ChangePlaceInLine, CommandKind, Item, LineAction, LineSettings, Order, OrderState, PayOrder,
     PlaceOrder, PlaceState, PutSale, RefundStep, Sale, SeatBlock,
 };
 use domain::secret::HashedAndEncryptedSecret;
@@ -55,7 +55,8 @@ impl World {
 
 impl Sales {
     fn put(&mut self, began_ms: u64) -> CommandKind {
-        let line = Some(LineSettings { active_max: 6, active_for: 10_000, waiting_max: 12, ..LineSettings::DEFAULT });
+        let line =
+            Some(LineSettings { active_max: 6, active_for_ms: 10_000, waiting_max: 12, ..LineSettings::DEFAULT });
         let (opens_at, closes_at) = (began_ms + 2_000, began_ms + YEAR_MS);
         let mug = Item {
             id: "mug".into(),
@@ -87,15 +88,15 @@ impl Sales {
                 (3..5, ..) => LineAction::Join,
                 (5..7, ..) => LineAction::Enter,
                 (7..10, Some(order), ..) | (70.., _, Some(order), _) => return Some(self.cancel(order)),
-                (10..70, Some(order), ..) if order.paying_since == 0 => {
+                (10..70, Some(order), ..) if order.payment_started_at == 0 => {
                     return Some(pay(&mut self.rng, order, self.seen.from_wallet.contains(&order.id)));
                 }
                 (.., PlaceState::Active) => return Some(self.order(user)),
-                (.., PlaceState::Waiting) if status.line.position(&place) > 0 => return None,
+                (.., PlaceState::Waiting) if status.counters.position(&place) > 0 => return None,
                 (.., PlaceState::Waiting) => LineAction::Enter,
                 _ => LineAction::Join,
             };
-        Some(CommandKind::MoveInLine(MoveInLine {
+        Some(CommandKind::ChangePlaceInLine(ChangePlaceInLine {
             sale: SALE.into(),
             user,
             action: what.into(),

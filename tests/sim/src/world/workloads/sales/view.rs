@@ -11,17 +11,17 @@ use crate::world::wire::moment;
 use crate::world::workloads::gifts::NAMESPACE;
 
 pub(super) fn snapshot(rows: &dyn Read, id: &str, now: Timestamp) -> Snapshot {
-    let found = sale::get(rows, NAMESPACE, id).expect(READ).unwrap_or_default();
+    let found = sale::get_with_items(rows, NAMESPACE, id).expect(READ).unwrap_or_default();
     let counters = found.line_counters.unwrap_or_default();
     let line = found.sale.and_then(|sale| sale.line).map(|terms| v1::Line {
         active_max: terms.active_max,
         waiting: counters.waiting_count() as u32,
         offered: counters.open_offer_count() as u32,
-        active: counters.active as u32,
+        active: counters.active_count as u32,
         entered: counters.entered_total,
         ..v1::Line::default()
     });
-    let orders = sale::orders(rows, NAMESPACE, id, "", usize::MAX).expect(READ);
+    let orders = sale::list_orders(rows, NAMESPACE, id, "", usize::MAX).expect(READ);
     let items = found.items.into_iter().map(item).collect();
     Snapshot {
         sale: v1::Sale { id: id.to_owned(), line, items, ..v1::Sale::default() },
@@ -53,13 +53,13 @@ fn item(stocked: ItemWithCounts) -> v1::Item {
         free,
         held: counts.held_units,
         sold: counts.sold_units,
-        used: counts.used,
+        used: counts.used_vouchers,
         spent_won: counts.spent_won,
         results: Some(v1::Results {
             completed: counts.completed_orders(),
-            pending: counts.pending,
-            failed: counts.failed,
-            cancelled: counts.cancelled,
+            pending: counts.pending_orders,
+            failed: counts.failed_orders,
+            cancelled: counts.cancelled_orders,
             ..v1::Results::default()
         }),
         ..v1::Item::default()
@@ -83,7 +83,7 @@ pub(super) fn order(order: Order, now: Timestamp) -> v1::Order {
         price_won: order.price_won,
         refund_won: order.refund_won,
         attention: order.attention,
-        rejection: order.rejection,
+        rejection: order.rejection_reason,
         ..v1::Order::default()
     }
 }

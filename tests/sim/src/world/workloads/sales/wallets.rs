@@ -85,7 +85,8 @@ pub(super) fn check(replicas: &[&Node]) -> Vec<(String, String)> {
         }
     }
     let rows = &replicas[FIRST].store;
-    let orders = [SALE, SHOP].into_iter().flat_map(|id| sale::orders(rows, NAMESPACE, id, "", usize::MAX).expect(READ));
+    let orders =
+        [SALE, SHOP].into_iter().flat_map(|id| sale::list_orders(rows, NAMESPACE, id, "", usize::MAX).expect(READ));
     let payments = orders.filter_map(|order| payment::get(rows, NAMESPACE, &order.sale_and_order_id()).expect(READ));
     for payment in payments.filter(|payment| payment.is_from_wallet() && payment.captured_won > 0) {
         let refunded_won = payment.refunded_won();
