@@ -51,7 +51,7 @@ async fn succeed(_: Delivery) -> Outcome {
     Outcome::Success
 }
 
-/// Fails if `Driver::start` awaits a handler instead of spawning it.
+/// Fails if the executor awaits a handler instead of spawning it.
 #[tokio::test(start_paused = true)]
 async fn handlers_that_panic_hang_or_are_late_delay_no_others() {
     let mut net = Net::with_one_leader();

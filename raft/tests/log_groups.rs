@@ -192,7 +192,7 @@ async fn purged_segments_go_and_their_files_are_used_again() {
     assert_eq!(contents(&log.group(1)).await, expected);
 }
 
-/// Fails if `Writer::rewrite` is not called, or does not update the entries' locations.
+/// Fails if `Writer::copy_live_entries` is not called, or does not update the entries' locations.
 #[tokio::test]
 async fn a_group_that_never_purges_does_not_keep_every_segment() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -116,8 +116,8 @@ fn a_damaged_record_before_durable_ones_refuses_the_start() {
     }
 }
 
-/// Fails if `recover::repair_tail` does not zero the bytes after the end, or if `Writer::put` writes 0 as the durable
-/// offset of a batch.
+/// Fails if `recover::repair_tail` does not zero the bytes after the end, or if `Writer::encode_batch_start` writes 0
+/// as the durable offset of a batch.
 #[test]
 fn records_of_one_torn_write_may_arrive_out_of_order() {
     // Three entries in one write. The first one's sector is lost, and the others survive.

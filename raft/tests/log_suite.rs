@@ -108,13 +108,13 @@ impl StoreBuilder<TypeConfig, GroupLog, Nothing, (Log, tempfile::TempDir)> for S
     }
 }
 
-/// Fails if `GroupState::trim` does not truncate the cache.
+/// Fails if `GroupState::drop_removed_entries` does not truncate the cache.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openraft_suite_passes() {
     Suite::test_all(Stores { cache_bytes: 64 << 20 }).await.expect("suite");
 }
 
-/// Fails if `Writer::put` does not add `self.end` to the offset.
+/// Fails if `Writer::encode_record` does not add `self.write_offset` to the offset.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openraft_suite_passes_when_entries_are_read_from_disk() {
     Suite::test_all(Stores { cache_bytes: 0 }).await.expect("suite");

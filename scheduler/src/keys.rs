@@ -272,7 +272,7 @@ pub fn campaign_expiry_fields(key: &[u8]) -> Option<(Timestamp, &[u8])> {
     Some((Timestamp::from_millis(u64_at(key, 1)?), campaign))
 }
 
-/// Returns the hash in an [`id`] key.
+/// Returns the hash in an [`id_record`] key.
 pub fn hash_in_id_key(key: &[u8]) -> Option<IdHash> {
     Some(IdHash(key.strip_prefix(&[ID])?.try_into().ok()?))
 }

@@ -223,7 +223,7 @@ pub enum Effect {
     UnfiredRowRemoved { lane: LaneId, position: Position },
     /// A fired row ended, or moved away from this lane and position.
     FiredRowEndedOrMoved { lane: LaneId, position: Position },
-    /// A fired row was aborted: an executor that works on it should stop. [`Effect::Ended`] follows.
+    /// A fired row was aborted: an executor that works on it should stop. [`Effect::FiredRowEndedOrMoved`] follows.
     Aborted { lane: LaneId, position: Position },
     /// The floor or the released mark of this lane changed, or the settings or the share of its topic did.
     LaneOrTopicChanged { lane: LaneId },

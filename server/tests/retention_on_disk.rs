@@ -135,7 +135,7 @@ fn log() -> Vec<(u64, Vec<CommandKind>)> {
     ]
 }
 
-/// Fails if `retention::read_marks` uses the floor instead of `forgotten`.
+/// Fails if `retention::read_marks` uses the floor instead of `retention_floor`.
 #[test]
 fn id_reused_after_retention_same_answer_also_after_a_crash_that_lost_the_memtable() {
     let log = log();

@@ -44,7 +44,7 @@ impl<'a> RawJson<'a> {
         Ok(std::iter::from_fn(move || contents.next().zip(contents.next())))
     }
 
-    /// Like [`map_entries`](Self::map_entries), but decodes each key as a field name.
+    /// Like `map_entries`, but decodes each key as a field name.
     pub fn members(self) -> Result<impl Iterator<Item = Member<'a>> + Clone, Error> {
         // A key that cannot be decoded stays as it is, and matches no field.
         Ok(self.map_entries()?.map(|(key, value)| (key.decode_string().ok().flatten().unwrap_or(key.0.into()), value)))

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt::Arguments;
 
-/// Builds a [`Message`] from format strings: `message!("English", "Korean")`.
+/// Builds a [`LocalizedMessage`] from format strings: `message!("English", "Korean")`.
 ///
 /// If the command line needs another text, because it names an option, that comes first: `cli: "…", "English",
 /// "Korean"`. Variables that are messages themselves are listed before the texts: `[cause] "row 2: {cause}", …`.

@@ -17,7 +17,7 @@ fn request(id: &str) -> ScheduleRequest {
     ScheduleRequest { id: id.to_owned(), topic: "t".to_owned(), ..ScheduleRequest::default() }
 }
 
-/// Fails if `Client::follow` does not cache the leader hint (`leaders.hinted`).
+/// Fails if `Client::reroute_after_failure` does not cache the leader hint (`leaders.hinted`).
 #[tokio::test(start_paused = true)]
 async fn a_leader_hint_is_followed_and_remembered() {
     let net = Net::with(&["a:1", "b:1"]);
@@ -153,7 +153,7 @@ async fn a_watch_fails_if_the_node_ignores_its_conditions_on_dead_letters() {
     assert_eq!(watch.next().await.unwrap_err().reason(), Some(&client::Reason::NoSuchCall));
 }
 
-/// Fails if `Watch::event` resets the attempts whenever a stream opens.
+/// Fails if `Watch::next_event` resets the attempts whenever a stream opens.
 #[tokio::test(start_paused = true)]
 async fn a_watch_that_always_fails_before_its_first_event_returns_the_error() {
     let net = Net::with(&["a:1"]);

@@ -14,7 +14,7 @@ fn request(n: usize) -> ScheduleRequest {
     ScheduleRequest { id: format!("id-{n:05}"), topic: "t".to_owned(), ..ScheduleRequest::default() }
 }
 
-/// Fails if `Driver::close` does not call `window.disconnected`: the items in flight would time out.
+/// Fails if `StreamDriver::close` does not call `window.disconnected`: the items in flight would time out.
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_breaks_is_replayed_elsewhere() {
     let net = Net::with(&["a:1", "b:1"]);

@@ -178,7 +178,7 @@ pub struct Item {
     /// The running time of the show; 0: unknown.
     #[prost(uint64, tag = "24")]
     pub duration_ms: u64,
-    /// The [storage name](Self::storage_name) that the item had before it joined its show, if it has kept that name;
+    /// The `storage_name` that the item had before it joined its show, if it has kept that name;
     /// otherwise empty. Set by apply.
     #[prost(string, tag = "25")]
     pub original_storage_name: String,
@@ -316,8 +316,8 @@ pub struct RejectionCount {
     pub count: u64,
 }
 
-/// The id of the newest [`Tally`](super::Tally) that a sale has counted, so that none counts twice. A tally is the
-/// leader's count of the orders that it answered without the log.
+/// The id of the newest [`super::UnloggedOrderTally`] that a sale has counted, so that none counts twice. A tally is
+/// the leader's count of the orders that it answered without the log.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
 pub(super) struct TallyId {
     /// The term of the leader that sent it.

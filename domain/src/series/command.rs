@@ -145,7 +145,7 @@ pub struct MoveNextDate {
 /// The answer to a command.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Answer {
-    /// The series after the command. Absent after [`Advance`], [`MoveNextDate`], [`RunNow`] and a deletion.
+    /// The series after the command. Absent after [`AdvanceSeries`], [`MoveNextDate`], [`RunNow`] and a deletion.
     #[prost(message, optional, tag = "1")]
     pub series: Option<Series>,
     /// The result of [`RunNow`].

@@ -1,8 +1,8 @@
 //! Series: recurring work.
 //!
-//! A series that is not paused has one trigger of its own, its timer. The leader completes the timer with [`Advance`],
-//! and that one command schedules both the work of an occurrence and the next timer. The leader calculates the dates
-//! and puts them in the command, so replicas with different time zone data stay identical.
+//! A series that is not paused has one trigger of its own, its timer. The leader completes the timer with
+//! [`AdvanceSeries`], and that one command schedules both the work of an occurrence and the next timer. The leader
+//! calculates the dates and puts them in the command, so replicas with different time zone data stay identical.
 //!
 //! A *date* is one occurrence of the rule, with its time of day. Its *work* is the trigger that executors run.
 //!

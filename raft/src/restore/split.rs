@@ -9,7 +9,7 @@ use crate::store::Store;
 
 impl RestoreTarget {
     /// Makes a temporary copy of an old partition whose rows will be divided. Pass the store to
-    /// [`discard_old_partition`](Self::discard_old_partition) before [`finish`](Self::finish).
+    /// [`discard_old_partition`](Self::discard_old_partition) before [`Self::finish_as_single_node`].
     pub fn copy_partition_to_split(&self, old_partition: u32, source: &PartitionSource) -> Result<Store, Error> {
         self.copy_partition(self.temporary_partition_number(old_partition), source)
     }

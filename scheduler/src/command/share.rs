@@ -26,8 +26,8 @@ pub struct Share {
     /// Its part of the concurrency limit, in deliveries.
     #[prost(message, required, tag = "4")]
     pub concurrency: ShareOfLimit,
-    /// Its part of the rate limit, as a number of the equal [units](crate::shares::rate_units) into which that limit is
-    /// divided.
+    /// Its part of the rate limit, as a number of the equal [units](crate::shares::total_rate_units) into which that
+    /// limit is divided.
     #[prost(message, required, tag = "5")]
     pub rate: ShareOfLimit,
     /// The executors with streams that may hold leases, sorted.

@@ -145,7 +145,7 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     }
 
     /// Adds to a domain counter: a little-endian `i64` that is zero when absent
-    /// ([`crate::buffered_store::decode_counter`]).
+    /// ([`crate::overlay::decode_counter`]).
     pub fn add_to_counter(&mut self, key: &[u8], delta: i64) -> Result<(), DomainError> {
         require_domain_key(key)?;
         self.context.partition.buffered_store.add_to_counter(key, delta);

@@ -88,7 +88,7 @@ fn a_topic_without_executors_delays_no_other() {
     assert_eq!(w.poll()[0].1.wait_cause, Some(WaitCause::NoExecutor));
 }
 
-/// Fails if `Turn::took` does not move on to the next candidate.
+/// Fails if `RoundRobin::record_taken` does not move on to the next candidate.
 #[test]
 fn two_namespaces_share_a_burst() {
     let mut w = world();
@@ -296,7 +296,7 @@ fn a_first_delivery_that_comes_too_late_is_skipped() {
     assert_eq!(w.store.dead, [late]);
 }
 
-/// Fails if `Lane::share` does not redistribute the rows.
+/// Fails if `LaneState::redistribute` does not redistribute the rows.
 #[test]
 fn shards_move_with_their_undelivered_rows() {
     let (mut w, topic) = with_topic();

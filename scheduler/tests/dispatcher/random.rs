@@ -408,8 +408,8 @@ proptest! {
     /// lease, order is kept per shard, and each trigger ends exactly once. No change of a topic's settings stalls it,
     /// whatever is in flight.
     ///
-    /// Fails if `room` returns `in_flight_max`, `newly_due` does nothing, `take` ignores held rows, or `Lane::share`
-    /// does not sort.
+    /// Fails if a session always has room for `in_flight_max`, `mark_newly_due` does nothing, delivery ignores held
+    /// rows, or `LaneState::redistribute` does not sort.
     #[test]
     fn every_trigger_ends_once_under_random_events(events in prop::collection::vec(event(), 1..250)) {
         let mut run = Run::new();

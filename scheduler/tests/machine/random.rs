@@ -354,7 +354,7 @@ proptest! {
     /// Compactions drop a random part of the rows that the last flush's marks allow, and a crash loses everything since
     /// that flush. Replies and queries must stay the same.
     ///
-    /// Fails if `retention::read_marks` uses the floor instead of `forgotten`.
+    /// Fails if `retention::read_marks` uses the floor instead of `retention_floor`.
     #[test]
     fn a_crash_and_any_compaction_change_no_answer(
         log in log(),

@@ -164,8 +164,8 @@ fn cancel_and_fire_in_the_same_millisecond() {
 /// When an id is reused, all replicas reply alike: one that compacted, one that did not, and one that crashed after
 /// compacting and lost its unflushed writes.
 ///
-/// Fails if `retention::read_marks` uses the floor instead of `forgotten`, or if `first_attempt_state` compares with
-/// the floor before it looks for a run.
+/// Fails if `retention::read_marks` uses the floor instead of `retention_floor`, or if `first_attempt_state` compares
+/// with the floor before it looks for a run.
 #[test]
 fn id_reused_after_retention_same_answer_on_every_replica() {
     let first = schedule("a", 1_000);

@@ -150,7 +150,6 @@ struct LocalCheckpoint {
 
 impl LocalCheckpoint {
     fn describe(&self) -> anyhow::Result<CheckpointResponse> {
-        // `StoreReadAdapter` adapts the store to the scheduler's trait for reading.
         let meta = scheduler::read::meta(&StoreReadAdapter(&self.checkpoint.open()?))?;
         let describe_file = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();

@@ -32,7 +32,7 @@ const COUNTERS: &[Expected] = &[
 
 /// Each metric appears once, with help text, the right type and a plausible value.
 ///
-/// Fails if `scrape::page` omits a gauge, or if a gauge counts canaries.
+/// Fails if `scrape::render_scrape_time_metrics` omits a gauge, or if a gauge counts canaries.
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_are_described_and_correct() {
     let one = One::start_with(|config| {

@@ -44,6 +44,7 @@ pub mod swarm;
 pub mod sweep;
 pub mod world;
 
-/// With glibc's allocator, a run spends a sixth of its time on allocations. Declared here, it also applies to the tests.
+/// With glibc's allocator, a run spends a sixth of its time on allocations. Declared here, it also applies to the
+/// tests.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

@@ -18,7 +18,7 @@ pub enum Field {
     Zone,
     Topic,
     Payload,
-    /// The name of a gift's recipient. `RecipientPhone` and `RecipientEmail` are also the recipient's.
+    /// The name of a gift's recipient.
     RecipientName,
     RecipientPhone,
     RecipientEmail,

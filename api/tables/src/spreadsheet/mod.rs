@@ -1,7 +1,7 @@
 //! The one reader for tables in files: CSV, xlsx, xlsb, xls, ods and HTML.
 //!
 //! A CLI command lists its columns by implementing [`Field`], and then calls [`Table::from_bytes`],
-//! [`Table::require_columns`] and [`Table::parse_rows`]. It prints [`Table::warnings`]. The CLI's
+//! [`Table::require_columns`] and [`Table::parse_rows`]. It prints [`Table::warnings_given_used_columns`]. The CLI's
 //! `commerce/sale/seats_file.rs` is a short example.
 //!
 //! Invariant: every cell below the header is returned to the command, or is covered by an error or a warning.

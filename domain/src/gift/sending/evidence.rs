@@ -34,7 +34,6 @@ pub(super) fn apply_mail_report(
         SendCheckResult::Sent => mark_sent(cx, &mut gift, Channel::Email, report.provider_id)?,
         // After a restore from a backup, this report proves nothing: the lost cluster may have sent the gift.
         SendCheckResult::NotSent if gift.restored_while_due_at == 0 => discard_unsent_attempt(cx, &mut gift)?,
-        // `Unknown` means that the result is still unknown.
         SendCheckResult::NotSent | SendCheckResult::Unknown => return Ok(CommandOutcome::replayed(gift)),
     }
     Ok(CommandOutcome::applied(gift))

@@ -251,7 +251,6 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
             cx.put(&key, &ItemCounts { held_units: other.held_units - 1, ..other })?;
         }
     }
-    // `pending_orders` counts orders, not units.
     if is_pending {
         counts.held_units += units;
         counts.pending_orders += 1;

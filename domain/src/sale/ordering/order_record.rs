@@ -130,7 +130,7 @@ pub struct Order {
     /// The trigger that asks for its approval; empty: none.
     #[prost(string, tag = "26")]
     pub approval_trigger_id: String,
-    /// A copy of its item's field: the [name in row keys](Self::item_storage_name) that the item keeps if it had orders
+    /// A copy of its item's field: the name in row keys that the item keeps if it had orders
     /// before it joined its show; empty: none.
     #[prost(string, tag = "27")]
     pub original_storage_name: String,

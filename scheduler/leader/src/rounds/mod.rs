@@ -101,7 +101,7 @@ impl<P> Rounds<P> {
         self.next_firings.insert(partition, at);
     }
 
-    /// Suspends deferrals for [`DEFERRAL_SUSPENSION`]. Call it after a delivery whose report cannot wait.
+    /// Suspends deferrals for `DEFERRAL_SUSPENSION`. Call it after a delivery whose report cannot wait.
     pub fn suspend_deferrals(&mut self, now: Timestamp) {
         self.deferrals_resume_at = now.after(DEFERRAL_SUSPENSION);
     }

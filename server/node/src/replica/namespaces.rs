@@ -101,7 +101,6 @@ impl NamespaceView {
         for effect in applied.iter().flat_map(|entry| &entry.effects) {
             match effect {
                 Effect::RowInserted { lane, .. } => counts.add(*lane, 1),
-                // A row leaves its lane before it fires (`UnfiredRowRemoved`) or afterwards (`FiredRowEndedOrMoved`).
                 Effect::UnfiredRowRemoved { lane, .. } | Effect::FiredRowEndedOrMoved { lane, .. } => {
                     counts.add(*lane, -1)
                 }

@@ -35,7 +35,6 @@ pub(super) fn read_page(
         if row.namespace != *namespace {
             continue;
         }
-        // `trigger` is the trigger that waits in the queue.
         let Some(job) = read::get_trigger(rows, namespace, &row.trigger.id)?.filter(|job| plan.matches(job)) else {
             continue;
         };

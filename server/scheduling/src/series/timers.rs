@@ -41,8 +41,8 @@ pub(crate) async fn run_timers(node: Node, partition: Partition) {
     partition.run_built_in_executor(TIMER_TOPIC, handle_timer).await;
 }
 
-/// Returns the result of a fired timer. On success it carries an [`Advance`] command, with the skipped dates, at most
-/// one date to run, and the next date.
+/// Returns the result of a fired timer. On success it carries an [`AdvanceSeries`] command, with the skipped dates, at
+/// most one date to run, and the next date.
 fn complete_timer(
     node: &Node,
     replica: &Replica,

@@ -98,7 +98,8 @@ async fn a_full_disk_rejects_writes_and_serves_reads() {
     scene.until("completion", PATIENCE, |history| history.completions.len() == 1).await.unwrap();
 }
 
-/// Fails if a node starts with too few files for its replicas, with data or without, or rejects the limit that it names.
+/// Fails if a node starts with too few files for its replicas, with data or without, or rejects the limit that it
+/// names.
 #[tokio::test]
 async fn a_node_does_not_start_with_too_few_files() {
     let mut scene = Scene::with(Options { nodes: 1, partitions: 8, ..Options::default() }).await.unwrap();

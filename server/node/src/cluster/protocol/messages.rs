@@ -159,7 +159,7 @@ pub struct QuotaReport {
     pub namespaces: Vec<NamespaceQuotaUse>,
 }
 
-/// The schedules that a node has admitted under a namespace's quota of `rate_limit_per_second`.
+/// The schedules that a node has admitted under a namespace's quota of `schedules_per_second`.
 #[derive(Clone, PartialEq, Message)]
 pub struct NamespaceQuotaUse {
     #[prost(string, tag = "1")]

@@ -123,7 +123,7 @@ impl Proposer {
     /// Queues a client's command.
     ///
     /// Fails without any effect if this node does not lead, if the queue or the disk is full, or if the command has a
-    /// relative due time while the [leader's clock](super::leader_clock) is held.
+    /// relative due time while the leader's clock is held.
     pub fn propose(&self, kind: CommandKind) -> Result<PendingReply, Error> {
         self.propose_with_extra_triggers(kind, 0)
     }
