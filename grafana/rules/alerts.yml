@@ -130,6 +130,7 @@ groups:
       - alert: BosingakProposalsFailing
         expr: >-
           sum by (cluster, node) (increase(bosingak_raft_proposals_total{outcome=~"refused|unknown"}[15m])) > 5
+          and sum by (cluster, node) (increase(bosingak_raft_proposals_total{outcome=~"refused|unknown"}[5m])) > 0
         for: 15m
         labels:
           severity: warning

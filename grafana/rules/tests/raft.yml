@@ -242,3 +242,11 @@ tests:
               summary: 'Node 1 of cluster c is unfit to serve because of its disk'
               description: 'It leaves its partitions to the other nodes. One more failure may stop some of them.'
               runbook_url: 'docs/runbooks/BosingakNodeUnfit.md'
+  - name: 'proposals fail when a disk hangs and when it returns, and then no more'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_raft_proposals_total{cluster="c", node="2", partition="0", outcome="unknown"}', values: '0x19 19x4 25x30'}
+    alert_rule_test:
+      - eval_time: 37m
+        alertname: BosingakProposalsFailing
+        exp_alerts: []
