@@ -16,6 +16,8 @@ use harness::{binary, wait};
 
 /// How long a node may take to start or stop.
 const WITHIN: Duration = Duration::from_secs(60);
+/// Options that an operator has added to each node. No runbook may change them.
+const OPERATOR_OPTIONS: &str = "\n[seller]\nname = \"Bell Coffee\"\n";
 
 /// The size of a drill's cluster. Each partition has three replicas.
 #[derive(Clone, Copy, Debug)]
@@ -121,7 +123,7 @@ impl Machines {
         let (config, data) = (etc.join("bosingakd.toml"), format!("{:?}", self.path(node, "data")));
         let text = fs::read_to_string(&config)?.replace(&format!("\"data-{node}\""), &data);
         ensure!(text.contains(&data), "expected the data directory data-{node} in {}", config.display());
-        Ok(fs::write(config, text)?)
+        Ok(fs::write(config, text + OPERATOR_OPTIONS)?)
     }
 
     fn spawn(&mut self, node: usize) -> Result<()> {
@@ -132,6 +134,7 @@ impl Machines {
         // Frequent canaries advance the ledger's time, and small log segments make the start fast.
         let arguments = ["serve", &behind, "--set=canary.interval=1s", "--set=storage.log_segment=4MiB", "--config"];
         let config = self.path(node, "etc/bosingakd.toml");
+        ensure!(fs::read_to_string(&config)?.contains(OPERATOR_OPTIONS), "node {node} has lost {OPERATOR_OPTIONS:?}");
         let process = Process::start(Program {
             name: format!("node {node}"),
             binary: self.server.clone(),
