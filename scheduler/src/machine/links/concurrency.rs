@@ -2,7 +2,8 @@
 //!
 //! A key has `limit` **slots**. A **holder** is a trigger that has one, and lies in its usual lane. The other triggers
 //! are blocked, and wait in the key's **queue**. Both are ordered by **queue position**: the due time, then the
-//! trigger's **first generation**, the one with which it was created.
+//! trigger's **first generation**, the one with which it was created. A requeued or restarted trigger can keep its
+//! earlier time.
 //!
 //! Firing writes nothing, so a trigger must get its slot before it is due. An earlier trigger that arrives later takes
 //! the slot from a holder that has not fired:
@@ -64,7 +65,7 @@ impl Linker<'_, '_, '_> {
         let mut key = load_key(self.partition, namespace, &concurrency.key)?;
         let first_generation = links.first_generation;
         // A dead letter of a strict key has kept its slot, and is now requeued, or restarted (scheduled again with its
-        // id).
+        // id). It counts as fired, so that no earlier trigger takes the slot.
         if let Some(holder) = key.row.holders.iter_mut().find(|holder| holder.first_generation == first_generation) {
             holder.is_known_to_have_fired = true;
             self.store_key(key);

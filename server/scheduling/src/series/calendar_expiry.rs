@@ -33,7 +33,8 @@ impl CalendarExpiry {
         }
         // The keys of `days` are the dates of the days off, such as `2027-02-08`.
         let last_day: Date = calendar.days.last_key_value()?.0.parse().ok()?;
-        // Days off recur yearly. So the first missing day is one year after the first day of the last twelve months.
+        // Days off recur yearly. So the first missing day is one year after the first day off in the calendar's last
+        // twelve months.
         let (first, _) = calendar.days.range((last_day - 1.year() + 1.day()).to_string()..).next()?;
         let day = first.parse::<Date>().ok()? + 1.year();
         Some(CalendarExpiry {
