@@ -58,7 +58,8 @@ impl Target {
         Target { understood_percent: percent, ..self }
     }
 
-    /// Sets the number of bytes that the target may allocate for any input. The default is 256 KiB.
+    /// Sets the number of bytes that the target may allocate for any input, besides 1 KiB for each byte of that input.
+    /// The default is 256 KiB.
     pub const fn allocated_bytes_max(self, bytes: usize) -> Target {
         Target { allocated_min: bytes, ..self }
     }

@@ -9,9 +9,9 @@ use workbooks::{ods, xls, xlsb};
 use super::budget::FileReadBudget;
 use super::{Field, ReadOptions, Table};
 
-/// `input_count` is the number of generated inputs, and `allocated_bytes_max` is the allocation limit for each. The
-/// reader's budget is only 1 MiB, so that small inputs reach it. The allocation limit is higher, because a single
-/// binary record may still have 8 MiB.
+/// `input_count` is the number of generated inputs, and `allocated_bytes_max` is the fixed part of the allocation limit
+/// for each. The reader's budget is only 1 MiB, so that small inputs reach it. The allocation limit is higher, because
+/// a single binary record may still have 8 MiB.
 pub const TARGETS: &[Target] = &[Target::new("tables-reader", read).input_count(2_000).allocated_bytes_max(16 << 20)];
 /// The byte that separates the parts of a workbook in an input.
 const SEPARATOR: u8 = b'~';

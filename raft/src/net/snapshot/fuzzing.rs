@@ -7,7 +7,7 @@ use super::*;
 use crate::files::scratch::ScratchDir;
 
 /// The fuzz target whose input is the frames of a transfer. It gets 3,000 inputs, and may allocate 1 MiB for any of
-/// them.
+/// them, plus an allowance for its length.
 pub const SNAPSHOT: Target =
     Target::new("raft-snapshot", fuzz_transfer).input_count(3_000).allocated_bytes_max(1 << 20);
 
