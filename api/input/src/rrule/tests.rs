@@ -91,7 +91,7 @@ fn describes_rules() {
         ("RSCALE=DANGI;FREQ=YEARLY", "Every lunar year at 09:00, on the 15th day, in the 8th lunar month."),
         (
             "FREQ=YEARLY;BYDAY=FR,SA,SU;BYSETPOS=111",
-            "Every year at 09:00, on Friday, Saturday or Sunday, only the 111th of these days in each year.",
+            "Every year at 09:00, on Friday or Saturday or Sunday, only the 111th of these days in each year.",
         ),
         ("RSCALE=DANGI;FREQ=DAILY;BYMONTHDAY=1", "Every day at 09:00, on the 1st day of the lunar month."),
         (
