@@ -15,3 +15,6 @@ mod tests {
         assert_eq!(format_with_commas(u64::MAX), "18,446,744,073,709,551,615");
     }
 }
+
+/// The name in releases up to 0.4.0.
+pub use format_with_commas as grouped;
