@@ -1,6 +1,8 @@
 //! Number formatting shared by the programs of this workspace. It is not part of the client's API.
 
 pub use input::number::format_with_commas;
+/// The name in releases up to 0.4.0.
+pub use input::number::format_with_commas as grouped;
 
 #[cfg(test)]
 mod tests {
@@ -15,6 +17,3 @@ mod tests {
         assert_eq!(format_with_commas(u64::MAX), "18,446,744,073,709,551,615");
     }
 }
-
-/// The name in releases up to 0.4.0.
-pub use format_with_commas as grouped;
