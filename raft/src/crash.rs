@@ -151,7 +151,8 @@ mod tests {
                     folders.push(path);
                 } else if !path.ends_with("crash.rs") {
                     let text = std::fs::read_to_string(&path).unwrap();
-                    let calls = text.split("crash::point(\"").skip(1).chain(text.split("crash::step(\"").skip(1));
+                    let calls =
+                        text.split("crash::point(\"").skip(1).chain(text.split("crash::point_during_move(\"").skip(1));
                     called.extend(calls.map(|call| call.split('"').next().unwrap_or_default().to_owned()));
                 }
             }

@@ -250,7 +250,7 @@ mod tests {
     #[test]
     fn every_table_has_a_rule() {
         let mut tables = ::golden::table_tags(include_str!("../keys.rs"));
-        tables.retain(|(name, _)| *name != "DOMAIN_FIRST");
+        tables.retain(|(name, _)| *name != "FIRST_DOMAIN_TABLE_TAG");
         for (name, tag) in &tables {
             assert!(rule_for_table(*tag).is_some(), "the table {name} needs a rule in split/mod.rs");
         }
