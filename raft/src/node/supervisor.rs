@@ -425,9 +425,8 @@ mod tests {
         let group = node.group(0).unwrap();
         group.watch_leadership().wait_for(|l| l.we_lead).await.unwrap();
         let replica = group.inner.running_replica().unwrap();
-        let links = links();
-        let link = links.get_or_create(member.node, &member.peer_endpoint, TrafficLane::Log);
-        let from = crate::types::replica_id(2, 1);
+        let link = node.inner.peer_connections.get_or_create(member.node, &member.peer_endpoint, TrafficLane::Log);
+        let from = crate::types::replica_id(member.node, 100);
         let to = replica.id;
         let mut session = 0;
         let mut append_in_new_session = || {
