@@ -6,19 +6,20 @@ use super::*;
 
 /// The calls that store an event or a problem, and the statements that prepare the text of one.
 const WRITERS: &[&str] = &[
-    "add_event(",
+    "add_history_event(",
     "change_state(",
     "request_review(",
-    "announce(",
-    "abandon(",
-    "record_decision(",
-    " fail(",
-    "mark_unknown(",
+    "add_event_and_notify_seller(",
+    "end_order_and_free_units(",
+    "record_operator_decision(",
+    "fail_and_refund(",
+    "mark_send_unknown(",
+    "mark_result_unknown(",
     ".trouble = ",
     "payment.error = ",
     "let description =",
     ": &str =",
-    "fn sent_event(channel: Channel) -> String {",
+    "fn sent_event_text(channel: Channel) -> String {",
 ];
 
 /// Literals in those places that are a name, or only a part of a text.
