@@ -445,13 +445,13 @@ mod tests {
         replica.raft.external_request(move |_| _ = tokio::task::block_in_place(|| blocked.recv())).await.unwrap();
         let appends = (0..=crate::replica::APPEND_SESSIONS_MAX).map(|_| append_in_new_session());
         let (first_reply, _, waiting) = futures::future::select_all(appends).await;
-        assert!(matches!(first_reply.unwrap().body, Some(Body::Refusal(_))));
+        assert!(first_reply.unwrap_err().to_string().contains("has not answered earlier appends"));
 
         drop(unblock);
         for reply in futures::future::join_all(waiting).await {
             assert!(matches!(reply.unwrap().body, Some(Body::Appended(_))));
         }
-        let recovery = async { while let Some(Body::Refusal(_)) = append_in_new_session().await.unwrap().body {} };
+        let recovery = async { while append_in_new_session().await.is_err() {} };
         tokio::time::timeout(LIMIT, recovery).await.unwrap();
         drop(replica);
         node.shutdown().await;
