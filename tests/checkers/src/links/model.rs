@@ -95,6 +95,8 @@ pub struct Model {
     by_generation: BTreeMap<u64, usize>,
     /// The triggers that had not ended at the last check, and the newer ones.
     open: Vec<usize>,
+    /// Ended dependencies whose retention has passed.
+    expired: BTreeSet<usize>,
     limits: BTreeMap<String, Limit>,
     has_changed: bool,
     /// The earliest due time of a trigger that was neither blocked nor fired at the last check, and its number.
@@ -184,14 +186,30 @@ impl Model {
         }
     }
 
-    /// Links a trigger to those that have the ids now. Returns whether all were found.
+    /// Begins an entry: records the ended dependencies that `get` no longer finds, if a dependent has an older result.
+    pub fn record_expiries(&mut self, get: impl Fn(&str) -> v1::Trigger) {
+        for (_, received) in self.open.iter().flat_map(|&at| &self.triggers[at].dependencies) {
+            let on = self.by_id[&received.id];
+            let has_later_result = self.triggers[on].stage == Stage::Ended && self.triggers[on].result != *received;
+            if has_later_result && get(&received.id).state() == TriggerState::Unspecified {
+                self.expired.insert(on);
+            }
+        }
+    }
+
+    /// Links a trigger to those that have the ids now. Returns whether all were found. A replaced trigger keeps the
+    /// result that it has from an expired dependency.
     fn link(&mut self, at: usize) -> bool {
         let request = &self.triggers[at].request;
         let parent = self.by_id.get(&request.parent).copied().filter(|&parent| {
             self.triggers[parent].stage == Stage::Waiting && self.triggers[parent].waits_for_children()
         });
         let known = request.depends_on.iter().filter_map(|id| self.by_id.get(id));
-        let dependencies = known.map(|&on| (on, self.received(on, request))).collect::<Vec<_>>();
+        let link_to = |&on: &usize| {
+            let old = self.triggers[at].dependencies.iter().find(|(_, old)| old.id == self.triggers[on].request.id);
+            old.filter(|_| self.expired.contains(&on)).cloned().unwrap_or_else(|| (on, self.received(on, request)))
+        };
+        let dependencies = known.map(link_to).collect::<Vec<_>>();
         let is_valid = dependencies.len() == request.depends_on.len() && parent.is_some() != request.parent.is_empty();
         self.triggers[at].dependencies = dependencies;
         if let Some(parent) = parent.filter(|&parent| !self.triggers[parent].children.contains(&at)) {

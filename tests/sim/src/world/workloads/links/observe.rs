@@ -27,6 +27,7 @@ impl Links {
         self.seen = applied.index;
         self.model.has_level_5 = applied.feature_level >= LEVEL_0_5;
         let now_ms = applied.watermark.as_millis() as i64;
+        self.model.record_expiries(|id| get(rows, id));
         let commands = Entry::decode(payload.clone()).unwrap_or_default().commands;
         for (kind, reply) in commands.into_iter().filter_map(|command| command.kind).zip(&applied.replies) {
             self.follow(now_ms, kind, reply);
