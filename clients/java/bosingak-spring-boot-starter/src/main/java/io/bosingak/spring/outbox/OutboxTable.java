@@ -50,6 +50,7 @@ final class OutboxTable {
 
     /** The column {@code request_id} of a sibling has this prefix, and the id of the child that added it. */
     private static final String ADDED_BY = "added-by:";
+
     private static final int ID_CHARS_MAX = 128;
     private static final int ERROR_CHARS_MAX = 500;
     // The same rule as in Tags.of.
