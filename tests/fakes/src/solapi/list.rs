@@ -44,13 +44,17 @@ pub(super) async fn list(State(solapi): State<Solapi>, Query(query): Query<ListQ
     let fits = |stored: &&Arc<Stored>| {
         query.to.as_ref().is_none_or(|to| stored.message.to == *to)
             && query.message_id.as_ref().is_none_or(|id| stored.id == *id)
-            && (ids.is_empty() || ids.contains(stored.id.as_str()))
             && query.start_date.is_none_or(|start| stored.created >= start)
             && query.end_date.is_none_or(|end| stored.created < end)
             // Ids increase, and the list starts with the newest message.
             && query.start_key.as_ref().is_none_or(|key| stored.id <= *key)
     };
-    let mut found = store.messages.iter().filter(fits);
+    // The delivery checks of a large midnight ask for ids, and must not scan all messages.
+    let candidates: Box<dyn Iterator<Item = &Arc<Stored>>> = match ids.is_empty() {
+        true => Box::new(store.messages.iter()),
+        false => Box::new(ids.iter().rev().filter_map(|id| store.message(id))),
+    };
+    let mut found = candidates.filter(fits);
     let page: serde_json::Map<_, _> =
         found.by_ref().take(limit).map(|stored| (stored.id.clone(), stored.json())).collect();
     let next = found.next().map(|stored| stored.id.clone());

@@ -12,8 +12,8 @@ use super::sign::Signatures;
 use super::{KOREA, NAME, SENDER};
 use crate::inbox;
 
-/// The maximum number of listed messages. Older ones are dropped.
-const LISTED_MAX: usize = 100_000;
+/// The maximum number of listed messages. Older ones are dropped. A midnight of 150,000 gifts has 450,000.
+const LISTED_MAX: usize = 500_000;
 
 #[derive(Default)]
 pub(super) struct Store {
@@ -70,6 +70,12 @@ impl Ending {
 }
 
 impl Store {
+    pub(super) fn message(&self, id: &str) -> Option<&Arc<Stored>> {
+        // The messages are in descending order of their ids.
+        let index = self.messages.binary_search_by(|stored| id.cmp(&stored.id)).ok()?;
+        self.messages.get(index)
+    }
+
     /// Returns the final status of a message: delivered, unless a test has configured another.
     pub(super) fn ending(&self, accepted: &Accepted) -> Ending {
         let to = address(accepted);
