@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command as Process;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use node::replica::machine::{PartitionMachine, StoreReadAdapter};
@@ -107,6 +107,12 @@ async fn directory() -> TempDir {
     let node = open(dir.path()).await.unwrap();
     for partition in 0..PARTITIONS {
         run_workload(&node, partition).await;
+    }
+    // A periodic task writes this file. Without the wait, only a slow run would damage it.
+    let begun = Instant::now();
+    while !dir.path().join("COUNTERS").exists() {
+        assert!(begun.elapsed() < LIMIT, "the node wrote no COUNTERS");
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
     node.shutdown().await;
     dir
@@ -215,6 +221,24 @@ async fn damage_is_reported_or_harmless() {
     }
     println!("{reported} reported, {harmless} harmless");
     assert!(reported > flips / 4 && harmless > 0, "{reported} reported, {harmless} harmless");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_directory_that_a_start_rejects_is_not_fine_but_can_be_restored() {
+    let whole = directory().await;
+    for file in ["COUNTERS", "CONFLICT"] {
+        let dir = copy(whole.path());
+        fs::write(dir.path().join(file), "some text\n").unwrap();
+        assert!(open(copy(dir.path()).path()).await.is_err(), "{file}");
+        let report = verify(dir.path()).unwrap();
+        assert!(!report.is_intact_and_consistent(), "{}", report.text());
+
+        let restored = tempfile::tempdir().unwrap();
+        let mut restore = Process::new(env!("CARGO_BIN_EXE_bosingakd"));
+        restore.args(["restore", "--cluster", "restored", "--from"]).arg(dir.path()).arg("--data").arg(restored.path());
+        let output = restore.output().unwrap();
+        assert!(output.status.success(), "{file}: {}", String::from_utf8_lossy(&output.stderr));
+    }
 }
 
 /// Fails if opening RocksDB for reading writes a `LOG` file.

@@ -1,5 +1,4 @@
 //! Checks the small files of a data directory, which name its cluster and node, and each partition's rows directory.
-//! Damage to either kind of file is [`DamageKind::Identity`].
 
 use std::fs;
 
@@ -50,13 +49,12 @@ impl Checker<'_> {
             self.report_damage(&dir.join(cluster_id::FILE), reason, DamageKind::Identity);
         }
         if let Err(reason) = counters::read(dir) {
-            // The counters only detect that the directory was replaced with an older copy, so their damage is reported
-            // as harmless. The data itself is intact, and a restore may need it.
-            self.report_harmless(&dir.join(counters::FILE), reason);
+            self.report_damage(&dir.join(counters::FILE), reason, DamageKind::StartRejected);
         }
         if dir.join(CONFLICT_FILE).exists() {
-            let what = "another cluster counts this node as its member, so the node does not start with this data";
-            self.report_harmless(&dir.join(CONFLICT_FILE), what);
+            let what = "another cluster counts this node as its member; if that cluster is abandoned, stop it and \
+                delete this file";
+            self.report_damage(&dir.join(CONFLICT_FILE), what, DamageKind::StartRejected);
         }
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
             let name = entry.file_name();

@@ -42,6 +42,8 @@ pub struct Finding {
 pub enum DamageKind {
     /// The node that the directory belongs to, or the location of its rows, is unknown.
     Identity,
+    /// A check at startup rejects the directory, although its log and rows may be intact.
+    StartRejected,
     /// Votes or entries that this node acknowledged may be lost.
     Log,
     /// Rows of one partition cannot be read.
@@ -61,6 +63,7 @@ impl DamageKind {
             DamageKind::Identity => {
                 "a node will not or must not start on this directory: it could use another replica's votes or delete rows"
             }
+            DamageKind::StartRejected => "a node will not start on this directory, but a restore can read it",
             DamageKind::Log => {
                 "votes or entries that this node acknowledged may be lost; a node will not start on this directory"
             }
@@ -77,6 +80,7 @@ impl DamageKind {
             DamageKind::Identity | DamageKind::Log | DamageKind::Rows | DamageKind::RowsBehindLog => {
                 "keep the directory, remove the node from the cluster, and add a node with a new id and an empty directory"
             }
+            DamageKind::StartRejected => "keep the directory, and replace the node",
             DamageKind::Backup => "use another copy of it, or take a new backup",
             DamageKind::Unreadable => "check the disk and the permissions; if the file is lost, replace the node",
         }

@@ -93,7 +93,7 @@ impl Sources {
 impl SourceDirectory {
     fn open(path: &Path) -> Result<SourceDirectory, Error> {
         let report = crate::verify::verify(path).map_err(|error| Error::InvalidUsage(format!("--from: {error}")))?;
-        if !report.is_intact_and_consistent() {
+        if !report.is_restorable() {
             return Err(Error::Failed(report.text().trim_end().to_owned()));
         }
         let content = match report.manifest {

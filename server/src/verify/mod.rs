@@ -10,7 +10,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use node::replica::machine::StoreReadAdapter;
-use raft::verify::{Finding, PartitionRows};
+use raft::verify::{DamageKind, Finding, PartitionRows};
 use scheduler::upgrade::max_supported_level;
 use scheduler::verify::{Problem, Summary};
 use serde_json::{Value, json};
@@ -136,7 +136,12 @@ impl Report {
     /// Returns whether nothing is damaged and all rows are consistent.
     pub fn is_intact_and_consistent(&self) -> bool {
         // A finding without damage is harmless.
-        self.file_findings.iter().all(|finding| finding.damage_kind.is_none())
+        self.is_restorable() && self.file_findings.iter().all(|finding| finding.damage_kind.is_none())
+    }
+
+    /// Returns whether the data is intact and consistent, even if a node would not start on it.
+    pub(crate) fn is_restorable(&self) -> bool {
+        self.file_findings.iter().all(|finding| matches!(finding.damage_kind, None | Some(DamageKind::StartRejected)))
             && self.partitions.iter().all(PartitionCheck::is_intact_and_consistent)
     }
 
@@ -243,8 +248,8 @@ impl Report {
                 "offset": finding.offset,
                 "what": finding.description,
                 "damage": finding.damage_kind.is_some(),
-                "means": finding.damage_kind.map(raft::verify::DamageKind::effect),
-                "to_do": finding.damage_kind.map(raft::verify::DamageKind::remedy),
+                "means": finding.damage_kind.map(DamageKind::effect),
+                "to_do": finding.damage_kind.map(DamageKind::remedy),
             })
         });
         let node_identity = self.file_summary.node_identity.as_ref();
