@@ -153,7 +153,7 @@ final class InboxTable implements AutoCloseable {
         }
     }
 
-    /** Deletes expired keys in each target from now on. Later calls do nothing. */
+    /** Deletes expired keys in each target now, and then every ten minutes. Later calls do nothing. */
     void startPurging() {
         if (purging.compareAndSet(false, true)) {
             purger.scheduleWithFixedDelay(this::purge, 0, PURGE_EVERY_MINUTES, TimeUnit.MINUTES);

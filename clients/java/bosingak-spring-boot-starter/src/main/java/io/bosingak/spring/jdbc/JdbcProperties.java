@@ -8,7 +8,8 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
 /**
  * The properties under {@code bosingak.jdbc}.
  *
- * @param initializeSchema Whether to create the missing tables of the outbox and the inbox at startup.
+ * @param initializeSchema Whether to create the missing tables of the outbox and the inbox at startup, after Flyway or
+ *     Liquibase.
  * @param targets Lookup keys of the shards or tenants of a routing DataSource, without replicas. An asterisk matches
  *     any text, and "default" names the default target.
  */
