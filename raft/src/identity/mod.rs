@@ -274,7 +274,11 @@ pub(crate) mod offline {
         let partitions =
             u32::try_from(number("partitions")?).ok().filter(|n| (1..=crate::types::PARTITIONS_MAX).contains(n));
         let partitions = partitions.ok_or("its file NODE has an invalid number of partitions")?;
-        Ok(DirectoryOwner { cluster: field("cluster")?.to_owned(), node: number("node")?, partitions })
+        let cluster = field("cluster")?.to_owned();
+        if cluster.contains('\r') {
+            return Err("its file NODE has a line break in the cluster name".into());
+        }
+        Ok(DirectoryOwner { cluster, node: number("node")?, partitions })
     }
 
     /// Checks `HEARD`. Returns the length of its torn last line in bytes, or 0.
