@@ -367,6 +367,9 @@ pub enum WorkResult {
     /// The work has not started: dispatch it again, with the same attempt number.
     Release {
         /// The executor guarantees that this delivery had no effect. Without that, it may have had one.
+        ///
+        /// The guarantee spares the next handler a search for an earlier effect. Otherwise a busy executor would search
+        /// for all the work that it has released, become slower, and release more.
         no_effect: bool,
     },
     /// Postpone the work without using an attempt.

@@ -56,6 +56,7 @@ pub(super) struct LaneState {
     duplicate_check_until: Position,
     /// Rows that were dispatched, were taken back, and have not ended. They precede the other rows of their shards, so
     /// their number depends on the executors' credit, and not on the backlog. Each has the time of its last delivery.
+    /// The side effect is kept for each row, so that one doubt does not spread to the whole lane.
     taken_back: BTreeMap<Position, (DeliverySideEffect, Timestamp)>,
     /// The ready rows of each member of the topic, in order of position.
     queues: Vec<VecDeque<FiredRow>>,

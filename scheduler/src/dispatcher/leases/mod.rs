@@ -69,6 +69,8 @@ impl Dispatcher {
 
     /// Begins the attempts of the offers among these leases. Call it before [`extend_leases`](Self::extend_leases),
     /// instead of [`restart_max_run_time`](Self::restart_max_run_time).
+    ///
+    /// A claim is part of a lease renewal, so it needs no log entry.
     pub fn claim_offers(&mut self, now: Now, leases: &[ExecutorLeaseRef]) {
         for lease in leases {
             if self.leases.find_in_flight(lease, &self.topics).is_some_and(|held| held.is_offer)
