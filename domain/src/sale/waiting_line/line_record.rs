@@ -12,6 +12,7 @@
 //! ```
 //!
 //! A sweep raises `expired_up_to` to `old_offers_up_to`, and that to `last_offered_or_skipped`.
+//! So a user who has gone costs one unused offer, also after being sent to the end of the line, and gets no other.
 
 use scheduler::command::LocalTime;
 use scheduler::injected_bugs::{self, Bug};

@@ -10,6 +10,10 @@ use crate::payment::with_refund_deadline_filled_in;
 use crate::times::proto_time;
 
 /// Returns the warning for a gift that waits to be sent, if it can outlive its provider's deadline for refunds.
+///
+/// Such a refund cannot be automatic. Mobile carriers cancel a charge only in its month, and Toss Payments refunds to a
+/// bank account only for virtual accounts. A wallet is no substitute: the sender did not agree to store credit, cannot
+/// pay for gifts with it, and needs an operator to get it paid out.
 pub(super) fn refund_deadline_warning(zones: &TimeZones, gift: &Gift, payment: Option<&Payment>) -> Option<String> {
     let Payment { refundable_until, method, .. } = with_refund_deadline_filled_in(payment?.clone());
     let sent = Timestamp::from_millis(gift.send_at);

@@ -25,6 +25,7 @@ const PAUSE_FACTOR: u32 = 2;
 type ReadPositions = BTreeMap<(LaneId, Timestamp), Position>;
 
 /// Prepares gifts whenever this node leads the partition. A gift that is missed is sent in the usual way.
+/// That can happen to one that is reserved after the leader has logged `prepared gifts` for its minute.
 pub(crate) async fn run(node: Node, partition: Partition) {
     // 0 turns preparation off. A virtual clock needs that: its advance returns when all due triggers are done, and
     // would not wait for the task that rewrites the rows of prepared gifts after sending.
