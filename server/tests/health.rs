@@ -1,4 +1,4 @@
-//! Health in situations where every node responds to the others: a replica that lags, and a client port that fails.
+//! Health while a part of a cluster is slow or fails: a replica that lags, a late majority, and a client port.
 
 use std::time::Duration;
 
@@ -248,4 +248,35 @@ async fn a_new_node_is_not_ready_until_it_has_filled_the_gap_among_the_voters() 
     until(async || raft.move_partition(0, &[1, 2, 3]).await.ok()).await;
     until(async || new.is_available().then_some(())).await;
     within(join_all(servers.into_iter().map(Server::stop_without_handover))).await;
+}
+
+/// Followers that wait for a CPU are as silent as these stopped ones.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_rejects_no_write_before_its_majority_counts_as_lost() {
+    let site = Site::new();
+    let mut followers = site.start_all().await;
+    let leads = |server: &Server| server.node().partitions()[0].dispatcher().is_some();
+    let position = until(async || followers.iter().position(leads)).await;
+    let leader = followers.remove(position);
+    let group = leader.node().partitions()[0].raft_group();
+    let endpoint = &site.members[position].client_endpoint;
+    let mut scheduler = SchedulerServiceClient::new(channel(endpoint));
+
+    let write = async {
+        let config = leader.node().config();
+        let openraft_rejects_after = config.election_max / 2 + config.heartbeat;
+        until(async || group.time_since_quorum_ack().is_none_or(|since| since > openraft_rejects_after).then_some(()))
+            .await;
+        tokio::select! {
+            result = scheduler.schedule(after("late", "mail", Duration::from_secs(3_600))) => {
+                // On a stalled machine, the followers may still have been running.
+                let has_lost_majority = !group.has_live_leader() || !group.watch_leadership().borrow().we_lead;
+                assert!(has_lost_majority || result.is_ok(), "{result:?}");
+            }
+            // An earlier entry may be in flight, and then the write stays in the queue.
+            () = until(async || (!group.has_live_leader()).then_some(())) => {}
+        }
+    };
+    tokio::join!(write, within(join_all(followers.into_iter().map(Server::stop_without_handover))));
+    within(leader.stop_without_handover()).await;
 }

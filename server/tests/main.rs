@@ -19,7 +19,7 @@
 //! - `gift`, `sale`: the business domains.
 //! - `access`, `secure`, `namespaces`: API keys and users, TLS, quotas and encrypted payloads.
 //! - `members`: adding and removing nodes, their addresses, and stopping them.
-//! - `health`: readiness, alarms and drains with a lagging replica or a failing client port.
+//! - `health`: readiness, alarms and drains with a lagging replica or a failing client port; a late majority.
 //! - `placement`: replica counts and rebalancing.
 //! - `placed`: the businesses and backups on nodes that have only some partitions.
 //! - `upgrade`: nodes of a release that is too old for a rolling upgrade.

@@ -1,10 +1,12 @@
 //! One Raft group as seen from one node.
 //!
 //! - `hints`: the leader's announcements, which a node without a usable replica follows.
+//! - `late_quorum`: waits for a busy majority before a write.
 //! - `placement`: the nodes that have the replicas.
 //! - `transfer`: ends this node's leadership.
 
 pub(crate) mod hints;
+mod late_quorum;
 pub(crate) mod placement;
 mod status;
 pub(crate) mod transfer;
@@ -123,6 +125,12 @@ impl<M: StateMachine> Group<M> {
             metrics::count_proposal(self.inner.partition, "refused");
         }
         Ok(PendingProposal { partition: self.inner.partition, outcome: outcome?, reply: PhantomData })
+    }
+
+    /// Waits while a majority is so late that a proposal could fail with [`ProposeError::NoQuorum`]. The wait ends at
+    /// the latest when the majority has been silent for the longest election timeout.
+    pub async fn wait_for_late_quorum(&self) {
+        self.inner.wait_for_late_quorum().await;
     }
 
     /// Waits until everything committed before the call is readable in this node's

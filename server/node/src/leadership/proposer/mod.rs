@@ -276,6 +276,8 @@ impl Proposer {
     pub async fn run(&self, term: TermContext<'_>) {
         let in_flight_count = Arc::new(AtomicUsize::new(0));
         loop {
+            // Commands wait in the queue, where they keep their order and can still be sent to another leader.
+            term.group.wait_for_late_quorum().await;
             let in_flight = in_flight_count.load(Ordering::Acquire);
             if let Some(batch) = self.next_batch(in_flight) {
                 self.submit(&term, batch, &in_flight_count).await;
@@ -302,6 +304,7 @@ impl Proposer {
             progress.mark_unchanged();
             tokio::select! {
                 () = time_needs_entry => {
+                    term.group.wait_for_late_quorum().await;
                     let batch = self.0.state.lock().queue.take_batch(rounds.now());
                     // An entry is written anyway, so the deferred commands of all partitions need not wait any longer.
                     rounds.release_deferred_successes();
