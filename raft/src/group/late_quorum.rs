@@ -1,54 +1,63 @@
 //! Waits for a majority that is late, so that its leader does not reject writes.
 //!
-//! openraft rejects a write if no majority has acknowledged the leader for half an election timeout. That also happens
-//! in a healthy cluster whose Raft threads wait for a CPU. The rejection does not help the caller, because an election
-//! can take the whole timeout to begin.
+//! openraft rejects a write unless a majority has acknowledged a request of the last half election timeout. That also
+//! happens in a healthy cluster whose Raft threads wait for a CPU, and when a majority returns and first acknowledges
+//! old requests. So the age of an acknowledgement does not show that the majority is lost. Only waiting in vain for the
+//! next one does.
 
-use std::time::Duration;
-
-use openraft::type_config::alias::WatchReceiverOf;
-use openraft::{Instant, RaftMetrics};
+use openraft::type_config::alias::{InstantOf, WatchReceiverOf};
+use openraft::{Instant as _, RaftMetrics};
 use openraft_rt::WatchReceiver;
+use parking_lot::Mutex;
 use raft_tuning::timing::Timing;
+use tokio::time::{Instant, timeout_at};
 
-use super::GroupInner;
 use crate::types::TypeConfig;
 
-impl GroupInner {
+/// The latest wait of a group. Later writes share its deadline, so a leader without a majority rejects them at once.
+#[derive(Default)]
+pub(super) struct LateQuorum(Mutex<Option<Wait>>);
+
+struct Wait {
+    /// The acknowledgement that was the newest when the wait began.
+    after_ack: InstantOf<TypeConfig>,
+    deadline: Instant,
+}
+
+impl LateQuorum {
     /// See [`Group::wait_for_late_quorum`](crate::Group::wait_for_late_quorum).
-    pub(super) async fn wait_for_late_quorum(&self) {
-        let Ok(metrics) = self.running_replica().map(|replica| replica.raft.metrics()) else { return };
-        wait_while_late(metrics, &self.timing, || self.time_since_quorum_ack()).await;
+    pub(super) async fn wait(
+        &self,
+        mut metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
+        timing: &Timing,
+    ) {
+        let Some(ack) = outdated_ack(&metrics.borrow_watched(), timing) else { return };
+        let acknowledged = async {
+            while metrics.changed().await.is_ok() && outdated_ack(&metrics.borrow_watched(), timing).is_some() {}
+        };
+        // After the deadline, openraft decides whether it accepts the write.
+        let _ = timeout_at(self.deadline(ack, timing), acknowledged).await;
+    }
+
+    fn deadline(&self, after_ack: InstantOf<TypeConfig>, timing: &Timing) -> Instant {
+        let mut latest = self.0.lock();
+        latest.take_if(|wait| wait.after_ack != after_ack);
+        latest.get_or_insert_with(|| Wait { after_ack, deadline: Instant::now() + timing.election_max }).deadline
     }
 }
 
-async fn wait_while_late(
-    mut metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
-    timing: &Timing,
-    time_since_quorum_ack: impl FnOnce() -> Option<Duration>,
-) {
-    if !is_late(&metrics.borrow_watched(), timing) {
-        return;
-    }
-    let Some(timeout) = time_since_quorum_ack().and_then(|since| timing.election_max.checked_sub(since)) else {
-        return;
-    };
-    let acknowledged = async { while metrics.changed().await.is_ok() && is_late(&metrics.borrow_watched(), timing) {} };
-    // After a timeout, openraft decides whether it accepts the write.
-    let _ = tokio::time::timeout(timeout, acknowledged).await;
-}
-
-/// Returns whether openraft may reject the next write. The leader lease is shorter than openraft's limit, which leaves
-/// time for the write to reach the core.
-fn is_late(metrics: &RaftMetrics<TypeConfig>, timing: &Timing) -> bool {
-    let is_ack_old = metrics.last_quorum_acked.is_some_and(|at| at.into_inner().elapsed() >= timing.leader_lease());
+/// Returns the majority's newest acknowledgement, if it is so old that openraft may reject the next write. The leader
+/// lease is shorter than openraft's limit, which leaves time for the write to reach the core.
+fn outdated_ack(metrics: &RaftMetrics<TypeConfig>, timing: &Timing) -> Option<InstantOf<TypeConfig>> {
+    let ack = metrics.last_quorum_acked?.into_inner();
     // A single voter needs no acknowledgement, but may have one from when there were others.
-    is_ack_old && metrics.membership_config.voter_ids().count() > 1
+    (ack.elapsed() >= timing.leader_lease() && metrics.membership_config.voter_ids().count() > 1).then_some(ack)
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
+    use std::time::Duration;
 
     use openraft::type_config::TypeConfigExt;
     use openraft::{Membership, StoredMembership};
@@ -56,15 +65,18 @@ mod tests {
 
     use super::*;
 
-    /// Returns how long a leader waits, if its last acknowledgement has the given age and another one follows.
-    async fn waited_ms(voters: u64, age_ms: u64, next_ack_after_ms: u64) -> u128 {
+    /// Returns the metrics of a leader whose newest acknowledgement has the given age.
+    async fn leader(voters: u64, age_ms: u64) -> RaftMetrics<TypeConfig> {
         let mut metrics = RaftMetrics::<TypeConfig>::new_initial(1);
         let membership = Membership::new_with_defaults(vec![(1..=voters).collect()], []);
         metrics.membership_config = Arc::new(StoredMembership::new(None, membership));
         metrics.last_quorum_acked = Some(TypeConfig::now().into());
+        tokio::time::advance(Duration::from_millis(age_ms)).await;
+        metrics
+    }
+
+    async fn waited_ms(quorum: &LateQuorum, mut metrics: RaftMetrics<TypeConfig>, next_ack_after_ms: u64) -> u128 {
         let (sender, receiver) = TypeConfig::watch_channel(metrics.clone());
-        let age = Duration::from_millis(age_ms);
-        tokio::time::advance(age).await;
         tokio::spawn(async move {
             // A change that is no acknowledgement must not end the wait.
             let _ = sender.send(metrics.clone());
@@ -74,18 +86,26 @@ mod tests {
             // Dropping the sender would end the wait too.
             std::future::pending::<()>().await;
         });
-        let began = tokio::time::Instant::now();
-        wait_while_late(receiver, &Timing::default(), || Some(age)).await;
+        let began = Instant::now();
+        quorum.wait(receiver, &Timing::default()).await;
         began.elapsed().as_millis()
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_leader_waits_for_a_late_majority_until_the_election_timeout() {
-        assert_eq!(waited_ms(3, 200, 50).await, 0, "the majority is on time");
-        assert_eq!(waited_ms(3, 400, 50).await, 50, "openraft is about to reject writes");
-        assert_eq!(waited_ms(3, 600, 250).await, 250, "the majority is late");
-        assert_eq!(waited_ms(3, 600, 5_000).await, 300, "the majority is lost during the wait");
-        assert_eq!(waited_ms(3, 1_000, 50).await, 0, "the majority was lost before");
-        assert_eq!(waited_ms(1, 600, 50).await, 0, "the leader is the only voter");
+    async fn a_leader_waits_only_while_its_majority_is_late() {
+        let quorum = LateQuorum::default();
+        assert_eq!(waited_ms(&quorum, leader(3, 200).await, 50).await, 0, "the majority is on time");
+        assert_eq!(waited_ms(&quorum, leader(3, 400).await, 50).await, 50, "openraft is about to reject writes");
+        assert_eq!(waited_ms(&quorum, leader(3, 600).await, 700).await, 700, "the majority is late");
+        assert_eq!(waited_ms(&quorum, leader(1, 600).await, 50).await, 0, "the leader is the only voter");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lost_majority_is_awaited_once_and_again_when_it_acknowledges_an_old_request() {
+        let quorum = LateQuorum::default();
+        let lost = leader(3, 600).await;
+        assert_eq!(waited_ms(&quorum, lost.clone(), 5_000).await, 900);
+        assert_eq!(waited_ms(&quorum, lost, 5_000).await, 0);
+        assert_eq!(waited_ms(&quorum, leader(3, 3_000).await, 50).await, 50);
     }
 }

@@ -31,6 +31,7 @@ use tokio::sync::{oneshot, watch};
 
 use crate::error::{GroupChangeError, Halt, ProposeError, ReadError, leader_rejection_from};
 use crate::group::hints::LeaderHint;
+use crate::group::late_quorum::LateQuorum;
 use crate::group::placement::Placement;
 use crate::log::skipped::SkippedEntries;
 use crate::machine::StateMachine;
@@ -127,10 +128,11 @@ impl<M: StateMachine> Group<M> {
         Ok(PendingProposal { partition: self.inner.partition, outcome: outcome?, reply: PhantomData })
     }
 
-    /// Waits while a majority is so late that a proposal could fail with [`ProposeError::NoQuorum`]. The wait ends at
-    /// the latest when the majority has been silent for the longest election timeout.
+    /// Waits while a majority is so late that a proposal could fail with [`ProposeError::NoQuorum`]. The wait lasts
+    /// at most the longest election timeout, and is not repeated until the majority has acknowledged something new.
     pub async fn wait_for_late_quorum(&self) {
-        self.inner.wait_for_late_quorum().await;
+        let Ok(metrics) = self.inner.running_replica().map(|replica| replica.raft.metrics()) else { return };
+        self.inner.late_quorum.wait(metrics, &self.inner.timing).await;
     }
 
     /// Waits until everything committed before the call is readable in this node's
@@ -263,6 +265,7 @@ pub(crate) struct GroupInner {
     pub(crate) skipped_entries: Arc<SkippedEntries>,
     /// When this node last became the leader.
     pub(crate) leads_since: Mutex<Instant>,
+    late_quorum: LateQuorum,
     /// The newest term in which this node started a leadership transfer. A transfer cannot be cancelled.
     pub(crate) last_transfer_term: Arc<AtomicU64>,
     /// Held during a membership change.
@@ -290,6 +293,7 @@ impl GroupInner {
             replica_restart_count: AtomicU64::new(0),
             skipped_entries: Arc::default(),
             leads_since: Mutex::new(Instant::now()),
+            late_quorum: LateQuorum::default(),
             last_transfer_term: Arc::default(),
             membership_lock: tokio::sync::Mutex::default(),
             replica_joining_lock: tokio::sync::Mutex::default(),

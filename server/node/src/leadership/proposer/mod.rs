@@ -299,12 +299,12 @@ impl Proposer {
                         term.clock.sleep_until(at).await;
                     }
                 }
+                term.group.wait_for_late_quorum().await;
             };
             let mut progress = term.published_state.watch_apply_progress();
             progress.mark_unchanged();
             tokio::select! {
                 () = time_needs_entry => {
-                    term.group.wait_for_late_quorum().await;
                     let batch = self.0.state.lock().queue.take_batch(rounds.now());
                     // An entry is written anyway, so the deferred commands of all partitions need not wait any longer.
                     rounds.release_deferred_successes();
