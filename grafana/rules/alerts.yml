@@ -295,19 +295,14 @@ groups:
 
       - alert: BosingakOldestOverdue
         # The gauge excludes jobs in flight, and triggers that their topic's settings delay on purpose.
-        # Nodes of release 0.4.0 report only the second gauge, which has no topic.
-        expr: >-
-          max by (cluster, namespace, topic) (
-            bosingak_topic_past_target_seconds or on (cluster, node, partition) bosingak_past_target_seconds
-          ) > 60
+        expr: max by (cluster, namespace, topic) (bosingak_topic_past_target_seconds) > 60
         for: 1m
         keep_firing_for: 5m
         labels:
           severity: critical
         annotations:
           summary: >-
-            {{ with $labels.topic }}{{ $labels.namespace }}/{{ . }}{{ else }}A topic{{ end }}
-            has overdue triggers in cluster {{ $labels.cluster }}
+            {{ $labels.namespace }}/{{ $labels.topic }} has overdue triggers in cluster {{ $labels.cluster }}
           description: >-
             The oldest trigger that is waiting for dispatch is {{ $value | humanizeDuration }} past its target.
           runbook_url: docs/runbooks/BosingakOldestOverdue.md
@@ -370,12 +365,8 @@ groups:
     rules:
       - alert: BosingakNoExecutor
         # A busy worker does not poll, so only the partitions whose jobs it holds know of it.
-        # Nodes of release 0.4.0 report only the second gauge, which has no topic.
         expr: >-
-          sum by (cluster, namespace, topic) (
-            bosingak_topic_no_executor_triggers
-            or on (cluster, node, partition) bosingak_waiting_triggers{cause="no_executor"}
-          ) > 0
+          sum by (cluster, namespace, topic) (bosingak_topic_no_executor_triggers) > 0
           unless on (cluster, namespace, topic) bosingak_topic_in_flight_triggers
         for: 1m
         # BosingakOldestOverdue keeps firing for five minutes after the backlog is gone.
@@ -384,8 +375,7 @@ groups:
           severity: critical
         annotations:
           summary: >-
-            {{ with $labels.topic }}{{ $labels.namespace }}/{{ . }}{{ else }}A topic{{ end }}
-            has due work and no executor in cluster {{ $labels.cluster }}
+            {{ $labels.namespace }}/{{ $labels.topic }} has due work and no executor in cluster {{ $labels.cluster }}
           description: "{{ $value }} triggers are waiting until an executor connects."
           runbook_url: docs/runbooks/BosingakNoExecutor.md
 
@@ -537,6 +527,16 @@ groups:
           description: >-
             {{ printf "%.0f" $value }} orders have a payment or a refund that cannot be resolved automatically.
           runbook_url: docs/runbooks/BosingakOrdersNeedAttention.md
+
+      - alert: BosingakProviderFails
+        expr: max by (cluster, namespace, provider) (bosingak_provider_failing) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Provider {{ $labels.provider }} fails for {{ $labels.namespace }} in cluster {{ $labels.cluster }}
+          description: It rejects the account or stays down. `bosingak cluster status` shows its error.
+          runbook_url: docs/runbooks/BosingakProviderFails.md
 
       # Gift executors report the metrics of the next two alerts. The counters start at 0, so the first burst counts.
       - alert: BosingakChannelRefuses

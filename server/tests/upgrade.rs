@@ -238,8 +238,7 @@ async fn a_majority_starts_from_old_data_and_reports_a_member_that_returns_old()
     }
 }
 
-/// Handlers have no gates for the previous level. Fails if a silent member keeps a leader at the level of the old data,
-/// at which apply would ignore the output.
+/// Handlers have no gates for the previous level. Fails if a silent member keeps a leader at the level of the old data.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_features_of_the_previous_release_work_on_older_data_while_a_member_is_down() {
     let site = Site::new();
@@ -252,6 +251,7 @@ async fn the_features_of_the_previous_release_work_on_older_data_while_a_member_
     let found = SchedulerServiceClient::new(channel.clone()).get(get).await.unwrap().into_inner().trigger.unwrap();
     assert_eq!(found.output, "42");
     let leader = until(async || servers.iter().find_map(|server| server.node().led_replicas().pop())).await;
+    assert_eq!(leader.local_replica_feature_level(), PREVIOUS_RELEASE_LEVEL);
     assert!(matches!(require_feature_level(&leader, FEATURE_LEVEL), Err(Error::UpgradeUnfinished { .. })));
     drop(leader);
     join_all(servers.map(Server::stop_without_handover)).await;

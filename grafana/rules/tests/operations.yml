@@ -10,7 +10,7 @@ tests:
     input_series:
       - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0x120 132000 150000x160'}
       - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0x282'}
-      - {series: 'bosingak_past_target_seconds{cluster="c", node="1", partition="0"}', values: '0x282'}
+      - {series: 'bosingak_topic_past_target_seconds{cluster="c", node="1", partition="0", namespace="shop", topic="gift.send"}', values: '0x282'}
       - {series: 'bosingak_oldest_waiting_seconds{cluster="c", node="1", partition="0"}', values: '0x120 30 0x160'}
       - {series: 'bosingak_topic_triggers{cluster="c", node="1", partition="0", namespace="shop", topic="gift.send", state="retrying"}', values: '0x120 300x4 0x156'}
       - {series: 'bosingak_topic_completed_total{cluster="c", node="1", partition="0", namespace="shop", topic="gift.send"}', values: '0x120 131000 149700x3 150000x156'}
@@ -24,7 +24,7 @@ tests:
     input_series:
       - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0x120 30000 60000x60'}
       - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0x122 30000 60000 90000x57'}
-      - {series: 'bosingak_past_target_seconds{cluster="c", node="1", partition="0"}', values: '0x122 30 60 90 0x56'}
+      - {series: 'bosingak_topic_past_target_seconds{cluster="c", node="1", partition="0", namespace="shop", topic="gift.send"}', values: '0x122 30 60 90 0x56'}
     promql_expr_test:
       - expr: group by (alertname) (last_over_time(ALERTS{alertstate="firing", alertname!="BosingakTargetMissing"}[1d]))
         eval_time: 90m
@@ -38,7 +38,7 @@ tests:
       - {series: 'bosingak_topic_triggers{cluster="c", node="1", partition="0", namespace="shop", topic="gift.send", state="fired"}', values: '0x9 145000x20 0x20'}
       - {series: 'bosingak_waiting_triggers{cluster="c", node="1", partition="0", cause="paused"}', values: '0x9 4000x20 0x20'}
       - {series: 'bosingak_oldest_overdue_seconds{cluster="c", node="1", partition="0"}', values: '0x9 0+60x20 0x20'}
-      - {series: 'bosingak_past_target_seconds{cluster="c", node="1", partition="0"}', values: '0x51'}
+      - {series: 'bosingak_topic_past_target_seconds{cluster="c", node="1", partition="0", namespace="shop", topic="gift.send"}', values: '0x51'}
     promql_expr_test:
       - expr: group by (alertname) (last_over_time(ALERTS{alertstate="firing", alertname!="BosingakTargetMissing"}[1d]))
         eval_time: 50m

@@ -16,6 +16,9 @@ tests:
       - {series: 'bosingak_waiting_triggers{cluster="c", node="1", partition="0", cause="no_executor"}', values: '12x5'}
       - {series: 'bosingak_waiting_triggers{cluster="c", node="2", partition="1", cause="no_executor"}', values: '4x5'}
     alert_rule_test:
+      - eval_time: 0m
+        alertname: BosingakNoExecutor
+        exp_alerts: []
       - eval_time: 2m
         alertname: BosingakNoExecutor
         exp_alerts:
@@ -23,25 +26,6 @@ tests:
             exp_annotations:
               summary: 'shop/mail has due work and no executor in cluster c'
               description: '7 triggers are waiting until an executor connects.'
-              runbook_url: 'docs/runbooks/BosingakNoExecutor.md'
-  - name: 'release 0.4.0: a topic of partition 0 has no executor; in partition 1 executors are only busy'
-    interval: 1m
-    input_series:
-      - {series: 'bosingak_waiting_triggers{cluster="c", node="1", partition="0", cause="no_executor"}', values: '0x5 3x30'}
-      - {series: 'bosingak_waiting_triggers{cluster="c", node="2", partition="0", cause="no_executor"}', values: '0x30'}
-      - {series: 'bosingak_waiting_triggers{cluster="c", node="1", partition="1", cause="no_credit"}', values: '50x30'}
-      - {series: 'bosingak_waiting_triggers{cluster="c", node="1", partition="1", cause="no_executor"}', values: '0x30'}
-    alert_rule_test:
-      - eval_time: 5m
-        alertname: BosingakNoExecutor
-        exp_alerts: []
-      - eval_time: 10m
-        alertname: BosingakNoExecutor
-        exp_alerts:
-          - exp_labels: {cluster: 'c', severity: 'critical'}
-            exp_annotations:
-              summary: 'A topic has due work and no executor in cluster c'
-              description: '3 triggers are waiting until an executor connects.'
               runbook_url: 'docs/runbooks/BosingakNoExecutor.md'
   - name: 'the rate of sms stays too low while the leader of partition 0 moves; mail is paused for five minutes'
     interval: 1m

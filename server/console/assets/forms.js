@@ -100,7 +100,7 @@ async function send(sent, button) {
   try {
     const options = { method: 'POST', body: sent.body, headers: { 'console-script': '1' } };
     const response = await fetch(sent.form.getAttribute('action') ?? '', options);
-    // A node of release 0.3 redirects.
+    // A proxy may redirect, for example to its own sign-in.
     const url = response.redirected ? response.url : response.headers.get('console-location');
     const page = url ? null : await pageOf(response);
     if (unanswered !== sent) return;

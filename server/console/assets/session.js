@@ -36,7 +36,6 @@ export async function load(url) {
   try {
     const response = await fetch(url, { headers: { 'console-refresh': '1' }, signal: AbortSignal.timeout(TIMEOUT_MS) });
     const page = await pageOf(response);
-    // The pages of release 0.3 have no id.
     if (!response.redirected && (page?.body.dataset.session ?? session) === session) {
       return page && { page, isError: !response.ok };
     }

@@ -42,9 +42,7 @@ impl MoveTargets {
                 None => report.reason_not_to_lead.clone(),
             };
             let has_replica = report.replicas_by_partition.iter().map(|replica| !replica.has_no_replica).collect();
-            targets
-                .nodes
-                .insert(node, TargetNode { unfit_reason, spare_bytes: report.spare_disk_bytes(), has_replica });
+            targets.nodes.insert(node, TargetNode { unfit_reason, spare_bytes: report.spare_disk_bytes, has_replica });
         }
         targets
     }
@@ -124,7 +122,7 @@ mod tests {
     }
 
     fn with_room(mib: u64) -> MoveTargets {
-        targets(HealthReport { spare_disk_bytes: Some(mib * MIB), ..HealthReport::default() })
+        targets(HealthReport { spare_disk_bytes: mib * MIB, ..HealthReport::default() })
     }
 
     fn obstacle(targets: &MoveTargets, moves: &[(u32, u64, u64)]) -> Option<String> {

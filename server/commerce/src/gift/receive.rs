@@ -20,7 +20,6 @@ use node::wire::timestamp_to_proto;
 use proto::gift::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_5;
 
 use super::link::{self, LinkToken};
 use super::{GiftHandler, convert, people, terminal};
@@ -43,10 +42,7 @@ impl LeaderHandler<v1::OpenGiftRequest> for GiftHandler {
         let (Some(mut gift), now) = stored.await? else { return Err(not_found(partition.number(), "link")) };
         // The gift is in doubt, but the caller has its link, so it was sent. Only this response shows that: the stored
         // state changes when the gift is accepted or transferred.
-        if gift.state() == State::SendUnknown
-            && gift.is_unexpired_at(now)
-            && partition.feature_level_for_writes() >= LEVEL_0_5
-        {
+        if gift.state() == State::SendUnknown && gift.is_unexpired_at(now) {
             gift.state = State::Sent.into();
         }
         let was_transferred = !gift.is_current_link(&token.hash);

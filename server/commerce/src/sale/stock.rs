@@ -39,7 +39,7 @@ pub(super) struct RemainingStock {
     pub held: u32,
     #[prost(uint64, optional, tag = "3")]
     pub earliest_hold_end_ms: Option<u64>,
-    /// The availability of the sale. A node before release 0.4.0 gives none.
+    /// The availability of the sale.
     #[prost(enumeration = "v1::Availability", tag = "4")]
     pub availability: i32,
 }

@@ -68,7 +68,7 @@ impl HealthReport {
             zone: node.config().zone.clone(),
             replication_factor: node.cluster().layout.versioned_replication_factor(),
             snapshot_copies: outgoing_snapshot_copies(node),
-            spare_disk_bytes: Some(node.disk().free_bytes_above_minimum()),
+            spare_disk_bytes: node.disk().free_bytes_above_minimum(),
             replica_bytes_by_partition: node
                 .raft()
                 .groups()

@@ -71,8 +71,7 @@ async fn probe_peer_port(node: Node, peer: u64, round: u64, timeout: Duration) {
     let mut monitor = node.fitness().lock_monitor();
     match response {
         Ok(report) => monitor.record_report(peer, report),
-        // A node that is starting, or that runs release 0.4.0, has no report. Its rejection still shows that the
-        // connection works.
+        // A node that is starting has no report. Its rejection still shows that the connection works.
         Err(PeerCallError::Refused(_)) => {}
         Err(_) => return,
     }

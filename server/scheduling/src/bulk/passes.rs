@@ -83,7 +83,7 @@ impl BulkPass {
         if self == BulkPass::Only && plan.action != BulkAction::Requeue {
             return read::list(rows, &query, after).map(|page| (page.items, page.next_cursor.map(encode_cursor)));
         }
-        // A cursor in time order has the default lane. One from a node of release 0.4.0 is in the order of lanes
+        // A cursor in time order has the default lane. One in a token of release 0.4.0 is in the order of lanes
         // instead, so the pass begins again.
         let after = after.filter(|after| after.lane == LaneId::default()).map(|after| after.position);
         let mut page = read::list_by_time(rows, &query, after, PAGE_ROWS_MAX)?;

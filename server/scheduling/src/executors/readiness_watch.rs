@@ -40,9 +40,6 @@ const QUERY_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The first and the longest pause before another poll asks a partition that still seems to have work.
 const WAKE_AGAIN_DELAY_MIN: Duration = Duration::from_millis(20);
 const WAKE_AGAIN_DELAY_MAX: Duration = Duration::from_millis(100);
-/// The same for work that a topic's limit holds back. A leader of release 0.4.0 asks for a share of the limit only
-/// while polls ask it for work.
-const WAKE_AGAIN_DELAY_IF_LIMITED: Duration = Duration::from_secs(1);
 /// The workers of a watch count as idle when a poll has waited this long. It is twice the longest time for which a
 /// leader holds back a reported success, to write it with a later entry.
 const IDLE_AFTER: Duration = Duration::from_millis(100);
@@ -236,16 +233,15 @@ impl ReadinessWatch {
         response
     }
 
-    /// Wakes one poll after another for a partition that is not known to be empty. Its work can become available
+    /// Wakes one poll after another for a partition that may have work to deliver. That work can become available
     /// without a new hint, for example at the end of a new leader's grace period.
     async fn wake_polls_repeatedly(&self, partition: usize, readiness: Option<Readiness>) -> Infallible {
+        if matches!(readiness, Some(Readiness::Empty | Readiness::Limited)) {
+            return std::future::pending().await;
+        }
         let mut pause = WAKE_AGAIN_DELAY_MIN;
         loop {
-            match readiness {
-                Some(Readiness::Empty) => std::future::pending().await,
-                Some(Readiness::Limited) => tokio::time::sleep(WAKE_AGAIN_DELAY_IF_LIMITED).await,
-                Some(Readiness::Ready(_)) | None => tokio::time::sleep(pause).await,
-            }
+            tokio::time::sleep(pause).await;
             self.waiting_polls.wake_one_for_partition(partition);
             pause = (pause * 2).min(WAKE_AGAIN_DELAY_MAX);
         }

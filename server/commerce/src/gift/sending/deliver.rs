@@ -9,7 +9,6 @@ use proto::gift::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_5;
 
 use super::turn_request;
 use crate::collisions;
@@ -166,19 +165,15 @@ impl LeaderHandler<v1::ReportMailRequest> for GiftHandler {
         if message.nonce == 0 {
             return Err(Error::invalid("nonce", "expected the nonce of a turn, got 0"));
         }
-        // Below this level the report is ignored. An error would make executors repeat the report of every e-mail until
-        // the upgrade is finished.
-        if leader.replica.feature_level_for_writes() >= LEVEL_0_5 {
-            let result = if message.sent { gift::SendCheckResult::Sent } else { gift::SendCheckResult::NotSent };
-            let report = gift::ResolveSend {
-                gift: message.gift_id,
-                check_result: result.into(),
-                provider_id: message.provider_id,
-                nonce: message.nonce,
-                ..Default::default()
-            };
-            leader.replica.commit_enum_style_command(leader.namespace, CommandKind::ResolveSend(report)).await?;
-        }
+        let result = if message.sent { gift::SendCheckResult::Sent } else { gift::SendCheckResult::NotSent };
+        let report = gift::ResolveSend {
+            gift: message.gift_id,
+            check_result: result.into(),
+            provider_id: message.provider_id,
+            nonce: message.nonce,
+            ..Default::default()
+        };
+        leader.replica.commit_enum_style_command(leader.namespace, CommandKind::ResolveSend(report)).await?;
         Ok(v1::ReportMailResponse {})
     }
 }

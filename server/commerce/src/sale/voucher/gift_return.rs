@@ -35,8 +35,6 @@ impl SaleHandler {
         };
         let outcome =
             match leader.replica.commit_business_command::<UndoRedemptionBusiness>(leader.namespace, command).await {
-                // Some members run an older release, which cannot undo a gift's redemption.
-                Err(Error::UpgradeUnfinished { .. }) => return unknown_code,
                 Err(Error::BusinessRefused { refusal, .. }) if is_guessable || refusal.reason() == Reason::NotFound => {
                     return unknown_code;
                 }

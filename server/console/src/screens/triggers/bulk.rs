@@ -60,7 +60,7 @@ fn requested_change(cx: &Cx) -> Result<BulkChange, Error> {
         return Err(cx.invalid_field("by", "10년 이내로 입력하세요.", "Enter at most ten years."));
     }
     let by = by.and_then(|by| by.try_into().ok());
-    // Release 0.4.0 sends these states too, and the token of a preview is valid only with the same filter.
+    // The previous release sends these states too, and the token of a preview is valid only with the same filter.
     let dead_letter_state = filter.dead_letters.is_some().then_some(TriggerState::DeadLettered);
     filter.states =
         Vec::from_iter(dead_letter_state.or(filter.blocked.then_some(TriggerState::Scheduled)).map(i32::from));

@@ -15,8 +15,6 @@ pub const PAGING_PARAMS: [&str; 2] = ["page", "before"];
 const EARLIER_PAGES_MAX: usize = 20;
 /// The value of `before` for the first page, which has no token.
 const FIRST_PAGE: &str = "first";
-/// The prefix of page tokens, without which a node of release 0.4.0 would not continue in time order.
-const TIME_ORDER_PREFIX: &str = "time-";
 
 /// Returns the links to the first, the previous and the next page of the list with the parameters `filters`.
 pub fn navigation_links(cx: &Cx, next_token: &str, filters: &[&str]) -> Block {
@@ -68,7 +66,8 @@ impl TriggerPage {
         request: impl Fn(Paging) -> R + Send + Sync,
         split_response: impl Fn(R::Response) -> (Vec<Trigger>, String, Option<ListTotal>) + Send + Sync,
     ) -> Result<TriggerPage, Error> {
-        let token = cx.param("page").trim_start_matches(TIME_ORDER_PREFIX).to_owned();
+        // Nodes of release 0.5.0 add this prefix in their links.
+        let token = cx.param("page").trim_start_matches("time-").to_owned();
         let total = OnceLock::new();
         let request =
             |page_token, page_size| request(Paging { page_token, page_size, with_total: total.get().is_none() });
@@ -78,7 +77,6 @@ impl TriggerPage {
             (triggers, next_token)
         };
         let (triggers, next_token) = cx.read_items_across_pages((token, PAGE_SIZE), request, split_response).await?;
-        let next_token = if next_token.is_empty() { next_token } else { format!("{TIME_ORDER_PREFIX}{next_token}") };
         Ok(TriggerPage { triggers, next_page_token: next_token, total: total.into_inner().unwrap_or_default() })
     }
 

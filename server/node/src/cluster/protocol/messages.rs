@@ -56,10 +56,9 @@ pub struct HealthReport {
     /// The snapshots that it is sending to new replicas, as a leader.
     #[prost(message, repeated, tag = "75")]
     pub snapshot_copies: Vec<proto::admin::v1::ReplicaCopy>,
-    /// Its free disk space above `storage.free_space_min`. It is sent even if it is 0, because release
-    /// 0.4.0 takes its absence for unlimited space.
-    #[prost(uint64, optional, tag = "76")]
-    pub spare_disk_bytes: Option<u64>,
+    /// Its free disk space above `storage.free_space_min`.
+    #[prost(uint64, tag = "76")]
+    pub spare_disk_bytes: u64,
     /// The size on disk of its replica of each partition.
     #[prost(uint64, repeated, tag = "77")]
     pub replica_bytes_by_partition: Vec<u64>,

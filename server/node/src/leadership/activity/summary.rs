@@ -66,11 +66,7 @@ pub struct NodeActivitySummary {
     ended_attempts: u64,
     #[prost(uint64, tag = "4")]
     total_run_ms: u64,
-    /// Only nodes of release 0.4.0 read this field and the next.
-    #[prost(uint64, tag = "5")]
-    completed: u64,
-    #[prost(uint64, tag = "6")]
-    failed: u64,
+    // Release 0.5.0 still sends the tags 5 and 6.
     #[prost(message, repeated, tag = "7")]
     errors: Vec<ErrorCount>,
     /// The minutes that show the speed and the latest outcomes, in order.
@@ -88,13 +84,8 @@ impl NodeActivitySummary {
                 summary.total_run_ms += minute.total_run_ms;
             }
         }
-        for minute in latest_minutes_with_outcomes(minutes) {
-            summary.completed += minute.completed;
-            summary.failed += minute.failed;
-            minute
-                .errors
-                .iter()
-                .for_each(|error| error.clone().merge_into_bounded_list(&mut summary.errors, ERRORS_MAX));
+        for error in latest_minutes_with_outcomes(minutes).flat_map(|minute| &minute.errors) {
+            error.clone().merge_into_bounded_list(&mut summary.errors, ERRORS_MAX);
         }
         let reference_starts = reference_minute_starts(minutes);
         let without_details =

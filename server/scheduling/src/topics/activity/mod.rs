@@ -47,7 +47,7 @@ pub(crate) struct ActivityByTopic {
 
 /// Returns the recent work of the topics in a namespace, or in all for `*`.
 pub(crate) async fn recent_by_topic(node: &Node, namespace: &str, call: CallContext) -> ActivityByTopic {
-    let query = RecentActivityQuery { namespace: namespace.into(), now_ms: node.current_time().as_millis() };
+    let query = RecentActivityQuery { namespace: namespace.into() };
     let (responses, partial) = query_all_nodes(node, query, call).await;
     let mut sums = BTreeMap::<_, NodeActivitySummary>::new();
     for summary in responses.into_iter().flat_map(|response| response.topics) {
@@ -253,9 +253,7 @@ impl TopicActivityQuery {
 struct RecentActivityQuery {
     #[prost(string, tag = "1")]
     namespace: String,
-    /// Only nodes of release 0.4.0 read it.
-    #[prost(uint64, tag = "2")]
-    now_ms: u64,
+    // Release 0.5.0 still sends the tag 2.
 }
 
 #[derive(prost::Message)]
