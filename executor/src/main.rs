@@ -4,7 +4,7 @@
 //! This file only sets up logging, the client and the exit code. The flags are in [`executor::options`], because
 //! `bosingak executor run` shares them, and the library has all other code.
 
-use std::io::IsTerminal;
+use std::io::Write;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -54,12 +54,18 @@ struct Args {
 }
 
 #[tokio::main]
-async fn main() -> anyhow::Result<ExitCode> {
+async fn main() -> ExitCode {
+    let _flush_logs = logging::start_queue();
     match run_executor(Args::parse()).await {
+        Ok(code) => code,
         Err(error) if is_usage_error(&error) => {
-            Args::command().error(clap::error::ErrorKind::InvalidValue, error).exit()
+            let _ = write!(logging::Stderr, "{}", Args::command().error(clap::error::ErrorKind::InvalidValue, error));
+            ExitCode::from(2)
         }
-        result => result,
+        Err(error) => {
+            let _ = writeln!(logging::Stderr, "Error: {error:?}");
+            ExitCode::FAILURE
+        }
     }
 }
 
@@ -76,17 +82,7 @@ async fn run_executor(args: Args) -> anyhow::Result<ExitCode> {
         let kind = clap::error::ErrorKind::MissingRequiredArgument;
         Args::command().error(kind, "one of --exec COMMAND, --http URL and --gift FILE is required").exit();
     }
-    let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    tracing_subscriber::fmt()
-        .with_writer(std::io::stderr)
-        .with_ansi(colour)
-        // Reporting a failed write to standard error would panic.
-        .log_internal_errors(false)
-        .with_env_filter(
-            tracing_subscriber::EnvFilter::try_from_env("BOSINGAK_LOG")
-                .unwrap_or_else(|_| "info,rustls_platform_verifier=off".into()),
-        )
-        .init();
+    logging::init("info,rustls_platform_verifier=off");
     let mut builder = match &args.access {
         Some(path) => {
             client::Client::builder().access(client::Access::read(path).context("--access")?).endpoints(&args.address)

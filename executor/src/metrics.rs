@@ -4,6 +4,7 @@
 //! |---|---|---|---|
 //! | `bosingak_gift_sends_total` | counter | `channel`, `result` | Messages `begun`, and `accepted` by the provider. |
 //! | `bosingak_payment_confirms_total` | counter | `provider`, `result` | Captures `begun`, and `decided` either way. |
+//! | `bosingak_log_lines_dropped_total` | counter |  | Log lines dropped because standard error was not read in time. |
 //!
 //! A capture is `decided` when the provider has completed or declined it. The difference between `begun` and the other
 //! result counts the calls that were rejected or postponed, or whose outcome is unknown.
@@ -51,6 +52,8 @@ pub fn serve(address: SocketAddr) -> io::Result<()> {
         "Captures that were begun, and those that the provider completed or declined."
     );
     let page = move || {
+        #[cfg(feature = "cli")]
+        counter!("bosingak_log_lines_dropped_total").absolute(logging::dropped_lines() as u64);
         let page = ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], metrics.render());
         async move { page }
     };

@@ -416,7 +416,7 @@ PORTS = [
 ]
 
 SAFETY = [
-    row("Backups, certificates and keys"),
+    row("Backups, certificates, keys and log output"),
     graph(
         "Age of the last backup",
         "s",
@@ -465,6 +465,14 @@ SAFETY = [
         """The time for which erased personal data has stayed in a node's files beyond storage.erase_within. Normal is
         0. Otherwise, see BosingakErasedDataOverdue.""",
         query(f"max by (node) (bosingak_erased_data_overdue_seconds{{{NODES}}})", "node {{node}}"),
+        width=6,
+    ),
+    graph(
+        "Dropped log lines",
+        "short",
+        """Log lines that a node has dropped since its start. Normal is 0. If it rises, check the program that reads the
+        node's standard error.""",
+        query(f"sum by (node) (bosingak_log_lines_dropped_total{{{NODES}}})", "node {{node}}"),
         width=6,
     ),
 ]

@@ -185,10 +185,11 @@ fn parse_node_zone(text: &str) -> Result<(u64, String), &'static str> {
 pub fn main() -> ExitCode {
     // jemalloc reads its settings only at startup, so its low-memory settings need a new process image.
     server::allocator::reexec_if_memory_is_low();
+    let _flush_logs = logging::start_queue();
     match run(Arguments::parse().command) {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("bosingakd: {error:#}");
+            let _ = writeln!(logging::Stderr, "bosingakd: {error:#}");
             match error.downcast_ref::<config::Error>() {
                 Some(_) => ExitCode::from(config::Error::EXIT_CODE),
                 None => ExitCode::FAILURE,
@@ -311,7 +312,7 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
     let mut signals = Signals::install()?;
     ready_file.map(remove_ready_file).transpose()?;
     let clock = Clock::from_config(&config);
-    let json = config.log_json;
+    let format_addresses = if config.log_json { addresses_json } else { addresses_text };
     let node = config.node_id;
     let startup = Server::start(config, listeners, clock);
     // Bootstrapping waits for the other members, and a signal must interrupt that wait.
@@ -320,7 +321,9 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
         // The argument lists the servers that SIGHUP reloads. None runs yet.
         () = signals.wait_for_stop(&[]) => return Ok(()),
     };
-    print_addresses(node, server.addresses(), json);
+    let addresses = format_addresses(node, server.addresses());
+    // Standard output may be blocked, and this thread must go on to handle signals and fatal errors.
+    std::thread::spawn(move || print_line(&addresses));
     // Do not wait for leaders: a joining node has none until it is added.
     server::systemd::notify_ready();
     let report_ready = async {
@@ -334,7 +337,8 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
         failed = report_ready => failed?,
         () = signals.wait_for_stop(std::slice::from_ref(&server)) => {}
         _ = server.wait_for_fatal_error() => {
-            // The reason is in the log already. Exit at once: any further response of this process could be wrong.
+            // The reason is logged already. Skip the shutdown: any further response of this process could be wrong.
+            logging::flush();
             std::process::exit(1);
         }
     }
@@ -350,6 +354,7 @@ fn exit_after(limit: Duration) {
     std::thread::spawn(move || {
         std::thread::sleep(limit);
         tracing::error!("the node did not stop within {limit:?}; check its disk");
+        logging::flush();
         // SAFETY: the call has no preconditions.
         unsafe { libc::_exit(1) }
     });
@@ -385,8 +390,7 @@ async fn run_dev_cluster(
         return Ok(());
     }
     for server in cluster.servers() {
-        // `false`: as text, not as JSON.
-        print_addresses(server.node().raft().id(), server.addresses(), false);
+        print_line(&addresses_text(server.node().raft().id(), server.addresses()));
     }
     if options.virtual_clock {
         print_line(&format!("the virtual clock is at {}", cluster.servers()[0].node().clock().wall_time()));
@@ -426,14 +430,9 @@ fn build_runtime() -> std::io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("api").build()
 }
 
-/// Prints the node's addresses on one line, so that a caller that chose port 0 can find them.
-fn print_addresses(node: u64, addresses: &Addresses, json: bool) {
-    if json {
-        print_line(&addresses_json(node, addresses));
-    } else {
-        let Addresses { client, peers, admin } = addresses;
-        print_line(&format!("node {node} serves: client {client} peers {peers} admin {admin}"));
-    }
+/// Returns the node's addresses on one line, in which a caller that chose port 0 can find them.
+fn addresses_text(node: u64, Addresses { client, peers, admin }: &Addresses) -> String {
+    format!("node {node} serves: client {client} peers {peers} admin {admin}")
 }
 
 /// Prints and flushes a line. A closed standard output is not an error: after `| head -1` the node keeps running.

@@ -128,6 +128,11 @@ fn write_process(page: &mut MetricsPage, node: &Node) {
         "Always 1, with the version of the time zone database as a label. Labels: version.",
     );
     page.add_sample(&[("version", node.time_zones().version().into())], 1.0);
+    page.begin_counter(
+        "bosingak_log_lines_dropped_total",
+        "Log lines dropped because standard error was not read in time.",
+    );
+    page.add_sample(&[], logging::dropped_lines() as f64);
     let process = metrics_process::collector::collect();
     page.begin_counter("process_cpu_seconds_total", "User and system CPU time.");
     if let Some(seconds) = process.cpu_seconds_total {

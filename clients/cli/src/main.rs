@@ -30,7 +30,6 @@ mod import;
 mod operations;
 mod scheduling;
 
-use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
 use clap::FromArgMatches;
@@ -55,9 +54,14 @@ fn main() -> ExitCode {
             return ExitCode::from(if error.use_stderr() { failure::EXIT_USAGE } else { 0 });
         }
     };
+    let runs_executor = match &args.command {
+        Command::Executor(subcommand) => matches!(**subcommand, executor::ExecutorSubcommand::Run { .. }),
+        _ => false,
+    };
+    let _flush_logs = runs_executor.then(logging::start_queue);
     let is_live_view = matches!(args.command, Command::Top(_)) && output::shows_live_view(args.global.output);
     // Log lines would corrupt the live view.
-    init_logging(if is_live_view { "off" } else { args.global.log_filter() });
+    logging::init(if is_live_view { "off" } else { args.global.log_filter() });
     let format = args.global.output;
     if let Some(warning) = args::unused_namespace_warning(&matches) {
         output::warn(format, &warning);
@@ -76,7 +80,7 @@ fn main() -> ExitCode {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
             let failure = reword_for_command(failure, &command, &matches);
-            failure.print(format, &mut std::io::stderr());
+            failure.print(format, &mut logging::Stderr);
             ExitCode::from(failure.exit_code())
         }
     }
@@ -167,18 +171,4 @@ async fn run_with_server(context: &mut Context, command: Command) -> Result<u8, 
             Ok(0)
         }
     }
-}
-
-/// Sends the logs of the client and the executor to stderr. `BOSINGAK_LOG` overrides the default filter.
-fn init_logging(default_filter: &str) {
-    let filter = tracing_subscriber::EnvFilter::try_from_env("BOSINGAK_LOG");
-    let colour = output::wants_colour() && std::io::stderr().is_terminal();
-    tracing_subscriber::fmt()
-        .with_writer(std::io::stderr)
-        .with_ansi(colour)
-        // Reporting a failed write to standard error would panic.
-        .log_internal_errors(false)
-        .with_env_filter(filter.unwrap_or_else(|_| default_filter.into()))
-        .init();
-    let _ = std::io::stderr().flush();
 }

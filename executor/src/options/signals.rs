@@ -33,6 +33,8 @@ impl StopSignals {
 
     pub async fn exit_at_next_signal(mut self) -> ! {
         self.next().await;
+        #[cfg(feature = "cli")]
+        logging::flush();
         std::process::exit(EXIT_CODE_INTERRUPTED)
     }
 }

@@ -6,7 +6,7 @@
 pub mod alerts;
 mod released_targets;
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::sync::Arc;
 
 use node::config::Config;
@@ -22,16 +22,14 @@ use alerts::{ErrorAlertLayer, install_panic_alert_hook};
 pub fn start(config: &Config) -> anyhow::Result<()> {
     let filter = EnvFilter::try_new(released_targets::add_moved_modules_to_filter(&config.log_filter))
         .map_err(|error| anyhow::anyhow!("log.filter = {:?}: {error}", config.log_filter))?;
-    let use_colour = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    // Reporting a failed write to standard error would panic.
-    let builder = tracing_subscriber::fmt().with_ansi(use_colour).log_internal_errors(false).with_env_filter(filter);
+    let builder = logging::subscriber(filter);
     match config.log_json {
         true => {
             let origin = origin_json_fields(&config.cluster_name, config.node_id);
-            let make_writer = move || OriginWriter { origin: origin.clone(), out: io::stderr() };
+            let make_writer = move || OriginWriter { origin: origin.clone(), out: logging::Stderr };
             builder.json().flatten_event(true).with_writer(make_writer).finish().with(ErrorAlertLayer).init();
         }
-        false => builder.with_writer(io::stderr).finish().with(ErrorAlertLayer).init(),
+        false => builder.finish().with(ErrorAlertLayer).init(),
     }
     install_panic_alert_hook();
     Ok(())

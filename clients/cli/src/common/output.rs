@@ -138,15 +138,15 @@ impl Output {
 pub fn print_note(format: Format, text: &str) {
     if format == Format::Table {
         // A failed write to stderr cannot be reported anywhere.
-        let _ = writeln!(std::io::stderr(), "{text}");
+        let _ = writeln!(logging::Stderr, "{text}");
     }
 }
 
 /// Writes a warning to standard error in every format, because a script may have caused it. In JSON it is one line.
 pub fn warn(format: Format, text: &str) {
     let _ = match format {
-        Format::Table => writeln!(std::io::stderr(), "warning: {text}"),
-        Format::Json | Format::Jsonl => writeln!(std::io::stderr(), "{}", serde_json::json!({ "warning": text })),
+        Format::Table => writeln!(logging::Stderr, "warning: {text}"),
+        Format::Json | Format::Jsonl => writeln!(logging::Stderr, "{}", serde_json::json!({ "warning": text })),
     };
 }
 

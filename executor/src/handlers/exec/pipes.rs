@@ -5,7 +5,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use futures::FutureExt;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{ChildStderr, ChildStdout, Command};
 use tokio::sync::Notify;
 
@@ -21,7 +21,22 @@ const READ_AFTER_EXIT: Duration = Duration::from_millis(200);
 /// Copies standard error to that of the executor, and returns its end.
 pub(super) async fn relay_stderr_keeping_tail(pipe: ChildStderr, command_ended: impl Future) -> Vec<u8> {
     let keep_tail = |captured: &mut Vec<u8>| drop(captured.drain(..captured.len().saturating_sub(STDERR_TAIL_BYTES)));
-    copy_and_capture(pipe, tokio::io::stderr(), command_ended, keep_tail).await
+    copy_and_capture(pipe, write_to_stderr, command_ended, keep_tail).await
+}
+
+/// Ignores errors: a command must not fail because the executor's standard error is closed.
+async fn write_to_stderr(bytes: Vec<u8>) {
+    #[cfg(feature = "cli")]
+    if logging::has_queue() {
+        // The queue limits the number of writes, so their size limits its memory.
+        for piece in bytes.chunks(4_096) {
+            let _ = io::Write::write_all(&mut logging::Stderr, piece);
+        }
+        return;
+    }
+    let mut stderr = tokio::io::stderr();
+    let _ = stderr.write_all(&bytes).await;
+    let _ = stderr.flush().await;
 }
 
 /// Returns standard output. If it is too large, this notifies `too_large`, and keeps one byte more than the limit.
@@ -36,14 +51,14 @@ pub(super) async fn collect_stdout(
             too_large.notify_one();
         }
     };
-    Some(copy_and_capture(pipe?, tokio::io::sink(), command_ended, shorten).await)
+    Some(copy_and_capture(pipe?, |_| async {}, command_ended, shorten).await)
 }
 
 /// Copies a pipe to `output` until it closes, or until shortly after `command_ended`. Also collects the bytes and
 /// returns them; `shorten` trims that buffer after each read.
-async fn copy_and_capture(
+async fn copy_and_capture<Written: Future<Output = ()>>(
     mut pipe: impl AsyncRead + TryInto<Stdio, Error = io::Error> + Unpin,
-    mut output: impl AsyncWrite + Unpin,
+    output: impl Fn(Vec<u8>) -> Written,
     command_ended: impl Future,
     shorten: impl Fn(&mut Vec<u8>),
 ) -> Vec<u8> {
@@ -71,9 +86,7 @@ async fn copy_and_capture(
         if !chunk.is_empty() {
             captured.extend_from_slice(&chunk);
             shorten(&mut captured);
-            // The command must not fail because the executor's standard error is closed.
-            let _ = output.write_all(&chunk).await;
-            let _ = output.flush().await;
+            output(chunk.clone()).await;
         }
     }
     if is_open && let Err(error) = pipe.try_into().and_then(spawn_background_reader) {
