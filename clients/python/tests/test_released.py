@@ -10,11 +10,13 @@ import socket
 import typing
 import unittest
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from inspect import Parameter, Signature
 from pathlib import Path
 
 import bosingak
 import bosingak.otel
+import bosingak.testing
 
 # A name or a statement about one, such as `Retry extends Exception`, and the signature if it can be called.
 Entry = tuple[str, Signature | None]
@@ -90,12 +92,14 @@ def signature_from(text: str) -> Signature:
 
 def public_api() -> Iterator[Entry]:
     # Only an instance shows the attributes that its constructor sets. A client connects at its first call.
-    with socket.create_server(("127.0.0.1", 0)) as unused:
+    with socket.create_server(("127.0.0.1", 0)) as unused, ExitStack() as cleanup:
         address = f"127.0.0.1:{unused.getsockname()[1]}"
         clients = [bosingak.Client(address), bosingak.AsyncClient(address)]
-    instances = [*clients, bosingak.BosingakError(""), bosingak.Retry(), bosingak.Snooze(after=1)]
+        node = bosingak.testing.DevNode(address, cleanup)
+    instances = [*clients, node, bosingak.BosingakError(""), bosingak.Retry(), bosingak.Snooze(after=1)]
     exports = {name: getattr(bosingak, name) for name in bosingak.__all__}
     exports |= {f"otel.{name}": getattr(bosingak.otel, name) for name in bosingak.otel.__all__}
+    exports |= {f"testing.{name}": getattr(bosingak.testing, name) for name in bosingak.testing.__all__}
     for name, value in exports.items():
         if typing.get_origin(value) is typing.Literal:
             yield from ((f"{name} includes {one!r}", None) for one in typing.get_args(value))
@@ -135,7 +139,7 @@ def members(path: str, owner: object) -> Iterator[Entry]:
             yield f"async for {path}.{name}", signature_of(value)
         elif inspect.isroutine(value) and callable(value):
             yield f"{path}.{name}", signature_of(value)
-        elif type(value).__module__.startswith("bosingak."):
+        elif type(value).__module__.startswith("bosingak.") and type(value).__name__ not in bosingak.__all__:
             yield from members(f"{path}.{name}", value)
         else:
             yield f"{path}.{name}", None

@@ -14,7 +14,7 @@ import ts from 'typescript';
 
 const OPTIONS = { strict: true, module: ts.ModuleKind.Node20, lib: ['lib.es2023.d.ts'], types: ['node'] };
 /** The entry points, each with the prefix of its paths. */
-const ENTRIES = { 'index.d.mts': '', 'otel.d.ts': 'otel/' };
+const ENTRIES = { 'index.d.mts': '', 'otel.d.ts': 'otel/', 'testing.d.ts': 'testing/' };
 /** The exported types whose values the application supplies. */
 const INPUTS = /Options$|^(Handler|Interceptor|LocalTime|Logger|Operation|Schedule|Schema)$/;
 
