@@ -7,7 +7,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use golden::Golden;
-use openraft::raft::AppendEntriesResponse;
+use openraft::raft::{AppendError, AppendResult};
 use prost::Message;
 
 use crate::store::{Batch, CurrentFile, GroupDir, ReadRows, Store, StoreConfig};
@@ -112,7 +112,7 @@ fn sample_peer_messages() -> Vec<(&'static str, Body)> {
         commit: log_id(39),
         entries: vec![entry(41, None), entry(42, Some(data)), entry(43, Some(members))],
     };
-    let appended = |answer: AppendEntriesResponse<types::TypeConfig>| Body::Appended(answer.into());
+    let appended = |answer: AppendResult<types::TypeConfig>| Body::Appended(answer.into());
     let higher = types::Vote::from(wire::Vote { term: 7, replica: 9 << 32 | 1, committed: true });
     let ballot = wire::Ballot { vote, last: log_id(41), leadership_transfer: true };
     let member = wire::Member { node: 5, endpoint: "c5:1".into(), peer_endpoint: "p5:2".into() };
@@ -132,10 +132,10 @@ fn sample_peer_messages() -> Vec<(&'static str, Body)> {
     let view = wire::GroupView { partition: 3, term: 7, leader: 9, membership: Some((&stored).into()) };
     vec![
         ("append", Body::Append(append)),
-        ("appended-success", appended(AppendEntriesResponse::Success)),
-        ("appended-partial", appended(AppendEntriesResponse::PartialSuccess(Some(types::log_id(7, 41))))),
-        ("appended-conflict", appended(AppendEntriesResponse::Conflict)),
-        ("appended-higher-vote", appended(AppendEntriesResponse::HigherVote(higher))),
+        ("appended-success", Body::Appended(wire::Appended::default())),
+        ("appended-partial", appended(Ok(Some(types::log_id(7, 41))))),
+        ("appended-conflict", appended(Err(AppendError::Conflict { log_id: types::log_id(7, 40), hint: None }))),
+        ("appended-higher-vote", appended(Err(AppendError::HigherVote(higher)))),
         ("end", Body::End(wire::EndSession {})),
         ("vote", Body::Vote(ballot)),
         ("pre-vote", Body::PreVote(ballot)),

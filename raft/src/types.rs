@@ -60,11 +60,8 @@ openraft::declare_raft_types!(
         Node = Member,
         // One leader per term, so the term alone is enough for fencing, on the wire and in fencing tokens.
         LeaderId = openraft::impls::leader_id_std::LeaderId<Self::Term, Self::NodeId>,
-        // The tokio runtime, except that openraft's periodic timers wake at the ticks of `crate::ticker`.
-        AsyncRuntime = crate::ticker::TickingRuntime,
 );
 
-pub(crate) type CommittedLeaderId = openraft::type_config::alias::CommittedLeaderIdOf<TypeConfig>;
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 pub(crate) type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;

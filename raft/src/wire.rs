@@ -13,7 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::impls::leader_id_std::LeaderId;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 use openraft::{EntryPayload, SnapshotMeta};
 
@@ -167,33 +168,37 @@ impl TryFrom<Append> for AppendEntriesRequest<TypeConfig> {
     }
 }
 
-impl From<AppendEntriesResponse<TypeConfig>> for Appended {
-    fn from(response: AppendEntriesResponse<TypeConfig>) -> Self {
+impl From<AppendResult<TypeConfig>> for Appended {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
         use appended::Result as Kind;
-        let (result, log_id, vote) = match response {
-            AppendEntriesResponse::Success => (Kind::Success, None, None),
-            AppendEntriesResponse::PartialSuccess(id) => (Kind::Partial, id, None),
-            AppendEntriesResponse::Conflict => (Kind::Conflict, None, None),
-            AppendEntriesResponse::HigherVote(vote) => (Kind::HigherVote, None, Some(vote)),
+        let (result, log_id, vote) = match result {
+            Ok(matched) => (Kind::Partial, matched, None),
+            // Without the hint, the leader finds the last common entry by a binary search.
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => (Kind::Conflict, None, None),
+            Err(AppendError::HigherVote(vote)) => (Kind::HigherVote, None, Some(vote)),
         };
         Appended { result: result.into(), log_id: log_id.map(Into::into), vote: vote.map(Into::into) }
     }
 }
 
-impl TryFrom<Appended> for AppendEntriesResponse<TypeConfig> {
-    type Error = MalformedField;
-
-    fn try_from(reply: Appended) -> Result<Self, MalformedField> {
+impl Appended {
+    /// Converts the reply to an append of the entries after `prev`, up to `last`.
+    pub(crate) fn into_result(
+        self,
+        prev: Option<types::LogId>,
+        last: Option<types::LogId>,
+    ) -> Result<AppendResult<TypeConfig>, MalformedField> {
         use appended::Result as Kind;
         // A result that this version does not know must not count as success.
-        match Kind::try_from(reply.result).map_err(|_| MalformedField("appended.result"))? {
-            Kind::Success => Ok(AppendEntriesResponse::Success),
-            Kind::Partial => Ok(AppendEntriesResponse::PartialSuccess(reply.log_id.map(Into::into))),
-            Kind::Conflict => Ok(AppendEntriesResponse::Conflict),
-            Kind::HigherVote => {
-                Ok(AppendEntriesResponse::HigherVote(reply.vote.ok_or(MalformedField("appended.vote"))?.into()))
+        Ok(match Kind::try_from(self.result).map_err(|_| MalformedField("appended.result"))? {
+            Kind::Success => Ok(last),
+            Kind::Partial => Ok(self.log_id.map(Into::into)),
+            Kind::Conflict => {
+                let log_id = prev.ok_or(MalformedField("a conflict at the start of the log"))?;
+                Err(AppendError::Conflict { log_id, hint: None })
             }
-        }
+            Kind::HigherVote => Err(AppendError::HigherVote(self.vote.ok_or(MalformedField("appended.vote"))?.into())),
+        })
     }
 }
 
@@ -202,19 +207,24 @@ impl From<VoteRequest<TypeConfig>> for Ballot {
         Ballot {
             vote: Some(request.vote.into()),
             last: request.last_log_id.map(Into::into),
-            leadership_transfer: request.leadership_transfer,
+            leadership_transfer: request.leadership_transfer_from.is_some(),
         }
     }
 }
 
-impl TryFrom<Ballot> for VoteRequest<TypeConfig> {
-    type Error = MalformedField;
-
-    fn try_from(ballot: Ballot) -> Result<Self, MalformedField> {
-        let mut request =
-            VoteRequest::new(ballot.vote.ok_or(MalformedField("ballot.vote"))?.into(), ballot.last.map(Into::into));
-        request.leadership_transfer = ballot.leadership_transfer;
-        Ok(request)
+impl Ballot {
+    /// Converts a vote request for a replica whose current vote is `own_vote`.
+    ///
+    /// A transfer overrides only the lease of the leader that began it. The message need not name that leader: the
+    /// target of a transfer asks for the next term, and a term has only one leader.
+    pub(crate) fn into_request(self, own_vote: types::Vote) -> Result<VoteRequest<TypeConfig>, MalformedField> {
+        let vote = self.vote.ok_or(MalformedField("ballot.vote"))?;
+        let is_next_term = vote.term.checked_sub(1) == Some(own_vote.leader_id.term);
+        Ok(VoteRequest {
+            vote: vote.into(),
+            last_log_id: self.last.map(Into::into),
+            leadership_transfer_from: (self.leadership_transfer && is_next_term).then_some(own_vote),
+        })
     }
 }
 
@@ -339,7 +349,31 @@ mod tests {
     #[test]
     fn an_answer_of_an_unknown_kind_is_no_success() {
         let odd = Appended { result: 99, ..Default::default() };
-        assert!(AppendEntriesResponse::<TypeConfig>::try_from(odd).is_err());
+        assert!(odd.into_result(None, None).is_err());
+    }
+
+    #[test]
+    fn a_reply_without_a_log_id_takes_it_from_its_request() {
+        let prev = types::log_id(6, 40);
+        let last = Some(types::log_id(7, 43));
+        let reply = |result: appended::Result| Appended { result: result.into(), ..Default::default() };
+        assert_eq!(reply(appended::Result::Success).into_result(Some(prev), last), Ok(Ok(last)));
+        let conflict = reply(appended::Result::Conflict);
+        assert_eq!(conflict.into_result(Some(prev), last), Ok(Err(AppendError::Conflict { log_id: prev, hint: None })));
+        assert!(conflict.into_result(None, last).is_err());
+    }
+
+    #[test]
+    fn a_transfer_overrides_only_the_lease_of_the_previous_term() {
+        let leader = types::Vote::new_committed(7, 1);
+        for (term, leadership_transfer, expected) in
+            [(8, true, Some(leader)), (8, false, None), (7, true, None), (9, true, None), (0, true, None)]
+        {
+            let ballot = Ballot { vote: Some(types::Vote::new(term, 2).into()), last: None, leadership_transfer };
+            let request = ballot.into_request(leader).unwrap();
+            assert_eq!(request.leadership_transfer_from, expected, "term {term}");
+            assert_eq!(Ballot::from(request).leadership_transfer, expected.is_some());
+        }
     }
 
     #[test]

@@ -28,7 +28,7 @@ use openraft::alias::{EntryOf, LogIdOf, SnapshotOf, VoteOf};
 use openraft::entry::RaftEntry;
 use openraft::errors::{Fatal, RPCError, ReplicationClosed, StreamingError};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::storage::Snapshot;
 use openraft::vote::leader_id_std::{CommittedLeaderId, LeaderId};
 use openraft::{Config, EntryPayload, Membership, OptionalSend, Raft, SnapshotMeta, StoredMembership};
@@ -95,7 +95,7 @@ impl RaftNetworkV2<TypeConfig> for Unused {
         &mut self,
         _: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         unreachable!("only a leader sends entries")
     }
 
@@ -125,9 +125,9 @@ async fn replay(overlaps: bool) -> Result<(), Fatal<TypeConfig>> {
     let config = LogConfig { segment_bytes: 1 << 20, ..LogConfig::default() };
     let log = Log::open(dir.path(), config, Box::new(FileIo)).unwrap();
     let installing = Arc::new(Notify::new());
-    let config = Arc::new(Config { enable_tick: false, ..Config::default() });
+    let config = Arc::new(Config { enable_elect: false, ..Config::default() });
     let core = Raft::new(1, config, Unused, log.group(1), Nothing::slow(installing.clone())).await.unwrap();
-    core.append_entries(append(OLD, 0..ENTRIES)).await.unwrap();
+    core.append_entries(append(OLD, 0..ENTRIES)).await.unwrap().unwrap();
 
     let first = tokio::spawn(install(core.clone(), 50));
     installing.notified().await;
@@ -144,9 +144,8 @@ async fn replay(overlaps: bool) -> Result<(), Fatal<TypeConfig>> {
     core.append_entries(append(NEW, ENTRIES..ENTRIES + 1)).await.map(drop).map_err(|error| error.into_fatal().unwrap())
 }
 
-/// The second assertion fails when openraft has fixed the bug, or with `raft/patches/openraft-2116.patch`.
 #[tokio::test(start_paused = true)]
-async fn a_second_snapshot_kills_the_core_unless_it_waits_for_the_first() {
+async fn the_core_survives_a_second_snapshot() {
     assert_eq!(replay(false).await, Ok(()));
-    assert_eq!(replay(true).await, Err(Fatal::Panicked));
+    assert_eq!(replay(true).await, Ok(()));
 }

@@ -53,16 +53,14 @@ pub enum Bug {
     GatesOnBuild,
     /// A leader writes at its own build's feature level, ignoring the other members.
     WritesOwnLevel,
-    /// A restarted leader keeps leading in the same term, although it lost its unsynced entries.
-    LeaderRestore,
     /// The log reports entries to Raft as durable before they are synced.
     FlushReportedEarly,
     /// The log reports a vote to Raft as durable before it is synced.
     VoteNotSynced,
     /// A leader still trusts its leadership lease while it transfers leadership.
     TrustsAfterHandOver,
-    /// A leader trusts openraft's leadership lease, which counts one response as acknowledging several requests.
-    LeaseByOpenraft,
+    /// A leader counts its leadership lease from the arrival of a response, not from the sending of its request.
+    LeaseFromReply,
     /// Every attempt to send a gift generates a new code and secret URL.
     DrawsEveryTurn,
     /// A prepared gift gets a send attempt that the log does not record.
@@ -121,7 +119,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    pub const ALL: [Bug; 53] = [
+    pub const ALL: [Bug; 52] = [
         Bug::AcknowledgesBeforeSync,
         Bug::CommitsAlone,
         Bug::SnapshotForgetsIds,
@@ -143,11 +141,10 @@ impl Bug {
         Bug::IgnoresRate,
         Bug::GatesOnBuild,
         Bug::WritesOwnLevel,
-        Bug::LeaderRestore,
         Bug::FlushReportedEarly,
         Bug::VoteNotSynced,
         Bug::TrustsAfterHandOver,
-        Bug::LeaseByOpenraft,
+        Bug::LeaseFromReply,
         Bug::DrawsEveryTurn,
         Bug::GrantsUnloggedTurn,
         Bug::WithdrawsCancelledGift,

@@ -7,7 +7,7 @@
 pub(crate) mod tests;
 
 use fuzz::Target;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteResponse};
 use prost::Message;
 
 use crate::files::scratch::ScratchDir;
@@ -58,8 +58,14 @@ fn fuzz_peer_message(bytes: &[u8]) -> bool {
     // `Appended` is the reply to `Append`, and `BallotReply` is the reply to a vote request.
     match frame.body {
         Some(Body::Append(body)) => assert_round_trip::<_, AppendEntriesRequest<TypeConfig>>(body),
-        Some(Body::Appended(body)) => assert_round_trip::<_, AppendEntriesResponse<TypeConfig>>(body),
-        Some(Body::Vote(body) | Body::PreVote(body)) => assert_round_trip::<_, VoteRequest<TypeConfig>>(body),
+        Some(Body::Appended(body)) => {
+            let decode = |reply: wire::Appended| reply.into_result(Some(types::log_id(1, 1)), None);
+            decode(body).map(|result| assert_eq!(decode(result.clone().into()), Ok(result))).is_ok()
+        }
+        Some(Body::Vote(body) | Body::PreVote(body)) => {
+            let decode = |ballot: wire::Ballot| ballot.into_request(types::Vote::new_committed(1, 1));
+            decode(body).map(|request| assert_eq!(decode(request.clone().into()), Ok(request))).is_ok()
+        }
         Some(Body::BallotReply(body)) => assert_round_trip::<_, VoteResponse<TypeConfig>>(body),
         Some(Body::Transfer(body)) => assert_round_trip::<_, TransferLeaderRequest<TypeConfig>>(body),
         Some(Body::TransferReply(body)) => {

@@ -459,7 +459,7 @@ impl GroupInner {
             raft: replica.raft.clone(),
             follower_acks: replica.follower_acks.clone(),
             last_transfer_term: self.last_transfer_term.clone(),
-            duration: self.timing.leader_lease(),
+            timing: self.timing.clone(),
         }
     }
 

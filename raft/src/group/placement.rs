@@ -27,7 +27,7 @@ pub struct Placement {
 impl Placement {
     pub(crate) fn new(partition: u32, leader: Option<u64>, membership: &StoredMembership) -> Self {
         let voters: BTreeSet<u64> = membership.voter_ids().map(node_of_replica).collect();
-        let learners = membership.membership().learner_ids().map(node_of_replica).collect();
+        let learners = membership.membership().non_write_voter_ids().map(node_of_replica).collect();
         Placement { partition, leader, voters: voters.into_iter().collect(), learners }
     }
 }

@@ -55,7 +55,7 @@ impl DirectoryCounters {
         headers.insert_bin(HEADER, MetadataValue::from_bytes(&counters.encode_to_vec()));
     }
 
-    /// Merges the counters in a peer's headers. Release 0.4.0 sends none.
+    /// Merges the counters in a peer's headers.
     pub(crate) fn merge_from_header(&self, headers: &MetadataMap) {
         if let Some(theirs) = headers.get_bin(HEADER).and_then(|value| Counters::decode(value.to_bytes().ok()?).ok()) {
             self.merge(theirs);

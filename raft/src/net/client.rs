@@ -14,27 +14,23 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable as RaftUnreachable,
 };
-use openraft::network::RPCOption;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, VoteRequest, VoteResponse,
-};
+use openraft::impls::TokioRuntime;
+use openraft::network::{RPCOption, stream_append_sequential};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse};
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
-use tokio::sync::Notify;
 
 use super::link::{OnReply, PeerConnection, PeerLink, PeerLinks, PendingReply, Unreachable};
 use super::snapshot::SendError;
 use super::{APPEND_TIMEOUT, LocalNode, TrafficLane};
-use crate::replica::adapter::SnapshotData;
+use crate::replica::adapter::{SnapshotData, SnapshotWithMeta};
 use crate::replica::copies::ReplicasFillingFromSnapshot;
 use crate::replica::gate::CoreShutdownGate;
-use crate::types::{CommittedLeaderId, Member, TypeConfig, Vote};
+use crate::types::{Member, TypeConfig, Vote};
 use crate::wire::frame::Body;
 use crate::wire::{EndSession, Frame, appended};
 use raft_tuning::commits::delay_commit_index_until_beat;
-use raft_tuning::leadership::{FollowerAcks, TypeConfigWithClock, await_reply_or_heartbeat_ack};
-
-type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, Member, SnapshotData>;
+use raft_tuning::leadership::{FollowerAcks, TypeConfigWithClock, repeat_until_answered};
 
 /// Most appends of one session in flight. It is below the 64 that openraft's receiver buffers.
 const APPENDS_IN_FLIGHT_MAX: usize = 32;
@@ -70,7 +66,6 @@ impl ClientFactory {
             target_member: node.clone(),
             lane,
             address_version,
-            heartbeat_accepted: (lane == TrafficLane::Control).then(Arc::default),
         }
     }
 }
@@ -104,9 +99,6 @@ pub(crate) struct ReplicaClient {
     address_version: u64,
     append_link: Arc<PeerLink>,
     control_link: Arc<PeerLink>,
-    /// On the control lane: signals that the follower has accepted a heartbeat, which also ends the wait for the reply
-    /// to a later one.
-    heartbeat_accepted: Option<Arc<Notify>>,
 }
 
 fn unreachable_error(e: Unreachable) -> RPCError<TypeConfig> {
@@ -135,8 +127,17 @@ impl ReplicaClient {
         }
     }
 
+    /// Fails once this replica stops. openraft's tasks outlive its core task until their requests end.
+    fn check_not_stopping(&self) -> Result<(), Unreachable> {
+        if self.factory.core_shutdown_gate.is_closed() {
+            return Err(Unreachable("this replica is stopping".into()));
+        }
+        Ok(())
+    }
+
     /// Fails while no appends may be sent to the target.
-    fn check_not_paused(&self) -> Result<(), Unreachable> {
+    fn check_may_append(&self) -> Result<(), Unreachable> {
+        self.check_not_stopping()?;
         if self.factory.appends_paused.load(Ordering::Relaxed) {
             return Err(Unreachable("this leader has paused its appends".into()));
         }
@@ -161,26 +162,49 @@ impl ReplicaClient {
         }
     }
 
-    /// Returns a callback that records the follower's acknowledgement of a request sent now. openraft abandons a
-    /// heartbeat quickly, but a late reply still counts for the lease.
+    /// Returns a callback that records the follower's acknowledgement of a request sent now. A reply counts for the lease
+    /// even if nothing waits for it any more.
     fn ack_recorder(&self, term: u64) -> OnReply {
         use appended::Result::{Conflict, Partial, Success};
         let local_node = self.factory.local_node.clone();
         let acks = self.factory.follower_acks.clone();
         let target = self.target_replica_id;
         let sent_at = TypeConfig::uptime();
-        let heartbeat_accepted = self.heartbeat_accepted.clone();
         Box::new(move |frame| {
             let Some(Body::Appended(response)) = &frame.body else { return };
             let accepts_leader =
                 matches!(appended::Result::try_from(response.result), Ok(Success | Partial | Conflict));
             if accepts_leader && local_node.record_sender_durably(frame.from).is_ok() {
                 acks.record(target, term, sent_at);
-                if let Some(accepted) = heartbeat_accepted.filter(|_| response.result() != Conflict) {
-                    accepted.notify_one();
-                }
             }
         })
+    }
+
+    /// Queues an append at once, which keeps the order of a session. The returned future waits for the reply.
+    fn send_append(
+        &self,
+        connection: &PeerConnection,
+        session: u64,
+        request: AppendEntriesRequest<TypeConfig>,
+    ) -> impl Future<Output = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>> + use<> {
+        let prev = request.prev_log_id;
+        let last = request.last_log_id();
+        // Take the send time before sending. If the process stalled in between, the leader's lease would start later
+        // than the follower's.
+        let ack_recorder = self.ack_recorder(request.vote.leader_id.term);
+        let frame = self.frame(session, Body::Append(request.into()));
+        let timeout =
+            Timeout { action: RPCTypes::AppendEntries, id: frame.from, target: frame.to, timeout: APPEND_TIMEOUT };
+        let response =
+            self.check_may_append().and_then(|()| connection.send_request_with_callback(Some(ack_recorder), frame));
+        let local_node = self.factory.local_node.clone();
+        async move {
+            let frame = await_reply(timeout, response.map_err(unreachable_error)?).await?;
+            match reply_body(&*local_node, frame)? {
+                Body::Appended(reply) => reply.into_result(prev, last).map_err(network_error),
+                _ => Err(network_error("unexpected reply type")),
+            }
+        }
     }
 
     async fn control_request(
@@ -228,104 +252,59 @@ fn reply_body(local_node: &dyn LocalNode, frame: Frame) -> Result<Body, RPCError
 /// Ends the session at the receiver when the stream is dropped.
 struct SessionGuard {
     connection: PeerConnection,
-    end_frame: Option<Frame>,
+    end_frame: Frame,
 }
 
 impl Drop for SessionGuard {
     fn drop(&mut self) {
-        if let Some(end) = self.end_frame.take() {
-            self.connection.send_without_waiting(end);
-        }
+        self.connection.send_without_waiting(std::mem::take(&mut self.end_frame));
     }
 }
 
 impl RaftNetworkV2<TypeConfig> for ReplicaClient {
     type SnapshotData = SnapshotData;
 
+    /// Sends a heartbeat.
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.control_request(Body::Append(request.into()), RPCTypes::AppendEntries, &option).await? {
-            Body::Appended(response) => response.try_into().map_err(network_error),
-            _ => Err(network_error("unexpected reply type")),
-        }
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        let connection = self.control_link.get_or_connect().map_err(unreachable_error)?;
+        let heartbeat_interval = option.hard_ttl();
+        let send = || self.send_append(&connection, 0, request.clone());
+        let result = repeat_until_answered::<TokioRuntime, _>(heartbeat_interval, send).await;
+        // openraft would pass a reply to its stopped core, and log an error.
+        self.check_not_stopping().map_err(unreachable_error)?;
+        result
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> BoxFuture<
         's,
-        Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
+        Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
     >
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         self.refresh_address();
+        if self.lane == TrafficLane::Control {
+            return stream_append_sequential(self, input, option);
+        }
         async move {
             static SESSIONS: AtomicU64 = AtomicU64::new(1);
             let session_id = SESSIONS.fetch_add(1, Ordering::Relaxed);
-            // Connect on the first request, so that an unreachable peer fails that request and not this call. openraft
-            // backs off only before it yields a request, and would otherwise retry in a busy loop.
-            let mut session: Option<SessionGuard> = None;
+            let session = SessionGuard {
+                connection: self.append_link.get_or_connect().map_err(unreachable_error)?,
+                end_frame: self.frame(session_id, Body::End(EndSession {})),
+            };
             let responses = delay_commit_index_until_beat(input, self.append_link.commit_beat.clone())
-                .map(move |request| {
-                    let prev = request.prev_log_id;
-                    let term = request.vote.leader_id.term;
-                    let last = request.entries.last().map(|e| e.log_id).or(prev);
-                    let connection = match &session {
-                        Some(session) => Ok(session.connection.clone()),
-                        None => self.append_link.get_or_connect().inspect(|link| {
-                            // The control lane keeps no state for a session.
-                            let end = (self.lane == TrafficLane::Log)
-                                .then(|| self.frame(session_id, Body::End(EndSession {})));
-                            session = Some(SessionGuard { connection: link.clone(), end_frame: end });
-                        }),
-                    };
-                    let connection = self.check_not_paused().and(connection);
-                    // Take the send time before sending. If the process stalled in between, the leader's lease would
-                    // start later than the follower's.
-                    let ack_recorder = self.ack_recorder(term);
-                    // Queue the request here, to keep the order. Only waiting for replies is concurrent.
-                    let request = self.frame(session_id, Body::Append(request.into()));
-                    let response =
-                        connection.and_then(|link| link.send_request_with_callback(Some(ack_recorder), request));
-                    let local_node = self.factory.local_node.clone();
-                    let gate = self.factory.core_shutdown_gate.clone();
-                    let id = self.factory.own_replica_id;
-                    let target = self.target_replica_id;
-                    let timeout = Timeout { action: RPCTypes::AppendEntries, id, target, timeout: APPEND_TIMEOUT };
-                    let heartbeat_accepted = self.heartbeat_accepted.clone();
-                    async move {
-                        let reply = await_reply(timeout, response.map_err(unreachable_error)?);
-                        let frame = await_reply_or_heartbeat_ack(reply, heartbeat_accepted).await.transpose()?;
-                        // openraft's heartbeat task outlives its core task, and would pass the reply to the stopped
-                        // core.
-                        if gate.is_closed() {
-                            return Err(unreachable_error(Unreachable("this replica is stopping".into())));
-                        }
-                        // `None`: the follower has accepted an earlier heartbeat, which counts as the reply to this
-                        // one.
-                        let Some(frame) = frame else { return Ok(Ok(prev)) };
-                        match reply_body(&*local_node, frame)? {
-                            Body::Appended(response) => {
-                                let response: AppendEntriesResponse<TypeConfig> =
-                                    response.try_into().map_err(network_error)?;
-                                if prev.is_none() && response.is_conflict() {
-                                    return Err(network_error("conflict reported at the start of the log"));
-                                }
-                                Ok(response.into_stream_result(prev, last))
-                            }
-                            _ => Err(network_error("unexpected reply type")),
-                        }
-                    }
-                })
+                .map(move |request| self.send_append(&session.connection, session_id, request))
                 .buffered(APPENDS_IN_FLIGHT_MAX);
-            let responses: BoxStream<'s, _> = Box::pin(responses);
-            Ok(responses)
+            Ok(responses.boxed())
         }
         .boxed()
     }
@@ -355,7 +334,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot,
+        snapshot: SnapshotWithMeta,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
@@ -405,104 +384,6 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         match self.control_request(Body::Transfer(request.clone().into()), RPCTypes::TransferLeader, &option).await? {
             Body::TransferReply(reply) => Ok(reply.into_result(&request)),
             _ => Err(network_error("unexpected reply type")),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use futures::stream;
-
-    use super::super::link::Dialer;
-    use super::*;
-    use crate::replica::RunningReplica;
-    use crate::wire::AdminReply;
-
-    struct Offline;
-
-    impl LocalNode for Offline {
-        fn cluster_name(&self) -> &str {
-            "test"
-        }
-
-        fn own_member(&self) -> &Member {
-            unreachable!("only the peer server asks")
-        }
-
-        fn admit_caller(&self, _: super::super::PeerIdentity) -> Result<(), String> {
-            Ok(())
-        }
-
-        fn replica(&self, _: u32, _: u64) -> Result<Arc<RunningReplica>, String> {
-            Err("offline".into())
-        }
-
-        fn record_sender_durably(&self, _: u64) -> Result<(), String> {
-            Ok(())
-        }
-
-        fn record_disconnect(&self, _: u64) {}
-
-        fn snapshot_bandwidth_limiter(&self, _: u32, _: u64) -> Option<&super::super::bandwidth::BandwidthLimiter> {
-            None
-        }
-
-        fn spare_disk_bytes(&self) -> u64 {
-            0
-        }
-
-        fn handle_sync_call(&self, _: u64, _: bytes::Bytes) -> Result<bytes::Bytes, String> {
-            Err("offline".into())
-        }
-
-        fn handle_async_query(
-            &self,
-            _: bytes::Bytes,
-        ) -> futures::future::BoxFuture<'static, Result<bytes::Bytes, String>> {
-            std::future::ready(Err("offline".into())).boxed()
-        }
-
-        fn handle_admin_request(
-            self: Arc<Self>,
-            _: u32,
-            _: crate::wire::AdminRequest,
-        ) -> futures::future::BoxFuture<'static, AdminReply> {
-            std::future::ready(AdminReply::default()).boxed()
-        }
-    }
-
-    /// Fails if `stream_append` connects before it takes a request, which would bypass openraft's backoff.
-    #[tokio::test]
-    async fn an_unreachable_peer_fails_the_first_request() {
-        let dialer = Dialer::new("test", 1, Arc::new(crate::PlainTcp));
-        let mut network = ClientFactory {
-            local_node: Arc::new(Offline),
-            peer_connections: Arc::new(PeerLinks::new(dialer, Default::default())),
-            partition: 0,
-            own_replica_id: 1,
-            follower_acks: Arc::default(),
-            replicas_filling_from_snapshot: Arc::default(),
-            appends_paused: Arc::default(),
-            core_shutdown_gate: Arc::default(),
-        };
-        // Nothing listens on a port that was just released.
-        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let member = Member { peer_endpoint: port.to_string(), ..Member::default() };
-        let mut client = network.new_client(2, &member).await;
-        let option = || RPCOption::new(Duration::from_secs(60));
-        for _ in 0..3 {
-            let request = AppendEntriesRequest {
-                vote: Vote::new(1, 1),
-                prev_log_id: None,
-                entries: Vec::new(),
-                leader_commit: None,
-            };
-            let input = Box::pin(stream::iter([request]));
-            let mut responses = client.stream_append(input, option()).await.expect("begins without a connection");
-            let first = responses.next().await.expect("an answer");
-            assert!(matches!(first, Err(RPCError::Unreachable(_))), "{first:?}");
         }
     }
 }

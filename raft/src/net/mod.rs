@@ -35,7 +35,7 @@ use crate::wire;
 /// Size limit of a message in either direction. The log limits appends to a few MiB, but a single entry may be larger.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-/// Timeout of a reply on the log lane. It is long enough for a stalled disk. Keep-alive detects a dead connection.
+/// Timeout of the reply to an append. It is long enough for a stalled disk. Keep-alive detects a dead connection.
 pub(crate) const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The kind of traffic on a long-lived connection. A snapshot opens a connection per transfer.

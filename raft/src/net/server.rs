@@ -15,7 +15,7 @@ use std::time::Instant;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use openraft::errors::Fatal;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError};
+use openraft::raft::AppendEntriesRequest;
 use raft_tuning::leadership::LeaderContact;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -287,18 +287,10 @@ fn start_session<H: LocalNode>(
             let mut results = pin!(results);
             while let Some(result) = results.next().await {
                 let Some(frame) = unanswered.recv().await else { return Ok(true) };
-                let (body, ends_session) = match result {
-                    Ok(Ok(matched)) => {
-                        let appended = AppendEntriesResponse::PartialSuccess(matched);
-                        (Body::Appended(appended.into()), false)
-                    }
-                    Ok(Err(StreamAppendError::Conflict(_))) => {
-                        (Body::Appended(AppendEntriesResponse::Conflict.into()), true)
-                    }
-                    Ok(Err(StreamAppendError::HigherVote(vote))) => {
-                        (Body::Appended(AppendEntriesResponse::HigherVote(vote).into()), true)
-                    }
-                    Err(fatal) => (refusal(fatal.to_string()), true),
+                let ends_session = !matches!(result, Ok(Ok(_)));
+                let body = match result {
+                    Ok(result) => Body::Appended(result.into()),
+                    Err(fatal) => refusal(fatal.to_string()),
                 };
                 if out.send(Ok(reply_frame(&frame, body))).await.is_err() || ends_session {
                     return Ok(true);
@@ -383,12 +375,14 @@ async fn handle_control_request<H: LocalNode>(
             Ok(Body::Appended(Appended::from(response)))
         }
         Some(Body::Vote(ballot)) => {
-            let reply = responsive_replica()?.vote(ballot.try_into().map_err(malformed_text)?).await?;
-            Ok(Body::BallotReply(reply.into()))
+            let replica = responsive_replica()?;
+            let request = ballot.into_request(replica.current_vote()).map_err(malformed_text)?;
+            Ok(Body::BallotReply(replica.vote(request).await?.into()))
         }
         Some(Body::PreVote(ballot)) => {
-            let reply = responsive_replica()?.pre_vote(ballot.try_into().map_err(malformed_text)?).await?;
-            Ok(Body::BallotReply(reply.into()))
+            let replica = responsive_replica()?;
+            let request = ballot.into_request(replica.current_vote()).map_err(malformed_text)?;
+            Ok(Body::BallotReply(replica.pre_vote(request).await?.into()))
         }
         Some(Body::Transfer(transfer)) => {
             let request = transfer.try_into().map_err(malformed_text)?;

@@ -162,7 +162,6 @@ impl NodeInner {
             applied_index: group.applied_index.clone(),
             skipped_entries: group.skipped_entries.clone(),
             timing: self.config.timing.clone(),
-            ticker: self.ticker,
             apply_pool: self.threads.apply_pool.clone(),
         };
         let replica = Arc::new(RunningReplica::start(rows, start).await?);

@@ -51,10 +51,9 @@ impl NodeInner {
             config.check()?;
             let threads = Threads::start().map_err(|e| Error::io("start the threads of the node", e))?;
             let ticker = Ticker::new(config.timing.heartbeat, config.member.node);
-            let raft_config =
-                raft_tuning::timing::raft_config(&config.cluster, &config.timing, ticker.heartbeat_interval())
-                    .map_err(|e| Error::Config { field: "timing", reason: e.to_string() })?
-                    .into();
+            let raft_config = raft_tuning::timing::raft_config(&config.cluster, &config.timing)
+                .map_err(|e| Error::Config { field: "timing", reason: e.to_string() })?
+                .into();
             let storage_config = config.clone();
             let opening = tokio::task::spawn_blocking(move || open_storage(&storage_config));
             let (data_directory, log, store_resources) = opening.await.map_err(|e| Error::Raft(e.to_string()))??;
@@ -207,7 +206,8 @@ impl NodeInner {
         let partition_zero =
             self.groups[0].running_replica().ok().map(|replica| replica.rows.store().applied_state()).transpose()?;
         let may_have_learners = partition_zero.is_some_and(|applied_state| {
-            applied_state.last_applied.is_none() || applied_state.membership.membership().learner_ids().next().is_some()
+            applied_state.last_applied.is_none()
+                || applied_state.membership.membership().non_write_voter_ids().next().is_some()
         });
         if may_have_learners || self.groups.iter().any(|group| group.health() == Health::NoReplica) {
             for replica in self.groups[1..].iter().filter_map(|group| group.running_replica().ok()) {

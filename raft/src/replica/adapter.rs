@@ -179,7 +179,7 @@ pub(crate) enum SnapshotData {
     Received { dir: PathBuf },
 }
 
-type SnapshotWithMeta = RaftSnapshot<crate::types::CommittedLeaderId, u64, crate::types::Member, SnapshotData>;
+pub(crate) type SnapshotWithMeta = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
 /// The state machine that openraft drives.
 pub(crate) struct StateMachineAdapter {

@@ -44,7 +44,6 @@ use crate::replica::copies::ReplicasFillingFromSnapshot;
 use crate::replica::gate::CoreShutdownGate;
 use crate::replica::lag::ReplicaLag;
 use crate::replica::pool::ApplyPool;
-use crate::ticker::Ticker;
 use crate::types::{
     BOOTSTRAP_REPLICA_SEQUENCE, LogId, StoredMembership, TypeConfig, Vote, is_elected_leader, log_group_id,
     node_of_replica, replica_id,
@@ -77,7 +76,6 @@ pub(crate) struct StartParameters<'a, N> {
     pub(crate) applied_index: watch::Sender<u64>,
     pub(crate) skipped_entries: Arc<SkippedEntries>,
     pub(crate) timing: Timing,
-    pub(crate) ticker: Ticker,
     pub(crate) apply_pool: Arc<ApplyPool>,
 }
 
@@ -176,8 +174,7 @@ impl RunningReplica {
         let is_filled = current_file.replica_id
             == replica_id(node_of_replica(current_file.replica_id), BOOTSTRAP_REPLICA_SEQUENCE)
             || is_full_member(&rows.store().applied_state()?.membership, parameters.partition, current_file.replica_id);
-        // Start the core, so that its tasks follow the schedule of the node's ticker.
-        parameters.ticker.run_with_tick_schedule(|| raft.run());
+        raft.run();
         let replica = RunningReplica {
             id: current_file.replica_id,
             raft,
@@ -303,7 +300,7 @@ impl RunningReplica {
     /// Returns whether every entry up to `last` is on this replica's disk under this leader's vote.
     ///
     /// A leader whose requests time out assumes that the follower lags, and sends it a snapshot of entries that it
-    /// already has. Installing several of those in a row crashes the core (openraft issue 2116).
+    /// already has.
     pub(crate) fn has_durable_entries_up_to(&self, vote: &Vote, last: &LogId) -> bool {
         let Some(flushed) = self.raft.watch_log_progress().get() else {
             return false;
@@ -321,7 +318,8 @@ impl RunningReplica {
 
     /// Returns a rejection if granting this vote could break a leader's lease.
     fn reject_during_lease(&self, request: &VoteRequest<TypeConfig>) -> Option<VoteResponse<TypeConfig>> {
-        if self.leader_contact.may_vote(self.current_vote().leader_id.term, request.leadership_transfer) {
+        let is_transfer = request.leadership_transfer_from.is_some();
+        if self.leader_contact.may_vote(self.current_vote().leader_id.term, is_transfer) {
             return None;
         }
         let last = self.raft.data_metrics().borrow_watched().last_log;

@@ -62,12 +62,16 @@ impl Timing {
     }
 }
 
-/// Builds openraft's configuration. Fails if openraft rejects the timeouts. A node passes a `heartbeat_interval`
-/// slightly below `timing.heartbeat`, so that a heartbeat is already due when its periodic timer ticks.
-pub fn raft_config(cluster: &str, timing: &Timing, heartbeat_interval: Duration) -> Result<Config, ConfigError> {
+/// Builds openraft's configuration. Fails if openraft rejects the timeouts.
+pub fn raft_config(cluster: &str, timing: &Timing) -> Result<Config, ConfigError> {
     let ms = |d: Duration| u64::try_from(d.as_millis()).unwrap_or(u64::MAX);
+    // openraft counts from when a heartbeat was sent, just after a tick of the node. The next one must be due at the
+    // next tick.
+    let heartbeat_interval = timing.heartbeat * 7 / 8;
     Config {
         cluster_name: cluster.to_owned(),
+        // The node asks all its leaders for heartbeats at the same time, so they need no timers.
+        enable_tick: false,
         heartbeat_interval: ms(heartbeat_interval),
         heartbeat_min_interval: Some(ms(heartbeat_interval)),
         // In openraft, both timeouts count from the end of the follower's lease, whose length is
@@ -75,8 +79,7 @@ pub fn raft_config(cluster: &str, timing: &Timing, heartbeat_interval: Duration)
         election_timeout_min: ms(timing.election_min - timing.follower_lease()),
         election_timeout_max: ms(timing.follower_lease()),
         enable_pre_vote: Some(true),
-        // A restarted leader has lost its unsynced entries, its lease and its read positions, so it must be elected
-        // again.
+        // Otherwise a restarted leader would start an election at once, even on a drained or unfit node.
         enable_leader_restore: Some(false),
         // Lets the leader resend entries that a restarted follower lost in a torn write. Otherwise it would wait for
         // that follower for the rest of its term. It would also hide an empty data directory or an older copy, so
@@ -93,7 +96,7 @@ pub fn raft_config(cluster: &str, timing: &Timing, heartbeat_interval: Duration)
         purge_batch_size: 1024,
         replication_lag_threshold: 256,
         install_snapshot_timeout: 600_000,
-        backoff: "50ms 100ms 200ms ..1s".into(),
+        backoff: Some("50ms 100ms 200ms ..1s".into()),
         ..Config::default()
     }
     .validate()

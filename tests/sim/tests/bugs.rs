@@ -81,11 +81,10 @@ found! {
     frees_slot_on_retry Ideal FreesSlotOnRetry
     keeps_later_holder Ideal KeepsLaterHolder
     forgets_successor Ideal ForgetsSuccessor
-    leader_restore Openraft LeaderRestore
     flush_reported_early Openraft FlushReportedEarly
     vote_not_synced Openraft VoteNotSynced
     trusts_after_hand_over Openraft TrustsAfterHandOver
-    lease_by_openraft Openraft LeaseByOpenraft
+    lease_from_reply Openraft LeaseFromReply
     openraft_reads_without_barrier Openraft ReadsWithoutBarrier
     openraft_snapshot_forgets_ids Openraft SnapshotForgetsIds
     openraft_delivers_without_lease Openraft DeliversWithoutLease

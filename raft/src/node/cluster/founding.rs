@@ -359,7 +359,7 @@ async fn initialize_with_learners(
     let entries = vec![Entry { log_id: log_id(0, 0), payload: EntryPayload::Membership(membership) }];
     let first =
         AppendEntriesRequest { vote: Vote::new_committed(0, 0), prev_log_id: None, entries, leader_commit: None };
-    if replica.raft.append_entries(first).await?.is_success() {
+    if replica.raft.append_entries(first).await?.is_ok() {
         // `false`: without a pre-vote.
         replica.raft.trigger().elect(false).await?;
         tracing::info!(partition = replica.rows.partition, "bootstrapped a partition");

@@ -111,7 +111,7 @@ pub(crate) async fn set_voters(
     // it.
     if group.partition != 0 {
         let (_, raft_metrics) = require_leading_replica_and_metrics(group)?;
-        let learners = raft_metrics.membership_config.membership().learner_ids();
+        let learners = raft_metrics.membership_config.membership().non_write_voter_ids();
         let unwanted: BTreeSet<u64> =
             learners.filter(|id| wanted.iter().all(|member| member.node != node_of_replica(*id))).collect();
         if !unwanted.is_empty() {

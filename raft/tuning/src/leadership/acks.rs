@@ -1,9 +1,7 @@
 //! Tracks, for each follower, the send time of the latest append that it acknowledged. The leader lease is based on it.
 //!
-//! openraft tracks such a time too, but its value can be too recent. It counts the reply to one append for every
-//! in-flight append that ends at the same entry, including heartbeats and empty appends that never arrived. With that
-//! value, an isolated leader that receives an old reply can believe in its lease while another node leads. The
-//! simulation shows this with the injected bug `lease-by-openraft`.
+//! openraft tracks such a time too, but on a clock that stops while the machine is suspended. It also does not see the
+//! replies to repeated heartbeats.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,9 +1,9 @@
-//! Decides when a leader sends a heartbeat, when that counts as answered, and when the leader stops sending.
+//! Decides when a leader sends a heartbeat, when it repeats one, and when it stops sending.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Notify;
+use futures::stream::{FuturesUnordered, StreamExt};
+use openraft_rt::AsyncRuntime;
 
 use crate::timing::Timing;
 
@@ -38,22 +38,20 @@ impl HeartbeatSchedule {
     }
 }
 
-/// Waits for the reply to an append. For a heartbeat, returns `None` once the follower accepts it or an earlier one.
-/// `heartbeat_accepted` signals that, and is `None` for other appends.
+/// Sends a heartbeat every `interval`, and returns the first outcome of any of them.
 ///
-/// openraft abandons a heartbeat when the next one is due, and rejects writes if none has succeeded for a while. If a
-/// round trip takes longer than that interval, none would ever succeed. So a late reply answers the heartbeat that is
-/// waiting then. That only keeps openraft accepting writes. The leader lease counts from when the acknowledged request
-/// was really sent, which `FollowerAcks` records.
-pub async fn await_reply_or_heartbeat_ack<T>(
-    reply: impl Future<Output = T>,
-    heartbeat_accepted: Option<Arc<Notify>>,
-) -> Option<T> {
-    let Some(accepted) = heartbeat_accepted else { return Some(reply.await) };
-    tokio::select! {
-        biased;
-        () = accepted.notified() => None,
-        reply = reply => Some(reply),
+/// openraft sends no further heartbeat while one is unanswered. A follower that waits for its disk or for a CPU would
+/// then take its leader for dead, and a slow link would renew the leader lease only once per round trip.
+pub async fn repeat_until_answered<R: AsyncRuntime, F: Future + Send>(
+    interval: Duration,
+    mut send_heartbeat: impl FnMut() -> F,
+) -> F::Output {
+    let mut in_flight = FuturesUnordered::new();
+    loop {
+        in_flight.push(send_heartbeat());
+        if let Ok(Some(outcome)) = R::timeout(interval, in_flight.next()).await {
+            return outcome;
+        }
     }
 }
 
@@ -74,7 +72,8 @@ pub fn should_pause_appends(
     let sending_period = timing.election_max * 2;
     // The longest silence that a follower allows its leader, plus the longest election timeout.
     let pause = timing.leader_silence_max() + timing.election_max;
-    // If all disks are slow, a follower's reply waits for up to two of its writes.
+    // All disks may be slow. A follower's first reply in a term waits for the write in progress, and then for that of
+    // its vote. On a node of 0.5.0, every reply can wait for two writes.
     let majority_overdue = since_quorum.checked_sub(sending_period + write_latency * 2);
     let transfer_overdue = unfit_for.checked_sub(timing.election_max);
     let overdue = majority_overdue.max(transfer_overdue);
@@ -83,6 +82,9 @@ pub fn should_pause_appends(
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
+    use openraft::impls::TokioRuntime;
+
     use super::*;
 
     const MS: Duration = Duration::from_millis(1);
@@ -107,6 +109,20 @@ mod tests {
         schedule.record_tick(&timing, 60 * MS);
         assert_eq!(heartbeats(&mut schedule, &timing, 100 * MS), 40, "the node has stalled");
         assert!(heartbeats(&mut schedule, &timing, 100 * MS) < 40, "it has recovered");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_heartbeat_is_repeated_until_any_copy_is_answered() {
+        for (round_trips_ms, expected) in [([20, 0, 0], (0, 1)), ([250; 3], (0, 3)), ([5_000, 20, 0], (1, 2))] {
+            let mut sent = 0;
+            let send = || {
+                let copy = sent;
+                sent += 1;
+                tokio::time::sleep(round_trips_ms[copy] * MS).map(move |()| copy)
+            };
+            let answered_copy = repeat_until_answered::<TokioRuntime, _>(100 * MS, send).await;
+            assert_eq!((answered_copy, sent), expected, "{round_trips_ms:?}");
+        }
     }
 
     fn pauses(milliseconds: [u64; 3]) -> bool {

@@ -5,11 +5,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use openraft::errors::{LinearizableReadError, RaftError};
+use openraft::raft::linearizable_read::LinearizerOption;
 use openraft::storage::RaftStateMachine;
 use openraft::{Raft, RaftMetrics, ReadPolicy};
 use openraft_rt::WatchReceiver;
 
 use super::{FollowerAcks, TypeConfigWithClock};
+use crate::timing::Timing;
 
 /// The lease of one replica, which is valid only while it leads.
 pub struct Lease<C: TypeConfigWithClock, M: RaftStateMachine<C>> {
@@ -17,8 +19,7 @@ pub struct Lease<C: TypeConfigWithClock, M: RaftStateMachine<C>> {
     pub follower_acks: Arc<FollowerAcks>,
     /// The newest term in which the replica started a leadership transfer.
     pub last_transfer_term: Arc<AtomicU64>,
-    /// How long an acknowledgement stays valid.
-    pub duration: Duration,
+    pub timing: Timing,
 }
 
 impl<C: TypeConfigWithClock, M: RaftStateMachine<C>> Lease<C, M> {
@@ -29,7 +30,7 @@ impl<C: TypeConfigWithClock, M: RaftStateMachine<C>> Lease<C, M> {
         let has_no_transfer = is_not_transferring(&raft_metrics, self.last_transfer_term.load(Ordering::SeqCst));
         let now = C::uptime();
         let quorum_time = self.follower_acks.last_quorum_ack_time(&raft_metrics, now);
-        has_no_transfer && quorum_time.is_some_and(|at| now.saturating_sub(at) < self.duration)
+        has_no_transfer && quorum_time.is_some_and(|at| now.saturating_sub(at) < self.timing.leader_lease())
     }
 
     /// Returns the time since a majority last acknowledged this leader, measured from when the requests were sent.
@@ -42,10 +43,8 @@ impl<C: TypeConfigWithClock, M: RaftStateMachine<C>> Lease<C, M> {
     /// Waits until everything committed before the call is applied on this replica. Returns the read index.
     ///
     /// While the lease is valid, this needs no network. Otherwise a majority must acknowledge a request that was sent
-    /// after the call. openraft's own checks are not enough in either case. They may count an older reply for a request
-    /// that never arrived, and an isolated leader would then serve stale reads.
+    /// after the call.
     pub async fn read_barrier(&self) -> Result<u64, RaftError<C, LinearizableReadError<C>>> {
-        let began = C::uptime();
         let term = || self.raft.metrics().borrow_watched().vote.leader_id.term;
         // A replica can be replaced and elected again while a read waits for entries to be applied. The
         // acknowledgements of its new term prove nothing about a read index of the old one.
@@ -57,14 +56,9 @@ impl<C: TypeConfigWithClock, M: RaftStateMachine<C>> Lease<C, M> {
         {
             return Ok(read.log_id().index);
         }
-        loop {
-            let read = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await?;
-            let quorum_time =
-                self.follower_acks.last_quorum_ack_time(&self.raft.metrics().borrow_watched(), C::uptime());
-            if quorum_time >= Some(began) && read.log_id().leader_id.term == term() {
-                return Ok(read.log_id().index);
-            }
-        }
+        // The request may wait behind an unanswered heartbeat, so allow twice openraft's default.
+        let round_trip = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(self.timing.election_max);
+        Ok(self.raft.ensure_linearizable(round_trip).await?.log_id().index)
     }
 }
 

@@ -187,11 +187,8 @@ impl World {
 
     /// Initializes the runtime with the nodes' clocks. Call it before any node boots.
     pub fn begin_processes(&mut self, rng: &mut Rng) {
-        let Some(cluster) = &self.cluster else { return };
-        let timing = cluster.setting.timing.clone();
-        runtime::begin(self.nodes.iter().map(|node| (node.clock, rng.fork())));
-        for node in 0..NODES {
-            runtime::set_beat(node, setting::beat(&timing), setting::phase(&timing, node));
+        if self.cluster.is_some() {
+            runtime::begin(self.nodes.iter().map(|node| (node.clock, rng.fork())));
         }
     }
 
@@ -441,7 +438,7 @@ impl World {
         }
         let Some(host) = self.host(number) else { return };
         if frame.body.is_answer() {
-            return host.port.answered(frame.number, frame.body);
+            return runtime::within(number, || host.port.answered(frame.number, frame.body));
         }
         let served = match (&host.raft, host.contact.clone()) {
             (Some(raft), Some(contact)) if frame.to == host.id => {

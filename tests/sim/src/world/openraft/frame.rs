@@ -1,8 +1,7 @@
 //! The messages between replicas.
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, AppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use raft_tuning::fitness::FitnessReport;
 
@@ -51,7 +50,7 @@ pub enum Body {
     /// Entries, or a heartbeat.
     Append(AppendEntriesRequest<TypeConfig>),
     /// The response to `Append`.
-    Appended(AppendEntriesResponse<TypeConfig>),
+    Appended(AppendResult<TypeConfig>),
     /// The end of an append session.
     End,
     /// A candidate asks for a vote.

@@ -1,8 +1,7 @@
 //! Connects a node's terms, proposals and reads to its replica, modelled on the product's group and partition.
 
 use bytes::Bytes;
-use openraft_rt::{AsyncRuntime, WatchReceiver};
-use scheduler::injected_bugs::{self, Bug};
+use openraft_rt::AsyncRuntime;
 
 use super::cluster::{Cluster, Happening};
 use super::port::{Barrier, Leadership, Outcome};
@@ -27,20 +26,11 @@ impl Cluster {
     pub fn lease(&self, node: usize) -> Option<Lease> {
         let host = &self.hosts[node];
         let raft = host.raft.clone()?;
-        if injected_bugs::is_enabled(Bug::LeaseByOpenraft) {
-            let metrics = raft.metrics();
-            let figures = metrics.borrow_watched();
-            if let Some(acked) = &figures.last_quorum_acked {
-                for voter in figures.membership_config.voter_ids() {
-                    host.acks.record(voter, figures.vote.leader_id.term, acked.into_inner().uptime());
-                }
-            }
-        }
         Some(Lease {
             raft,
             follower_acks: host.acks.clone(),
             last_transfer_term: host.handing_over.clone(),
-            duration: self.setting.timing.leader_lease(),
+            timing: self.setting.timing.clone(),
         })
     }
 }

@@ -5,13 +5,13 @@ use std::io;
 
 use futures::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot as RaftSnapshot};
-use openraft::{EmptyNode, OptionalSend, RaftSnapshotBuilder};
+use openraft::{OptionalSend, RaftSnapshotBuilder};
 
 use super::port::{ApplyJob, Effect, Hold, InstallJob, Port, Rows};
-use super::types::{CommittedLeaderId, LogId, Mark, SnapshotMeta, StoredMembership, TypeConfig};
+use super::types::{LogId, Mark, SnapshotMeta, StoredMembership, TypeConfig};
 
 /// openraft's snapshot type.
-pub type Snapshot = RaftSnapshot<CommittedLeaderId, u64, EmptyNode, SnapshotData>;
+pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
 /// The maximum number of entries that are applied together.
 const CHUNK_ENTRIES: usize = 256;

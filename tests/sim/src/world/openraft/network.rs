@@ -7,14 +7,14 @@ use std::time::Duration;
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
-use openraft::network::RPCOption;
+use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft_rt::{AsyncRuntime, Select2};
-use tokio::sync::Notify;
+use scheduler::injected_bugs::{self, Bug};
 
 use super::frame::{Body, Frame, Lane};
 use super::machine::{Snapshot, SnapshotData};
@@ -22,11 +22,11 @@ use super::port::{Effect, Met, OnReply, Port};
 use super::runtime::Runtime;
 use super::types::{TypeConfig, Vote, node_of};
 use raft_tuning::commits::{CommitBeat, delay_commit_index_until_beat};
-use raft_tuning::leadership::{FollowerAcks, TypeConfigWithClock, await_reply_or_heartbeat_ack};
+use raft_tuning::leadership::{FollowerAcks, TypeConfigWithClock, repeat_until_answered};
 
 /// The maximum number of appends in flight in one session.
 const PIPELINE: usize = 32;
-/// The timeout for a response on the log lane.
+/// The timeout for the response to an append.
 const APPEND_DEADLINE: Duration = Duration::from_secs(5);
 /// The timeout for the response to the announcement of a snapshot.
 const IDLE: Duration = Duration::from_secs(30);
@@ -43,8 +43,7 @@ pub struct Network {
 
 impl Network {
     fn client(&self, target: u64, appends: Lane) -> Client {
-        let heartbeat_accepted = (appends == Lane::Control).then(Arc::default);
-        Client { port: self.port.clone(), me: self.me, target, appends, acks: self.acks.clone(), heartbeat_accepted }
+        Client { port: self.port.clone(), me: self.me, target, appends, acks: self.acks.clone() }
     }
 }
 
@@ -71,8 +70,6 @@ pub struct Client {
     target: u64,
     appends: Lane,
     acks: Arc<FollowerAcks>,
-    /// See [`await_reply_or_heartbeat_ack`].
-    heartbeat_accepted: Option<Arc<Notify>>,
 }
 
 fn unreachable(reason: impl ToString) -> RPCError<TypeConfig> {
@@ -100,18 +97,47 @@ impl Client {
     /// Returns a callback that records the follower's acknowledgement of a request sent now.
     fn acknowledged(&self, term: u64) -> OnReply {
         let acks = self.acks.clone();
-        let heartbeat_accepted = self.heartbeat_accepted.clone();
         let target = self.target;
         let sent = TypeConfig::uptime();
         Box::new(move |body| {
             let Body::Appended(answer) = body else { return };
-            if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+            let sent = if injected_bugs::is_enabled(Bug::LeaseFromReply) { TypeConfig::uptime() } else { sent };
+            if !matches!(answer, Err(AppendError::HigherVote(_))) {
                 acks.record(target, term, sent);
-                if let Some(accepted) = heartbeat_accepted.filter(|_| !answer.is_conflict()) {
-                    accepted.notify_one();
-                }
             }
         })
+    }
+
+    /// Sends an append at once, on the connection with the given number. The returned future waits for the response.
+    fn send_append(
+        &self,
+        connection: u64,
+        session: u64,
+        request: AppendEntriesRequest<TypeConfig>,
+    ) -> impl Future<Output = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>> + use<> {
+        let answer = if self.port.is_silent() {
+            Err("this leader has paused its appends")
+        } else if connection != self.connection() {
+            Err("the connection broke")
+        } else {
+            let on_reply = self.acknowledged(request.vote.leader_id.term);
+            let frame = self.frame(session, Body::Append(request));
+            Ok(self.port.converse(self.appends, node_of(self.target), frame, Some(on_reply)))
+        };
+        let timeout =
+            Timeout { action: RPCTypes::AppendEntries, id: self.me, target: self.target, timeout: APPEND_DEADLINE };
+        async move {
+            let answer = Runtime::timeout(APPEND_DEADLINE, answer.map_err(unreachable)?).await;
+            match accept(answer.map_err(|_| RPCError::Timeout(timeout))?).map_err(unreachable)? {
+                Body::Appended(answer) => Ok(answer),
+                _ => Err(odd("an answer to something else")),
+            }
+        }
+    }
+
+    /// Returns the number of the current connection for appends.
+    fn connection(&self) -> u64 {
+        self.port.connection(node_of(self.target), self.appends)
     }
 
     async fn ask(&self, lane: Lane, body: Body, kind: RPCTypes, limit: Duration) -> Result<Body, RPCError<TypeConfig>> {
@@ -146,16 +172,13 @@ impl Client {
 /// Ends the session at the receiver when the stream is dropped.
 struct Session {
     port: Port,
-    lane: Lane,
     connection: u64,
-    end: Option<Frame>,
+    end: Frame,
 }
 
 impl Drop for Session {
     fn drop(&mut self) {
-        if let Some(end) = self.end.take() {
-            self.port.ask(Effect::Send(self.lane, end));
-        }
+        self.port.ask(Effect::Send(Lane::Log, self.end.clone()));
     }
 }
 
@@ -166,71 +189,43 @@ impl RaftNetworkV2<TypeConfig> for Client {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.ask(Lane::Control, Body::Append(request), RPCTypes::AppendEntries, option.hard_ttl()).await? {
-            Body::Appended(answer) => Ok(answer),
-            _ => Err(odd("an answer to something else")),
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        let connection = self.connection();
+        let mut copies = 0;
+        let send = || {
+            copies += 1;
+            self.send_append(connection, 0, request.clone())
+        };
+        let answer = repeat_until_answered::<Runtime, _>(option.hard_ttl(), send).await?;
+        if copies > 1 {
+            self.port.ask(Effect::Met(Met::LateReply));
         }
+        Ok(answer)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> BoxFuture<
         's,
-        Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
+        Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
     >
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
+        if self.appends == Lane::Control {
+            return stream_append_sequential(self, input, option);
+        }
         async move {
-            let (lane, to) = (self.appends, node_of(self.target));
             let number = self.port.session();
-            let mut session: Option<Session> = None;
+            let session =
+                Session { port: self.port.clone(), connection: self.connection(), end: self.frame(number, Body::End) };
             let answers = delay_commit_index_until_beat(input, CommitBeat::default())
                 .map(move |request| {
-                    let (prev, vote) = (request.prev_log_id, request.vote);
-                    let last = request.entries.last().map(|entry| entry.log_id).or(prev);
-                    let connection = self.port.connection(to, lane);
-                    let begun = session.get_or_insert_with(|| {
-                        let end = (lane == Lane::Log).then(|| self.frame(number, Body::End));
-                        Session { port: self.port.clone(), lane, connection, end }
-                    });
-                    let answer = if self.port.is_silent() {
-                        Err("this leader has paused its appends")
-                    } else if begun.connection != connection {
-                        // A session does not outlive its connection.
-                        Err("the connection broke")
-                    } else {
-                        let on_reply = self.acknowledged(vote.leader_id.term);
-                        Ok(self.port.converse(lane, to, self.frame(number, Body::Append(request)), Some(on_reply)))
-                    };
-                    let (port, me, target) = (self.port.clone(), self.me, self.target);
-                    let heartbeat_accepted = self.heartbeat_accepted.clone();
-                    async move {
-                        let mut answer = answer.map_err(unreachable)?;
-                        let reply = Runtime::timeout(APPEND_DEADLINE, &mut answer);
-                        let Some(reply) = await_reply_or_heartbeat_ack(reply, heartbeat_accepted).await else {
-                            if answer.is_empty() {
-                                port.ask(Effect::Met(Met::LateReply));
-                            }
-                            return Ok(Ok(prev));
-                        };
-                        let answer = reply.map_err(|_| {
-                            let (action, timeout) = (RPCTypes::AppendEntries, APPEND_DEADLINE);
-                            RPCError::Timeout(Timeout { action, id: me, target, timeout })
-                        })?;
-                        match accept(answer).map_err(unreachable)? {
-                            Body::Appended(answer) => {
-                                if prev.is_none() && answer.is_conflict() {
-                                    return Err(odd("a conflict with the beginning of the log"));
-                                }
-                                Ok(answer.into_stream_result(prev, last))
-                            }
-                            _ => Err(odd("an answer to something else")),
-                        }
-                    }
+                    // Naming only a field would copy it, and end the session at once.
+                    let session = &session;
+                    self.send_append(session.connection, number, request)
                 })
                 .buffered(PIPELINE);
             let answers: BoxStream<'s, _> = Box::pin(answers);

@@ -110,7 +110,7 @@ pub enum Met {
     TooEarly,
     /// A vote request was rejected because a message from the leader had arrived recently.
     VoteDuringLease,
-    /// A heartbeat was answered by the reply to an earlier one.
+    /// A heartbeat was answered only after it had been repeated.
     LateReply,
     /// This many entries were truncated because they conflicted with another leader's.
     Truncated(u64),

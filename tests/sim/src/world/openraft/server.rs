@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::{StreamExt, stream};
-use openraft::raft::{AppendEntriesResponse, StreamAppendError, VoteRequest, VoteResponse};
+use openraft::raft::{VoteRequest, VoteResponse};
 use openraft::{Raft, Snapshot as RaftSnapshot};
 use openraft_rt::WatchReceiver;
 use tokio::sync::mpsc;
@@ -46,7 +46,9 @@ impl Served {
 
     /// Returns a rejection if granting this vote could break a leader's lease.
     fn too_early(&self, request: &VoteRequest<TypeConfig>) -> Option<VoteResponse<TypeConfig>> {
-        if self.contact.may_vote(self.current_vote().leader_id.term, request.leadership_transfer) {
+        let term = self.current_vote().leader_id.term;
+        let is_transfer = request.leadership_transfer_from.is_some_and(|leader| leader.leader_id.term == term);
+        if self.contact.may_vote(term, is_transfer) {
             return None;
         }
         self.port.ask(Effect::Met(if self.contact.has_pre_restart_lease_expired() {
@@ -132,13 +134,10 @@ impl Served {
             let mut answers = pin!(raft.stream_append(requests));
             while let Some(result) = answers.next().await {
                 let Some(frame) = asked.recv().await else { return };
-                let (body, over) = match result {
-                    Ok(Ok(matched)) => (Body::Appended(AppendEntriesResponse::PartialSuccess(matched)), false),
-                    Ok(Err(StreamAppendError::Conflict(_))) => (Body::Appended(AppendEntriesResponse::Conflict), true),
-                    Ok(Err(StreamAppendError::HigherVote(vote))) => {
-                        (Body::Appended(AppendEntriesResponse::HigherVote(vote)), true)
-                    }
-                    Err(fatal) => (Body::Refusal(fatal.to_string()), true),
+                let over = !matches!(result, Ok(Ok(_)));
+                let body = match result {
+                    Ok(result) => Body::Appended(result),
+                    Err(fatal) => Body::Refusal(fatal.to_string()),
                 };
                 send(&frame, body);
                 if over {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::Config;
-use scheduler::injected_bugs::{self, Bug};
 
 use crate::events::{MS, Micros};
 use crate::rng::Rng;
@@ -42,11 +41,7 @@ impl Setting {
     #[must_use]
     pub fn new(rng: &mut Rng) -> Self {
         let timing = Timing::default();
-        let mut config =
-            raft_config("simulated", &timing, beat(&timing) * 2 * 7 / 8).expect("a configuration of the product");
-        if injected_bugs::is_enabled(Bug::LeaderRestore) {
-            config.enable_leader_restore = Some(true);
-        }
+        let config = raft_config("simulated", &timing).expect("a configuration of the product");
         Setting {
             timing,
             config: Arc::new(config),
@@ -63,14 +58,8 @@ impl Setting {
     }
 }
 
-/// Returns the interval to which a node's ticks are aligned: half a heartbeat.
-#[must_use]
-pub fn beat(timing: &Timing) -> Duration {
-    timing.heartbeat / 2
-}
-
-/// Returns the offset of a node's first beat. The golden ratio keeps the beats of different nodes apart.
+/// Returns the offset of a node's first tick. The golden ratio keeps the ticks of different nodes apart.
 #[must_use]
 pub fn phase(timing: &Timing, node: usize) -> Duration {
-    beat(timing).mul_f64(((node + 1) as f64 * 0.618_033_988_749_895).fract())
+    timing.heartbeat.mul_f64(((node + 1) as f64 * 0.618_033_988_749_895).fract())
 }

@@ -30,8 +30,6 @@ use crate::rng::Rng;
 
 /// The uptime of every process at the start of a run, so that subtracting from an instant does not underflow.
 const UPTIME: Duration = Duration::from_secs(86_400);
-/// Shorter sleeps are not ticks, and are not aligned to a beat.
-const SHORT: Duration = Duration::from_micros(10);
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -52,8 +50,6 @@ struct Processes {
 struct Process {
     clock: Clock,
     rng: Rng,
-    /// The interval (half a heartbeat) and the phase of the beats to which ticks are aligned.
-    beat: Option<(Duration, Duration)>,
     life: u32,
     /// Whether the process is paused. Its tasks are then not polled.
     stopped: bool,
@@ -154,11 +150,6 @@ pub fn kill(node: usize) {
     drop(gone);
 }
 
-/// Aligns the ticks of a node to beats, as in the product.
-pub fn set_beat(node: usize, beat: Duration, phase: Duration) {
-    with(|here| here.all[node].beat = Some((beat, phase)));
-}
-
 /// Pauses or resumes a process.
 pub fn stop(node: usize, stopped: bool) {
     with(|here| here.all[node].stopped = stopped);
@@ -236,7 +227,6 @@ impl Process {
         Process {
             clock,
             rng,
-            beat: None,
             life: 0,
             stopped: false,
             tasks: BTreeMap::new(),
@@ -265,6 +255,14 @@ impl Instant {
 }
 
 impl openraft_rt::Instant for Instant {
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_add(duration).map(Instant)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_sub(duration).map(Instant)
+    }
+
     fn now() -> Self {
         with(|here| here.all[here.current].now(here.now))
     }
@@ -478,11 +476,7 @@ impl AsyncRuntime for Runtime {
     }
 
     fn sleep_until(deadline: Instant) -> Sleep {
-        let on_beat = current(|process| process.beat).filter(|_| deadline > Self::sleep(SHORT).until);
-        Sleep::until(match on_beat {
-            Some((beat, phase)) => deadline + to_beat(deadline.0, beat, phase),
-            None => deadline,
-        })
+        Sleep::until(deadline)
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Timeout<F> {
@@ -539,13 +533,6 @@ impl AsyncRuntime for Runtime {
     {
         Ok(f())
     }
-}
-
-/// Returns the time from `moment` to the first beat at or after it.
-fn to_beat(moment: Duration, beat: Duration, phase: Duration) -> Duration {
-    let past = (moment + beat - phase).as_nanos() % beat.as_nanos();
-    let left = (beat.as_nanos() - past) % beat.as_nanos();
-    Duration::from_nanos(left as u64)
 }
 
 #[cfg(test)]

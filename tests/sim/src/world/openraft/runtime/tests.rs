@@ -42,20 +42,19 @@ fn the_order_of_ready_tasks_follows_the_seed() {
     assert_ne!(order(1), order(2));
 }
 
-/// Fails if `sleep_until` does not round up to a beat, or if a drifting clock ends a sleep early.
+/// Fails if a drifting clock ends a sleep early.
 #[test]
-fn a_wait_ends_at_a_tick_of_the_local_clock() {
+fn a_wait_follows_the_local_clock() {
     begin([(Clock { offset: 0, drift_ppm: -20_000 }, Rng::new(1))]);
-    set_beat(0, Duration::from_millis(50), Duration::from_millis(20));
     let now = within(0, <Instant as openraft_rt::Instant>::now);
     within(0, || {
         Runtime::spawn(async move {
-            Runtime::sleep_until(now + Duration::from_millis(101)).await;
+            Runtime::sleep_until(now + Duration::from_millis(120)).await;
         })
     });
     assert_eq!(poll_one(), Some((0, 1)));
     let [alarm] = alarms()[..] else { unreachable!("one wait") };
-    // The beat at 120 ms, on a clock that is 2 % slow.
+    // 120 ms, on a clock that is 2 % slow.
     assert_eq!(alarm.at, 122_401);
     advance(alarm.at);
     ring(0, alarm.timer);
