@@ -134,6 +134,7 @@ fn sample_peer_messages() -> Vec<(&'static str, Body)> {
         ("append", Body::Append(append)),
         ("appended-success", Body::Appended(wire::Appended::default())),
         ("appended-partial", appended(Ok(Some(types::log_id(7, 41))))),
+        ("appended-lease", Body::Appended(wire::Appended { lease_ms: Some(300), ..Ok(None).into() })),
         ("appended-conflict", appended(Err(AppendError::Conflict { log_id: types::log_id(7, 40), hint: None }))),
         ("appended-higher-vote", appended(Err(AppendError::HigherVote(higher)))),
         ("end", Body::End(wire::EndSession {})),

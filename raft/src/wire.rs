@@ -177,7 +177,7 @@ impl From<AppendResult<TypeConfig>> for Appended {
             Err(AppendError::Conflict { log_id: _, hint: _ }) => (Kind::Conflict, None, None),
             Err(AppendError::HigherVote(vote)) => (Kind::HigherVote, None, Some(vote)),
         };
-        Appended { result: result.into(), log_id: log_id.map(Into::into), vote: vote.map(Into::into) }
+        Appended { result: result.into(), log_id: log_id.map(Into::into), vote: vote.map(Into::into), lease_ms: None }
     }
 }
 

@@ -61,6 +61,8 @@ pub enum Bug {
     TrustsAfterHandOver,
     /// A leader counts its leadership lease from the arrival of a response, not from the sending of its request.
     LeaseFromReply,
+    /// A leader trusts its own leadership lease, although its followers have shorter timeouts.
+    IgnoresGrantedLease,
     /// Every attempt to send a gift generates a new code and secret URL.
     DrawsEveryTurn,
     /// A prepared gift gets a send attempt that the log does not record.
@@ -119,7 +121,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    pub const ALL: [Bug; 52] = [
+    pub const ALL: [Bug; 53] = [
         Bug::AcknowledgesBeforeSync,
         Bug::CommitsAlone,
         Bug::SnapshotForgetsIds,
@@ -145,6 +147,7 @@ impl Bug {
         Bug::VoteNotSynced,
         Bug::TrustsAfterHandOver,
         Bug::LeaseFromReply,
+        Bug::IgnoresGrantedLease,
         Bug::DrawsEveryTurn,
         Bug::GrantsUnloggedTurn,
         Bug::WithdrawsCancelledGift,

@@ -191,8 +191,8 @@ impl<M: StateMachine> Group<M> {
 
     /// Returns whether this node leads and a majority acknowledged it so recently that no other node can lead yet.
     ///
-    /// Followers grant no votes for half of the longest election timeout. The leader relies on two thirds of that time,
-    /// so their clocks may run up to 50% faster than its own.
+    /// Followers grant no votes for half of their longest election timeout. The leader relies on at most two thirds of
+    /// that time, so their clocks may run up to 50% faster than its own.
     pub fn has_valid_leader_lease(&self) -> bool {
         self.inner.running_replica().is_ok_and(|replica| self.inner.leader_lease(&replica).is_valid())
     }

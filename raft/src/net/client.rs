@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::base::{BoxFuture, BoxStream};
@@ -30,7 +30,7 @@ use crate::types::{Member, TypeConfig, Vote};
 use crate::wire::frame::Body;
 use crate::wire::{EndSession, Frame, appended};
 use raft_tuning::commits::delay_commit_index_until_beat;
-use raft_tuning::leadership::{FollowerAcks, TypeConfigWithClock, repeat_until_answered};
+use raft_tuning::leadership::{Ack, FollowerAcks, TypeConfigWithClock, repeat_until_answered};
 
 /// Most appends of one session in flight. It is below the 64 that openraft's receiver buffers.
 const APPENDS_IN_FLIGHT_MAX: usize = 32;
@@ -175,7 +175,7 @@ impl ReplicaClient {
             let accepts_leader =
                 matches!(appended::Result::try_from(response.result), Ok(Success | Partial | Conflict));
             if accepts_leader && local_node.record_sender_durably(frame.from).is_ok() {
-                acks.record(target, term, sent_at);
+                acks.record(target, term, Ack { sent_at, granted_lease: response.lease_ms.map(Duration::from_millis) });
             }
         })
     }

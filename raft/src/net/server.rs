@@ -15,7 +15,7 @@ use std::time::Instant;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use openraft::errors::Fatal;
-use openraft::raft::AppendEntriesRequest;
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use raft_tuning::leadership::LeaderContact;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -127,6 +127,10 @@ type Outgoing = mpsc::Sender<Result<Frame, Status>>;
 
 fn reply_frame(request: &Frame, body: Body) -> Frame {
     Frame { to: request.from, from: request.to, body: Some(body), ..*request }
+}
+
+fn append_reply(result: AppendResult<TypeConfig>, contact: &LeaderContact) -> Body {
+    Body::Appended(Appended { lease_ms: contact.lease_to_grant().as_millis().try_into().ok(), ..result.into() })
 }
 
 fn refusal(reason: impl Into<String>) -> Body {
@@ -289,7 +293,7 @@ fn start_session<H: LocalNode>(
                 let Some(frame) = unanswered.recv().await else { return Ok(true) };
                 let ends_session = !matches!(result, Ok(Ok(_)));
                 let body = match result {
-                    Ok(result) => Body::Appended(result.into()),
+                    Ok(result) => append_reply(result, &replica.leader_contact),
                     Err(fatal) => refusal(fatal.to_string()),
                 };
                 if out.send(Ok(reply_frame(&frame, body))).await.is_err() || ends_session {
@@ -372,7 +376,7 @@ async fn handle_control_request<H: LocalNode>(
             *permit = replica.try_acquire_control_permit()?;
             let response = replica.core_shutdown_gate.run_unless_closed(replica.raft.append_entries(request)).await;
             let response = response.map_err(|e| e.to_string())?;
-            Ok(Body::Appended(Appended::from(response)))
+            Ok(append_reply(response, &replica.leader_contact))
         }
         Some(Body::Vote(ballot)) => {
             let replica = responsive_replica()?;

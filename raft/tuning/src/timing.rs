@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
-/// The protocol's timeouts. All nodes should use the same values.
+/// The protocol's timeouts. Nodes can have different ones, for example during a rolling restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timing {
     /// The interval between a leader's heartbeats, unless it skips one. Default 100 ms; 10 ms to 10 s.

@@ -41,7 +41,7 @@ const MONEY: &str = checkers::gifts::PROMISES[4];
 const CORE: &str = "core";
 
 /// Every injected bug. Some are listed twice, once for each consensus implementation.
-pub const INJECTED: [InjectedBug; 55] = [
+pub const INJECTED: [InjectedBug; 56] = [
     ideal(Bug::AcknowledgesBeforeSync, "acknowledges-before-sync", &[LOST, REPLICAS], 294),
     ideal(Bug::CommitsAlone, "commits-alone", &[LOST, REPLICAS], 2),
     ideal(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 26),
@@ -91,9 +91,10 @@ pub const INJECTED: [InjectedBug; 55] = [
     ideal(Bug::KeepsLaterHolder, "keeps-later-holder", &[links::LIMIT], 28),
     ideal(Bug::ForgetsSuccessor, "forgets-successor", &[links::GOES_ON], 174),
     openraft(Bug::FlushReportedEarly, "flush-reported-early", &[CORE], 2),
-    openraft(Bug::VoteNotSynced, "vote-not-synced", &[CORE], 6),
-    openraft(Bug::TrustsAfterHandOver, "trusts-after-hand-over", &[CORE, FENCING], 5),
+    openraft(Bug::VoteNotSynced, "vote-not-synced", &[CORE], 1),
+    openraft(Bug::TrustsAfterHandOver, "trusts-after-hand-over", &[CORE, FENCING], 4),
     openraft(Bug::LeaseFromReply, "lease-from-reply", &[CORE, FENCING], 3),
+    openraft(Bug::IgnoresGrantedLease, "ignores-granted-lease", &[CORE, FENCING], 31),
     openraft(Bug::ReadsWithoutBarrier, "reads-without-barrier", &[SEARCH], 9),
     openraft(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 8),
     openraft(Bug::DeliversWithoutLease, "delivers-without-lease", &[FENCING], 9),

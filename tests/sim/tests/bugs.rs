@@ -85,6 +85,7 @@ found! {
     vote_not_synced Openraft VoteNotSynced
     trusts_after_hand_over Openraft TrustsAfterHandOver
     lease_from_reply Openraft LeaseFromReply
+    ignores_granted_lease Openraft IgnoresGrantedLease
     openraft_reads_without_barrier Openraft ReadsWithoutBarrier
     openraft_snapshot_forgets_ids Openraft SnapshotForgetsIds
     openraft_delivers_without_lease Openraft DeliversWithoutLease

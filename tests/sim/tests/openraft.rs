@@ -72,6 +72,7 @@ fn work_despite(sickness: impl Fn(usize) -> Sickness) -> Coverage {
     let swarm =
         Swarm { fault_every: None, weather, callers: 2, pause: 600 * MS, topics_change: false, ..Swarm::new(&mut rng) };
     let setting = Setting {
+        timings: Default::default(),
         trouble_every: None,
         voter_cut_ppm: 0,
         sickness_at: None,

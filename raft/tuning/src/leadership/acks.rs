@@ -1,7 +1,7 @@
 //! Tracks, for each follower, the send time of the latest append that it acknowledged. The leader lease is based on it.
 //!
 //! openraft tracks such a time too, but on a clock that stops while the machine is suspended. It also does not see the
-//! replies to repeated heartbeats.
+//! replies to repeated heartbeats, and assumes that all replicas have the same timeouts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::{TypeConfigWithClock, is_elected_leader};
 
-/// The newest term in which this replica was acknowledged, and the acknowledged send time of each follower in it.
+/// The newest term in which this replica was acknowledged, and each follower's newest acknowledgement in it.
 /// All times are values of [`TypeConfigWithClock::uptime`].
 #[derive(Debug, Default)]
 pub struct FollowerAcks(Mutex<TermAcks>);
@@ -19,77 +19,124 @@ pub struct FollowerAcks(Mutex<TermAcks>);
 #[derive(Debug, Default)]
 struct TermAcks {
     term: u64,
-    acked_send_times: BTreeMap<u64, Duration>,
+    by_replica: BTreeMap<u64, Ack>,
+}
+
+/// A follower's acknowledgement of its leader.
+#[derive(Clone, Copy, Debug)]
+pub struct Ack {
+    /// When the leader sent the request.
+    pub sent_at: Duration,
+    /// The leader lease that the follower's own timeouts allow, if it has reported one.
+    pub granted_lease: Option<Duration>,
+}
+
+impl Ack {
+    pub(super) fn lease_end(self, own_lease: Duration) -> Duration {
+        self.sent_at + self.granted_lease.map_or(own_lease, |granted| granted.min(own_lease))
+    }
 }
 
 impl FollowerAcks {
-    /// Records that `replica` acknowledged this leader in `term`, in reply to a request sent at `sent`.
-    pub fn record(&self, replica: u64, term: u64, sent: Duration) {
+    /// Records that `replica` acknowledged this leader in `term`.
+    pub fn record(&self, replica: u64, term: u64, ack: Ack) {
         let mut acks = self.0.lock();
         if term > acks.term {
-            *acks = TermAcks { term, acked_send_times: BTreeMap::new() };
+            *acks = TermAcks { term, by_replica: BTreeMap::new() };
         }
-        if term == acks.term {
-            let newest = acks.acked_send_times.entry(replica).or_insert(sent);
-            *newest = sent.max(*newest);
+        let is_newest = acks.by_replica.get(&replica).is_none_or(|known| known.sent_at <= ack.sent_at);
+        if term == acks.term && is_newest {
+            acks.by_replica.insert(replica, ack);
         }
     }
 
-    /// Returns the latest time at which a majority acknowledged this replica as the leader of its term. Returns `None`
-    /// if it is not the leader or was never acknowledged.
-    pub(super) fn last_quorum_ack_time(
+    /// Returns the latest time that `time_of` reaches for the acknowledgements of a majority. The leader acknowledges
+    /// itself `now`. Returns `None` if this replica is not the leader, or no majority has acknowledged it in its term.
+    pub(super) fn quorum_time(
         &self,
         raft_metrics: &RaftMetrics<impl TypeConfigWithClock>,
         now: Duration,
+        time_of: impl Fn(Ack) -> Duration,
     ) -> Option<Duration> {
         if !is_elected_leader(raft_metrics) {
             return None;
         }
-        let config = raft_metrics.membership_config.membership().get_joint_config();
-        let term = raft_metrics.vote.leader_id.term;
-        // A joint membership needs a majority in both halves. `None` (never) sorts first.
-        config.iter().map(|voters| self.quorum_time_of_voters(raft_metrics.id, voters, term, now)).min()?
-    }
-
-    /// Returns the latest time at which a majority of `voters` acknowledged `leader` in `term`. `leader` counts as
-    /// `now`.
-    fn quorum_time_of_voters(&self, leader: u64, voters: &BTreeSet<u64>, term: u64, now: Duration) -> Option<Duration> {
         let acks = self.0.lock();
-        let is_same_term = acks.term == term;
-        let acked = |voter: &u64| {
-            if *voter == leader {
-                Some(now)
+        let is_same_term = acks.term == raft_metrics.vote.leader_id.term;
+        let ack_of = |voter: &u64| {
+            if *voter == raft_metrics.id {
+                Some(Ack { sent_at: now, granted_lease: None })
             } else {
-                acks.acked_send_times.get(voter).copied().filter(|_| is_same_term)
+                acks.by_replica.get(voter).copied().filter(|_| is_same_term)
             }
         };
-        let mut ack_times: Vec<Option<Duration>> = voters.iter().map(acked).collect();
-        ack_times.sort_unstable();
-        ack_times.get(ack_times.len().checked_sub(ack_times.len() / 2 + 1)?).copied().flatten()
+        let majority_time = |voters: &BTreeSet<u64>| {
+            let mut times: Vec<Duration> = voters.iter().filter_map(ack_of).map(&time_of).collect();
+            times.sort_unstable();
+            times.into_iter().nth_back(voters.len() / 2)
+        };
+        // A joint membership needs a majority in both halves. `None` (never) sorts first.
+        raft_metrics.membership_config.membership().get_joint_config().iter().map(majority_time).min()?
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use openraft::{Membership, ServerState, StoredMembership, Vote};
+
+    use super::super::lease::tests::TypeConfig;
     use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+    const NOW: Duration = Duration::from_secs(60);
+
+    /// Returns the metrics of replica 1, which leads in term 7.
+    fn leader_of(voter_sets: &[&[u64]]) -> RaftMetrics<TypeConfig> {
+        let configs = voter_sets.iter().map(|voters| voters.iter().copied().collect()).collect();
+        let mut metrics = RaftMetrics::new_initial(1);
+        metrics.state = ServerState::Leader;
+        metrics.current_leader = Some(1);
+        metrics.vote = Vote::new_committed(7, 1);
+        metrics.membership_config = Arc::new(StoredMembership::new(None, Membership::new_with_defaults(configs, [])));
+        metrics
+    }
+
+    fn sent_at(second: u32) -> Ack {
+        Ack { sent_at: second * SECOND, granted_lease: None }
+    }
 
     /// Fails if a reply from another term counts, or if the newest reply is used as the time of the majority.
     #[test]
     fn a_majority_is_as_old_as_its_oldest_answer() {
         let acks = FollowerAcks::default();
-        let voters = BTreeSet::from([1, 2, 3, 4, 5]);
-        let now = Duration::from_secs(60);
-        let ago = |seconds: u64| Duration::from_secs(60 - seconds);
-        assert_eq!(acks.quorum_time_of_voters(1, &voters, 7, now), None);
-        assert_eq!(acks.quorum_time_of_voters(1, &BTreeSet::from([1]), 7, now), Some(now));
-        acks.record(2, 7, ago(3));
-        acks.record(2, 7, ago(9));
-        assert_eq!(acks.quorum_time_of_voters(1, &voters, 7, now), None);
-        acks.record(3, 7, ago(5));
-        assert_eq!(acks.quorum_time_of_voters(1, &voters, 7, now), Some(ago(5)));
-        acks.record(4, 6, now);
-        assert_eq!(acks.quorum_time_of_voters(1, &voters, 7, now), Some(ago(5)), "an answer to an earlier term");
-        acks.record(4, 8, now);
-        assert_eq!(acks.quorum_time_of_voters(1, &voters, 7, now), None, "the term is over");
+        let acked_at = |voter_sets: &[&[u64]]| acks.quorum_time(&leader_of(voter_sets), NOW, |ack| ack.sent_at);
+        let five = &[1, 2, 3, 4, 5];
+        assert_eq!(acked_at(&[five]), None);
+        assert_eq!(acked_at(&[&[1]]), Some(NOW));
+        acks.record(2, 7, sent_at(57));
+        acks.record(2, 7, sent_at(51));
+        assert_eq!(acked_at(&[five]), None);
+        assert_eq!(acked_at(&[&[1, 2, 3, 4]]), None, "half of the voters");
+        assert_eq!(acked_at(&[&[1, 2, 3], &[2, 3, 4]]), None, "one half of a joint membership");
+        acks.record(3, 7, sent_at(55));
+        assert_eq!(acked_at(&[five]), Some(55 * SECOND));
+        acks.record(4, 6, sent_at(60));
+        assert_eq!(acked_at(&[five]), Some(55 * SECOND), "an answer to an earlier term");
+        acks.record(4, 8, sent_at(60));
+        assert_eq!(acked_at(&[five]), None, "the term is over");
+    }
+
+    #[test]
+    fn each_acknowledgement_counts_for_the_shorter_of_the_two_leases() {
+        let acks = FollowerAcks::default();
+        let lease_end = || acks.quorum_time(&leader_of(&[&[1, 2, 3]]), NOW, |ack| ack.lease_end(10 * SECOND));
+        acks.record(2, 7, Ack { granted_lease: Some(3 * SECOND), ..sent_at(58) });
+        assert_eq!(lease_end(), Some(61 * SECOND));
+        acks.record(3, 7, Ack { granted_lease: Some(20 * SECOND), ..sent_at(55) });
+        assert_eq!(lease_end(), Some(65 * SECOND), "an older acknowledgement lasts longer");
+        acks.record(3, 7, sent_at(56));
+        assert_eq!(lease_end(), Some(66 * SECOND), "a node of 0.5.0 reports no lease");
     }
 }

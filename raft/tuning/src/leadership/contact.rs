@@ -125,6 +125,11 @@ impl<I: openraft_rt::Instant> LeaderContact<I> {
             .map(|last_message| last_message.at.elapsed())
     }
 
+    /// Returns how long a leader may rely on an acknowledgement of this replica.
+    pub fn lease_to_grant(&self) -> Duration {
+        self.timing.leader_lease()
+    }
+
     /// Returns whether any lease that this replica granted before its restart has expired.
     pub fn has_pre_restart_lease_expired(&self) -> bool {
         !self.may_have_granted_lease || self.started_at.elapsed() >= self.timing.follower_lease()

@@ -29,14 +29,15 @@ impl<C: TypeConfigWithClock, M: RaftStateMachine<C>> Lease<C, M> {
         let raft_metrics = metrics.borrow_watched();
         let has_no_transfer = is_not_transferring(&raft_metrics, self.last_transfer_term.load(Ordering::SeqCst));
         let now = C::uptime();
-        let quorum_time = self.follower_acks.last_quorum_ack_time(&raft_metrics, now);
-        has_no_transfer && quorum_time.is_some_and(|at| now.saturating_sub(at) < self.timing.leader_lease())
+        let own_lease = self.timing.leader_lease();
+        let lease_end = self.follower_acks.quorum_time(&raft_metrics, now, |ack| ack.lease_end(own_lease));
+        has_no_transfer && lease_end.is_some_and(|end| now < end)
     }
 
     /// Returns the time since a majority last acknowledged this leader, measured from when the requests were sent.
     pub fn time_since_quorum_ack(&self) -> Option<Duration> {
         let now = C::uptime();
-        let at = self.follower_acks.last_quorum_ack_time(&self.raft.metrics().borrow_watched(), now)?;
+        let at = self.follower_acks.quorum_time(&self.raft.metrics().borrow_watched(), now, |ack| ack.sent_at)?;
         Some(now.saturating_sub(at))
     }
 
@@ -71,7 +72,7 @@ fn is_not_transferring(raft_metrics: &RaftMetrics<impl TypeConfigWithClock>, las
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::collections::BTreeMap;
 
     use openraft::vote::leader_id_std::LeaderId;
@@ -79,7 +80,7 @@ mod tests {
 
     use super::*;
 
-    openraft::declare_raft_types!(TypeConfig: Node = EmptyNode, LeaderId = LeaderId<u64, u64>);
+    openraft::declare_raft_types!(pub TypeConfig: Node = EmptyNode, LeaderId = LeaderId<u64, u64>);
 
     impl TypeConfigWithClock for TypeConfig {
         fn uptime() -> Duration {

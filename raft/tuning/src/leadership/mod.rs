@@ -18,7 +18,7 @@ use openraft::storage::RaftStateMachine;
 use openraft::vote::leader_id_std::LeaderId;
 use openraft::{Membership, Raft, RaftMetrics, RaftTypeConfig, Vote};
 
-pub use acks::FollowerAcks;
+pub use acks::{Ack, FollowerAcks};
 pub use contact::LeaderContact;
 pub use heartbeats::{HeartbeatSchedule, repeat_until_answered, should_pause_appends};
 pub use lease::Lease;

@@ -174,7 +174,7 @@ impl Cluster {
     /// Creates replicas that have not started yet.
     #[must_use]
     pub fn new(setting: Setting) -> Self {
-        let hosts = (0..NODES).map(|node| Host::new(node, &setting.timing)).collect();
+        let hosts = (0..NODES).map(|node| Host::new(node, &setting.timings[node])).collect();
         Cluster { setting, hosts, lines: Lines::new(), laws: Laws::default(), unknown: Vec::new() }
     }
 }
@@ -211,7 +211,7 @@ impl World {
         let (proposals, inbox) = mpsc::unbounded_channel();
         host.port = Port::new(life, mark.clone());
         host.proposals = proposals;
-        host.monitor = FitnessMonitor::new(number as u64, life.into(), &setting.timing);
+        host.monitor = FitnessMonitor::new(number as u64, life.into(), &setting.timings[number]);
         host.checkpoints = [(mark.index(), now)].into();
         if mark.index() > host.disk.lock().live().last().map_or(0, |id| id.index) {
             self.coverage.rows_ahead_of_log += 1;
@@ -222,8 +222,7 @@ impl World {
             id: host.id,
             port: host.port.clone(),
             log: Log::new(host.disk.clone(), host.port.clone()),
-            config: setting.config.clone(),
-            timing: setting.timing.clone(),
+            timing: setting.timings[number].clone(),
             acks: host.acks.clone(),
             founds: (number == 0).then_some(members),
             runs,
@@ -231,7 +230,7 @@ impl World {
         };
         runtime::advance(now);
         runtime::within(number, || Runtime::spawn(live(start)));
-        let first_tick = now + micros(setting::phase(&setting.timing, number));
+        let first_tick = now + micros(setting::phase(&setting.timings[number], number));
         self.at_node(first_tick, number, NodeEvent::Raft(Happening::Tick(first_tick)));
         self.at_node(first_tick, number, NodeEvent::Raft(Happening::EndProbeRound));
         self.at_node(now + keep_every, number, NodeEvent::Raft(Happening::LookAfterLog));
@@ -254,7 +253,7 @@ impl World {
             proposals_made: host.proposals_made,
             barriers: host.barriers,
             disk_hangs_until: host.disk_hangs_until,
-            ..Host::new(number, &cluster.setting.timing)
+            ..Host::new(number, &cluster.setting.timings[number])
         };
         // A machine that still runs closes the connections of its dead process.
         for other in (0..NODES).filter(|other| !power_lost && !self.net.is_cut(number, *other)) {

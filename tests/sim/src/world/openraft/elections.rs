@@ -15,7 +15,7 @@ impl World {
     pub fn tick(&mut self, number: usize, due: Micros) {
         let now = self.now();
         let Some(cluster) = &mut self.cluster else { return };
-        let timing = &cluster.setting.timing;
+        let timing = &cluster.setting.timings[number];
         let host = &mut cluster.hosts[number];
         let late = duration(now - due);
         host.heartbeats.record_tick(timing, late);
@@ -55,7 +55,7 @@ impl World {
         let Some(cluster) = &self.cluster else { return };
         let host = &cluster.hosts[number];
         let age = |since: Option<Micros>| duration(now - since.unwrap_or(now));
-        let timing = &cluster.setting.timing;
+        let timing = &cluster.setting.timings[number];
         let alone = host.leadership.we_lead.then(|| {
             let led_for = duration(now - host.leadership_since);
             let since_quorum = runtime::within(number, || cluster.lease(number)?.time_since_quorum_ack());

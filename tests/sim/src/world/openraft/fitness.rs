@@ -24,7 +24,7 @@ impl World {
     pub fn end_probe_round(&mut self, number: usize) {
         let now = self.now();
         let Some(cluster) = &mut self.cluster else { return };
-        let interval = micros(cluster.setting.timing.tolerable_round_trip_max());
+        let interval = micros(cluster.setting.timings[number].tolerable_round_trip_max());
         let host = &mut cluster.hosts[number];
         let previous_candidacy = host.monitor.willingness_to_lead();
         // A wrong clock is not reported, so that the rules of replicated time still meet leaders that have one.

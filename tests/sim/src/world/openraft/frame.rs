@@ -49,8 +49,8 @@ pub struct ProbeId {
 pub enum Body {
     /// Entries, or a heartbeat.
     Append(AppendEntriesRequest<TypeConfig>),
-    /// The response to `Append`.
-    Appended(AppendResult<TypeConfig>),
+    /// The response to `Append`, and the lease that it grants.
+    Appended(AppendResult<TypeConfig>, std::time::Duration),
     /// The end of an append session.
     End,
     /// A candidate asks for a vote.
@@ -93,7 +93,7 @@ impl Body {
     pub fn is_answer(&self) -> bool {
         matches!(
             self,
-            Body::Appended(_)
+            Body::Appended(..)
                 | Body::Ballot(_)
                 | Body::Have
                 | Body::Installed(_)

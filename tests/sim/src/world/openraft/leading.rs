@@ -30,7 +30,7 @@ impl Cluster {
             raft,
             follower_acks: host.acks.clone(),
             last_transfer_term: host.handing_over.clone(),
-            timing: self.setting.timing.clone(),
+            timing: self.setting.timings[node].clone(),
         })
     }
 }
@@ -76,7 +76,7 @@ impl World {
     /// Returns the number of a read barrier that starts no earlier than now. Starts it unless another one is in flight.
     fn ask_majority(&mut self, number: usize) -> u64 {
         let Some(cluster) = &mut self.cluster else { return 0 };
-        let deadline = cluster.setting.timing.election_max * 2;
+        let deadline = cluster.setting.timings[number].election_max * 2;
         let lease = cluster.lease(number);
         let host = &mut cluster.hosts[number];
         if std::mem::replace(&mut host.confirming, true) {

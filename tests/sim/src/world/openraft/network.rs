@@ -22,7 +22,7 @@ use super::port::{Effect, Met, OnReply, Port};
 use super::runtime::Runtime;
 use super::types::{TypeConfig, Vote, node_of};
 use raft_tuning::commits::{CommitBeat, delay_commit_index_until_beat};
-use raft_tuning::leadership::{FollowerAcks, TypeConfigWithClock, repeat_until_answered};
+use raft_tuning::leadership::{Ack, FollowerAcks, TypeConfigWithClock, repeat_until_answered};
 
 /// The maximum number of appends in flight in one session.
 const PIPELINE: usize = 32;
@@ -100,10 +100,11 @@ impl Client {
         let target = self.target;
         let sent = TypeConfig::uptime();
         Box::new(move |body| {
-            let Body::Appended(answer) = body else { return };
-            let sent = if injected_bugs::is_enabled(Bug::LeaseFromReply) { TypeConfig::uptime() } else { sent };
+            let Body::Appended(answer, lease) = body else { return };
+            let granted_lease = (!injected_bugs::is_enabled(Bug::IgnoresGrantedLease)).then_some(*lease);
+            let sent_at = if injected_bugs::is_enabled(Bug::LeaseFromReply) { TypeConfig::uptime() } else { sent };
             if !matches!(answer, Err(AppendError::HigherVote(_))) {
-                acks.record(target, term, sent);
+                acks.record(target, term, Ack { sent_at, granted_lease });
             }
         })
     }
@@ -129,7 +130,7 @@ impl Client {
         async move {
             let answer = Runtime::timeout(APPEND_DEADLINE, answer.map_err(unreachable)?).await;
             match accept(answer.map_err(|_| RPCError::Timeout(timeout))?).map_err(unreachable)? {
-                Body::Appended(answer) => Ok(answer),
+                Body::Appended(answer, _) => Ok(answer),
                 _ => Err(odd("an answer to something else")),
             }
         }

@@ -8,10 +8,10 @@ use openraft::impls::ProgressResponder;
 use openraft::metrics::RaftServerMetrics;
 use openraft::raft::ClientWriteResult;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
-use openraft::{Config, EmptyNode, Raft};
+use openraft::{EmptyNode, Raft};
 use openraft_rt::{AsyncRuntime, WatchReceiver};
 use raft_tuning::leadership::{self, FollowerAcks};
-use raft_tuning::timing::Timing;
+use raft_tuning::timing::{Timing, raft_config};
 use tokio::sync::{mpsc, oneshot};
 
 use super::log::Log;
@@ -31,8 +31,6 @@ pub struct Start {
     pub id: u64,
     pub port: Port,
     pub log: Log,
-    /// The product's configuration of openraft.
-    pub config: Arc<Config>,
     pub timing: Timing,
     pub acks: Arc<FollowerAcks>,
     /// If set, the replica bootstraps the group with these members, unless the group is already initialized.
@@ -45,13 +43,14 @@ pub struct Start {
 
 /// Runs a replica until its core stops.
 pub async fn live(start: Start) {
-    let Start { id, port, mut log, config, timing, acks, founds, runs, proposals } = start;
+    let Start { id, port, mut log, timing, acks, founds, runs, proposals } = start;
     if let Some(reason) = out_of_reach(&port, &mut log).await {
         return port.ask(Effect::Ended(reason));
     }
     let promised = matches!(log.read_vote().await, Ok(Some(_)));
     let network = Network { port: port.clone(), me: id, acks };
     let machine = Machine::new(port.clone());
+    let config = Arc::new(raft_config("simulated", &timing).expect("a configuration of the product"));
     let raft = match Raft::build(id, config, network, log, machine).await {
         Ok(raft) => raft,
         Err(fatal) => return port.ask(Effect::Ended(fatal.to_string())),

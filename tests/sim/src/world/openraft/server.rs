@@ -29,7 +29,10 @@ impl Served {
     pub async fn handle(self, body: Body) -> Body {
         let answered = match body {
             Body::Append(request) => {
-                self.raft.append_entries(request).await.map(Body::Appended).map_err(|error| error.to_string())
+                let result = self.raft.append_entries(request).await;
+                result
+                    .map(|result| Body::Appended(result, self.contact.lease_to_grant()))
+                    .map_err(|error| error.to_string())
             }
             Body::Vote(request) => self.vote(request).await.map(Body::Ballot),
             Body::PreVote(request) => self.pre_vote(request).await.map(Body::Ballot),
@@ -128,7 +131,7 @@ impl Served {
                 }
             }
         });
-        let Served { raft, port, .. } = self;
+        let Served { raft, port, contact } = self;
         let send = move |frame: &Frame, body| port.ask(Effect::Send(Lane::Log, frame.answer(body)));
         <Runtime as openraft_rt::AsyncRuntime>::spawn(async move {
             let mut answers = pin!(raft.stream_append(requests));
@@ -136,7 +139,7 @@ impl Served {
                 let Some(frame) = asked.recv().await else { return };
                 let over = !matches!(result, Ok(Ok(_)));
                 let body = match result {
-                    Ok(result) => Body::Appended(result),
+                    Ok(result) => Body::Appended(result, contact.lease_to_grant()),
                     Err(fatal) => Body::Refusal(fatal.to_string()),
                 };
                 send(&frame, body);

@@ -1,21 +1,17 @@
 //! The additional random settings of a run with openraft.
 
-use std::sync::Arc;
 use std::time::Duration;
-
-use openraft::Config;
 
 use crate::events::{MS, Micros};
 use crate::rng::Rng;
-use raft_tuning::timing::{Timing, raft_config};
+use crate::swarm::NODES;
+use raft_tuning::timing::Timing;
 
 /// The openraft settings of one run.
 #[derive(Clone, Debug)]
 pub struct Setting {
-    /// The product's default timing.
-    pub timing: Timing,
-    /// The product's configuration of openraft.
-    pub config: Arc<Config>,
+    /// Each node's timing. In some runs, one node has longer election timeouts than the default.
+    pub timings: [Timing; NODES],
     /// The maximum time to apply a batch of entries.
     pub apply: Micros,
     /// The maximum time to transfer a snapshot, and also to install it.
@@ -37,14 +33,17 @@ pub struct Setting {
 }
 
 impl Setting {
-    /// Generates random settings. Panics if openraft rejects the product's configuration.
+    /// Generates random settings.
     #[must_use]
     pub fn new(rng: &mut Rng) -> Self {
-        let timing = Timing::default();
-        let config = raft_config("simulated", &timing).expect("a configuration of the product");
+        let mut timings: [Timing; NODES] = Default::default();
+        if rng.chance(200_000) {
+            // Node 0 is the first leader.
+            timings[0].election_min = Duration::from_secs(2);
+            timings[0].election_max = Duration::from_secs(3);
+        }
         Setting {
-            timing,
-            config: Arc::new(config),
+            timings,
             apply: rng.between(50, 5_000),
             snapshot: rng.between(5, 400) * MS,
             flush_ppm: if rng.coin() { rng.between(2_000, 60_000) as u32 } else { 0 },
