@@ -19,6 +19,8 @@ pub(crate) mod gate;
 pub(crate) mod lag;
 pub(crate) mod pool;
 pub(crate) mod progress;
+#[cfg(test)]
+mod storage_suite_tests;
 mod uptime;
 
 use std::sync::Arc;
