@@ -4,9 +4,8 @@
 
 use std::io;
 use std::sync::Arc;
-use std::thread::available_parallelism;
 
-use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::context::TokioContext;
 
 use crate::files::RAFT_THREAD_NAME;
@@ -20,12 +19,10 @@ pub(crate) struct Threads {
 }
 
 impl Threads {
-    /// Starts half as many threads as there are CPUs (1 to 8), because openraft's tasks offload slow work. It starts no
-    /// more than the caller's runtime has, so `TOKIO_WORKER_THREADS` also limits these on a shared machine.
+    /// Starts half as many threads as the caller's runtime has (1 to 8), because openraft's tasks offload slow work.
+    /// That runtime has one for each CPU, unless `TOKIO_WORKER_THREADS` is set.
     pub(crate) fn start() -> io::Result<Threads> {
-        let count = available_parallelism().map_or(1, usize::from).div_ceil(2).min(8);
-        let caller = Handle::try_current().ok().filter(|caller| caller.runtime_flavor() == RuntimeFlavor::MultiThread);
-        let count = caller.map_or(count, |caller| count.min(caller.metrics().num_workers()));
+        let count = Handle::current().metrics().num_workers().div_ceil(2).min(8);
         let runtime =
             Builder::new_multi_thread().worker_threads(count).thread_name(RAFT_THREAD_NAME).enable_all().build()?;
         // Only the blocking threads of this runtime are used. A Raft group runs one apply job at a time, so with one
@@ -67,8 +64,12 @@ mod tests {
         assert_eq!(waiting.await.unwrap(), Ok(()));
     }
 
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn a_node_keeps_to_its_share_of_the_machine() {
-        assert_eq!(super::Threads::start().unwrap().runtime_handle().metrics().num_workers(), 1);
+    #[test]
+    fn the_number_of_threads_follows_the_runtime_of_the_caller() {
+        for (workers, expected) in [(1, 1), (2, 1), (8, 4), (32, 8)] {
+            let caller = super::Builder::new_multi_thread().worker_threads(workers).build().unwrap();
+            let _entered = caller.enter();
+            assert_eq!(super::Threads::start().unwrap().runtime_handle().metrics().num_workers(), expected);
+        }
     }
 }

@@ -1,4 +1,6 @@
 //! A cluster in one process over loopback, and a state machine that is easy to compare.
+//!
+//! A test with eight worker threads gives each node four Raft threads, as a machine with eight cores does.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -99,6 +101,8 @@ pub struct Cluster {
     pub checkpoints: CheckpointConfig,
     pub snapshot_bytes_per_second: u64,
     pub founder_wait: Duration,
+    /// The timing of the nodes that are opened from now on.
+    pub timing: Timing,
 }
 
 async fn free_port() -> (TcpListener, u16) {
@@ -164,6 +168,11 @@ impl Cluster {
             checkpoints,
             snapshot_bytes_per_second: 0,
             founder_wait: Duration::ZERO,
+            timing: Timing {
+                heartbeat: Duration::from_millis(100),
+                election_min: Duration::from_millis(800),
+                election_max: Duration::from_millis(1000),
+            },
         };
         for _ in 0..nodes {
             cluster.open_next().await;
@@ -195,11 +204,7 @@ impl Cluster {
         config.wait_before_bootstrap = self.founder_wait;
         config.snapshot_bytes_per_second = self.snapshot_bytes_per_second;
         config.checkpoints = self.checkpoints.clone();
-        config.timing = Timing {
-            heartbeat: Duration::from_millis(100),
-            election_min: Duration::from_millis(800),
-            election_max: Duration::from_millis(1000),
-        };
+        config.timing = self.timing.clone();
         config.log.segment_bytes = 1 << 20;
         config.store.memory_bytes = 16 << 20;
         config.store.write_buffer_bytes = 4 << 20;
