@@ -15,6 +15,7 @@ pub enum Kind {
     CutOff,
     DroppedConnections,
     Frozen,
+    BlockedLog,
     Flapping,
     AllLinksSlow,
     AllDisksSlow,

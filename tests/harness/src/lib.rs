@@ -10,6 +10,7 @@
 //!
 //! - [`cluster`]: a cluster of `bosingakd` processes.
 //! - [`process`], [`binary`], [`ports`]: child processes, their binaries and their ports.
+//! - [`log_collector`]: a reader of their output that can stall.
 //! - [`caller`], [`call`]: calls with retries, and their errors.
 //! - [`worker`]: a scripted executor.
 //! - [`record`]: records calls and deliveries for the checkers.
@@ -21,6 +22,7 @@ pub mod call;
 pub mod caller;
 pub mod clock;
 pub mod cluster;
+pub mod log_collector;
 pub mod ports;
 pub mod proc_stat;
 pub mod process;

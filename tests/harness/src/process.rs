@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
+use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
@@ -44,6 +45,11 @@ impl Process {
     /// Starts a program.
     pub fn start(program: Program) -> Result<Self> {
         let log = File::options().create(true).append(true).open(&program.log)?;
+        Self::start_with_output(program, log.into())
+    }
+
+    /// Starts a program that writes to `log` instead of its log file.
+    pub(crate) fn start_with_output(program: Program, log: OwnedFd) -> Result<Self> {
         let mut command = Command::new(&program.binary);
         command.args(&program.arguments);
         command.envs(program.environment.iter().cloned());

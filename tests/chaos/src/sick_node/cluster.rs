@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use harness::binary;
+use harness::log_collector::LogCollector;
 use harness::process::{Process, Program};
 
 use super::faults::{Direction, Effect, FarEnd, Fault, HARMLESS_ROUND_TRIP_MS, Traffic};
@@ -26,6 +27,7 @@ struct Node {
     program: Program,
     process: Process,
     disk: DiskDelays,
+    collector: LogCollector,
 }
 
 impl Cluster {
@@ -59,7 +61,8 @@ impl Cluster {
                 log: logs.join(format!("node-{id}.log")),
                 piped: false,
             };
-            nodes.push(Node { process: Process::start(program.clone())?, program, disk: delays });
+            let collector = LogCollector::start(&program.log)?;
+            nodes.push(Node { process: collector.start_program(program.clone())?, program, disk: delays, collector });
         }
         Ok(Cluster { nodes, switch: ground.network.switch().clone(), folder })
     }
@@ -79,6 +82,12 @@ impl Cluster {
             }
             Fault::Network(traffic, effect) => self.disturb(traffic, effect),
             Fault::Frozen { node } => self.node(node).process.signal(libc::SIGSTOP)?,
+            Fault::BlockedLog { node } => {
+                // A steady node logs nothing. After a drain, it logs each election that it wins.
+                self.run_cluster_command("drain", node)?;
+                self.node(node).collector.stall()?;
+                self.run_cluster_command("undrain", node)?;
+            }
             Fault::Flapping { ref fault, .. } => self.inject(fault)?,
             Fault::AllLinksSlow => {
                 for node in self.ids() {
@@ -99,7 +108,15 @@ impl Cluster {
         for node in &mut self.nodes {
             node.disk.set(Delays::default())?;
             node.process.signal(libc::SIGCONT)?;
+            node.collector.resume()?;
         }
+        Ok(())
+    }
+
+    fn run_cluster_command(&self, command: &str, node: u8) -> Result<()> {
+        let cli = binary::find("bosingak")?.display().to_string();
+        let access = self.access_file("operator").display().to_string();
+        os::command(&cli, &["--access", &access, "cluster", command, &node.to_string()])?;
         Ok(())
     }
 
@@ -109,7 +126,7 @@ impl Cluster {
         for node in &mut self.nodes {
             if let Err(exit) = node.process.ensure_running() {
                 exits.push(exit.to_string());
-                node.process = Process::start(node.program.clone())?;
+                node.process = node.collector.start_program(node.program.clone())?;
             }
         }
         Ok(exits)

@@ -12,6 +12,7 @@
 //! - `cut-off`: the node reaches callers, but no peer -> the node
 //! - `dropped-connections`: open connections lose all packets, and new ones work -> at most the node
 //! - `frozen`: the process is suspended -> the node
+//! - `blocked-log`: its output is not read, while it wins its partitions back after a drain -> at most the node
 //! - `flapping`: a fault comes and goes every 0.5 to 6 s -> at most the node or link
 //! - `all-links-slow`: all nodes are a round trip of 150 ms apart -> nothing
 //! - `all-disks-slow`: all syncs take the same 500 to 700 ms -> nothing
@@ -45,6 +46,7 @@ pub enum Fault {
     HungDisk { node: u8, blocks_writes: bool },
     Network(Traffic, Effect),
     Frozen { node: u8 },
+    BlockedLog { node: u8 },
     Flapping { fault: Box<Fault>, on: Duration, off: Duration },
     AllLinksSlow,
     AllDisksSlow { sync_ms: u64 },
@@ -153,6 +155,7 @@ impl Kind {
                 Fault::Network(Traffic { far_end, ..whole }, Effect::DropConnections)
             }
             Kind::Frozen => Fault::Frozen { node },
+            Kind::BlockedLog => Fault::BlockedLog { node },
             Kind::Flapping => {
                 let kinds = [Kind::HungDisk, Kind::LongDelay, Kind::BlockedPort, Kind::BrokenLink, Kind::Frozen];
                 Fault::Flapping {
@@ -175,6 +178,7 @@ impl Fault {
             Fault::SlowDisk { node, .. } | Fault::HungDisk { node, .. } | Fault::Frozen { node } => {
                 MustName(Subject::Node(node))
             }
+            Fault::BlockedLog { node } => MayName(Subject::Node(node)),
             Fault::Network(traffic, effect) => traffic.expectation(effect),
             Fault::Flapping { ref fault, .. } => fault.expectation().culprit().map_or(Undisturbed, MayName),
             Fault::AllLinksSlow | Fault::AllDisksSlow { .. } => Undisturbed,
@@ -220,6 +224,7 @@ impl fmt::Display for Fault {
                 Effect::DropConnections => write!(f, "{traffic}, connections dropped"),
             },
             Fault::Frozen { node } => write!(f, "node {node}, suspended"),
+            Fault::BlockedLog { node } => write!(f, "node {node}, its output is not read"),
             Fault::Flapping { fault, on, off } => write!(f, "{fault}, {on:.1?} on and {off:.1?} off"),
             Fault::AllLinksSlow => write!(f, "round trip {HARMLESS_ROUND_TRIP_MS} ms"),
             Fault::AllDisksSlow { sync_ms } => write!(f, "syncs take {sync_ms} ms"),

@@ -2,12 +2,13 @@
 //! program belongs in `server/tests`, where it costs less.
 //!
 //! - Triggers: `races`, `series`.
-//! - Faults: `failover`, `restart`, `load_limits`, `memory_cap`, `data_directory`.
+//! - Faults: `failover`, `restart`, `load_limits`, `memory_cap`, `data_directory`, `blocked_log`.
 //! - Monitoring: `health`, `canary`, `late`, `idle`, `top`.
 //! - Operations: `setup`, `membership`, `scaling`, `upgrade`, `migrate`, `reload`, `rerun`, `stop`.
 //! - Clients and tools: `cli`, `links_cli`, `output`, `python`, `loadtest`.
 //! - Commands in the docs: `tutorial`, `manual`.
 
+mod blocked_log;
 mod canary;
 mod cli;
 mod data_directory;
