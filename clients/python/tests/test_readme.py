@@ -4,6 +4,7 @@ import contextlib
 import importlib.metadata
 import importlib.resources
 import io
+import os
 import re
 import subprocess
 import sys
@@ -46,9 +47,11 @@ class Readme(unittest.TestCase):
         Client().schedule("mail", id="welcome-1", after=0, payload="kim@example.com")
         self.assertIn("mail to kim@example.com\n", self.run_worker(examples("README.md")[0], "welcome-1"))
 
-    def test_the_first_example_of_the_workflows_guide_is_a_whole_program(self) -> None:
-        command = [sys.executable, "-c", examples("docs/guides/workflows.md")[0]]
-        self.assertEqual(subprocess.check_output(command, text=True, timeout=PATIENCE), "completed {'rows': 42}\n")
+    def test_the_examples_of_the_workflows_guide_are_one_program(self) -> None:
+        program = "\n".join(examples("docs/guides/workflows.md"))
+        variables = os.environ | {"BOSINGAK_NAMESPACE": "workflows-guide"}
+        printed = subprocess.check_output([sys.executable, "-c", program], env=variables, text=True, timeout=PATIENCE)
+        self.assertEqual(printed.splitlines(), re.findall(r"print\(.*\)  # (.*)", program))
 
     def run_worker(self, example: str, trigger_id: str) -> str:
         with subprocess.Popen([sys.executable, "-c", example], stdout=subprocess.PIPE, text=True) as process:
