@@ -144,6 +144,15 @@ impl<'a> RequestHandler<'a> {
         }
         let preferences_result = self.read_preferences();
         let cx = &mut self.cx;
+        if !session::may_sign_in(cx.node(), head) {
+            let why = cx.t(
+                "이 클러스터에는 클라이언트 인증서가 필요합니다. 브라우저에 인증서를 설치하거나, 운영자에게 \
+                 console.client_certificates 설정을 문의하세요.",
+                "This cluster requires a client certificate. Install yours in the browser, or ask an operator about \
+                 the option console.client_certificates.",
+            );
+            return Err(Error::Unauthenticated { why });
+        }
         let home = cx.home_screen();
         if screen_name.is_empty() || screen_name == "sign-in" && cx.signed_in_caller.is_some() && !cx.is_post {
             return Ok(Some(cx.url(home, &[])));

@@ -109,8 +109,16 @@ pub fn localhost_caller(request: &Parts, address: Option<IpAddr>) -> Result<Call
     Err(Error::ResourceDenied { why: why.into() })
 }
 
+/// Returns whether the request's connection may begin or continue a sign-in.
+pub fn may_sign_in(node: &Node, request: &Parts) -> bool {
+    rpc::authenticate::may_use_api_key(request) || node.config().console_needs_no_certificate
+}
+
 /// Returns the request's valid sign-ins to this cluster.
 pub fn valid_sign_ins(node: &Node, request: &Parts) -> Vec<SignIn> {
+    if !may_sign_in(node, request) {
+        return Vec::new();
+    }
     let is_session = |name: &str| {
         name.strip_prefix(SESSION_COOKIE)
             .is_some_and(|port| port.bytes().all(|byte| byte == b'-' || byte.is_ascii_digit()))

@@ -109,5 +109,5 @@ fn a_report_keeps_its_bytes() {
 }
 
 fn warnings(node: &node::Node) -> Vec<String> {
-    warnings::for_cluster(node, Vec::new())
+    warnings::for_cluster(node)
 }

@@ -1,6 +1,7 @@
 //! TLS, and the files that a secure cluster needs.
 
 mod clients;
+mod console;
 mod files;
 mod peers;
 

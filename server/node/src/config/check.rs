@@ -82,6 +82,7 @@ impl Config {
             )?,
             console_enabled: values.is_true("console.enabled")?,
             console_shows_commerce: values.is_true("console.commerce")?,
+            console_needs_no_certificate: values.text("console.client_certificates")? == "off",
             seller_name: seller_name(values)?,
             waiting_room: WaitingRoomConfig::from_options(values)?,
             wallet_enabled: values.is_true("wallet.enabled")?,

@@ -149,6 +149,8 @@ pub struct Config {
     pub console_enabled: bool,
     /// `console.commerce`.
     pub console_shows_commerce: bool,
+    /// `console.client_certificates` is "off".
+    pub console_needs_no_certificate: bool,
     /// `seller.name`; empty if it is unset.
     pub seller_name: String,
     /// `waiting_room.*`.

@@ -423,6 +423,12 @@ pub const OPTIONS: &[OptionDefinition] = &[
         default: "true",
     },
     OptionDefinition {
+        key: "console.client_certificates",
+        meaning: "If \"off\", the console is exempt from `tls.client_certificates`, so an API key alone signs in.",
+        kind: ValueKind::OneOf(&["inherit", "off"]),
+        default: "inherit",
+    },
+    OptionDefinition {
         key: "seller.name",
         meaning: "Name of your shop, at most 60 characters. Customers read it in messages, on gift pages and in the \
                   waiting room. Give all nodes the same name. If empty, they see no name.",

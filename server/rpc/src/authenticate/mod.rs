@@ -56,6 +56,12 @@ pub fn with_authentication(router: Router, gateway: Arc<Gateway>) -> Router {
     }))
 }
 
+/// Returns false if the request's connection lacks the client certificate that API keys need. A route with its own
+/// sign-in must check this on every request, because a session can be copied to another connection.
+pub fn may_use_api_key(request: &Parts) -> bool {
+    request.extensions.get::<node::security::tls::MissingCertificate>().is_none()
+}
+
 struct Authenticator {
     gateway: Arc<Gateway>,
     /// The namespaces that allow public calls, from the option `api.public_namespaces`.
@@ -196,7 +202,7 @@ impl Authenticator {
             node::metrics::increment(node::metrics::CALLS_WITHOUT_KEY);
             return Ok(Caller::NoKeyRequired);
         }
-        if head.extensions.get::<node::security::tls::MissingCertificate>().is_some() {
+        if !may_use_api_key(head) {
             return Err(Error::Unauthenticated { why: "a client certificate is required: use an access file" });
         }
         let caller = match node.api_keys().identify_caller(credentials)? {
