@@ -308,3 +308,22 @@ async fn blocked_work_and_progress_on_a_standing_clock() {
     assert_eq!(within(last).await.unwrap().unwrap().trigger.unwrap().state(), TriggerState::Cancelled);
     one.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outcome_needs_neither_its_partition_nor_the_default_namespace() {
+    let one = One::start_with(|config| config.partition_count = 3).await;
+    let node = channel(&one.host(0).addresses().client.to_string());
+    // An omitted partition arrives as 0.
+    for partition in [0, 1, 99] {
+        schedule_all(&node, (0..12).map(|number| now(&format!("job-{partition}-{number}"))).collect()).await;
+        let deliveries = take(&node, 12).await;
+        assert!(deliveries.iter().any(|delivery| delivery.partition != partition));
+        let outcomes = deliveries.iter().map(|delivery| v1::DeliveryOutcome {
+            partition,
+            namespace: String::new(),
+            ..with_output(delivery, "done")
+        });
+        assert_eq!(complete(&node, outcomes.collect()).await, ["Accepted"; 12], "{partition}");
+    }
+    one.stop().await;
+}

@@ -8,6 +8,7 @@ use node::call::CallContext;
 use node::cluster::forward;
 use node::error::Error;
 use node::leadership::dispatch::DispatchEvent;
+use node::security::api_keys::namespace_or_default;
 use node::validate::Violations;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
@@ -44,8 +45,11 @@ impl ExecutorHandler {
         };
         let sequences: Vec<u64> = message.outcomes.iter().map(|outcome| outcome.sequence).collect();
         let mut by_partition: BTreeMap<u32, Vec<(usize, v1::DeliveryOutcome)>> = BTreeMap::new();
-        for (index, outcome) in message.outcomes.into_iter().enumerate() {
+        for (index, mut outcome) in message.outcomes.into_iter().enumerate() {
             if results[index].is_none() {
+                // The caller's value is ignored. A leader of release 0.5 still reads this field of a forwarded outcome.
+                outcome.partition =
+                    self.node.partition_of(namespace_or_default(&outcome.namespace), &outcome.id).number();
                 by_partition.entry(outcome.partition).or_default().push((index, outcome));
             }
         }

@@ -6,7 +6,6 @@ use std::path::Path;
 
 use golden::Exchanges;
 use node::replica::machine::StoreReadAdapter;
-use node::replica::routing;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use scheduler::read;
 use scheduler::store::Read;
@@ -180,18 +179,13 @@ async fn resume(caller: &mut Caller) {
 /// Replays a file of recorded exchanges, except for the `skipped` requests.
 async fn replay(caller: &mut Caller, file: &str, any: &[&'static str], skipped: &[&str]) {
     let mut exchanges = Exchanges::of(golden_file(file), &[any, &["partition", "epoch"]].concat()).sorting_by_id(LISTS);
-    while let Some(mut request) = exchanges.next_request() {
+    while let Some(request) = exchanges.next_request() {
         if skipped.contains(&request.as_str()) {
             continue;
         }
         // Shows where a run that timed out has stopped.
         println!("{file}: {request}");
-        if request.contains("/work/complete ") {
-            // An outcome names the partition of its delivery.
-            let partition = routing::partition_of(&caller.said["namespace"], &caller.said["id"], PARTITIONS);
-            let (before, after) = request.split_once(r#""partition":"#).expect("a partition");
-            request = format!(r#"{before}"partition":{partition}{}"#, &after[1..]);
-        } else if request.contains("reconciliation?asOf=2031-03-05") {
+        if request.contains("reconciliation?asOf=2031-03-05") {
             // Without canaries, idle partitions reach that time only with a change that goes to all of them.
             assert_eq!(caller.ask(r#"POST /v1/namespaces/idle/pause {"reason":"test"}"#).await["status"], 200);
         }
