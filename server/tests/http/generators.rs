@@ -195,3 +195,16 @@ async fn responses_have_required_fields_and_a_json_payload_has_any_type() {
     }
     world.one.stop().await;
 }
+
+/// `Http::send` also checks the response against its schema.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_double_is_declared_and_written_as_a_number() {
+    let (world, http) = start(|_| {}).await;
+    assert_eq!(http.document["components"]["schemas"]["Finding"]["properties"]["limit"]["type"], "number");
+    let trigger = json!({ "id": "a", "topic": "unserved", "when": { "after": "60s" } });
+    http.send(with_json(http.request(Method::POST, "/v1/namespaces/default/triggers"), trigger)).await;
+    let verdict = http.get("/v1/namespaces/default/verdict").await.json;
+    let mut findings = verdict.as_object().expect("an object").values().filter_map(Value::as_array).flatten();
+    assert!(findings.any(|finding| finding["limit"].is_number()), "{verdict}");
+    world.one.stop().await;
+}

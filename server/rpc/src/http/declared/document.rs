@@ -319,6 +319,8 @@ impl Schemas {
         match field.kind() {
             _ if json_options(field).is_written_as_number => json!({ "type": "integer", "format": "int64" }),
             Kind::Bool => json!({ "type": "boolean" }),
+            Kind::Double | Kind::Float => json!({ "type": "number", "format": "double" }),
+            Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => json!({ "type": "integer" }),
             Kind::Uint32 | Kind::Fixed32 => json!({ "type": "integer", "minimum": 0 }),
             Kind::Uint64 | Kind::Fixed64 => json!({ "type": "string", "pattern": "^[0-9]{1,20}$" }),
             Kind::Enum(enumeration) => self.enum_ref(&enumeration),
@@ -334,7 +336,7 @@ impl Schemas {
                 }
                 _ => self.message_ref(&message),
             },
-            _ => json!({ "type": "string" }),
+            Kind::String | Kind::Bytes | Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => json!({ "type": "string" }),
         }
     }
 }
