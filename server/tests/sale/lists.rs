@@ -76,7 +76,7 @@ async fn a_postponed_ticket_has_no_expiry_until_its_show_has_a_new_date() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_rejected_order_is_listed_or_counted() {
+async fn every_rejected_order_of_a_rush_is_listed() {
     tokio::join!(check_rejections(false, "SOLD_OUT"), check_rejections(true, "CLOSED"));
 }
 
@@ -88,10 +88,10 @@ async fn check_rejections(close_when_sold_out: bool, reason: &str) {
     sale["rejectionTopic"] = "missed".into();
     assert_eq!(http.put(&format!("{SALES}/spring"), sale).await.json["rejectionTopic"], "missed");
     client.send(super::order("the-last", "kim")).await.expect("placed");
-    let orders = (0..150).map(|user| client.send(super::order(&format!("order-{user}"), &user.to_string())));
+    let orders = (0..350).map(|user| client.send(super::order(&format!("order-{user}"), &user.to_string())));
     assert!(futures::future::join_all(orders).await.into_iter().all(|answer| super::refused(answer) == reason));
-    let mut reported = 0;
-    while reported < 150 {
+    let mut reported = std::collections::BTreeSet::new();
+    while reported.len() < 350 {
         let poll = json!({ "executor": "e", "topics": ["missed"], "max": 10, "wait": "1s" });
         let polled =
             async || http.post("/v1/namespaces/default/work/poll", poll.clone()).await.json["deliveries"].take();
@@ -100,9 +100,10 @@ async fn check_rejections(close_when_sold_out: bool, reason: &str) {
             let event: Value = serde_json::from_str(delivery["payloadText"].as_str().expect("text")).expect("JSON");
             let orders = event["orders"].as_array().expect("a list");
             assert!((1..=100).contains(&orders.len()) && orders[0]["reason"] == "SOLD_OUT", "{event}");
-            reported += orders.len() as u64 + event["omitted"].as_u64().expect("a count");
+            assert_eq!(event["omitted"], 0);
+            assert!(orders.iter().all(|order| reported.insert(order["id"].to_string())), "listed twice: {event}");
         }
     }
-    assert_eq!(reported, 150);
+    assert_eq!(reported.len(), 350);
     one.stop().await;
 }

@@ -1,6 +1,5 @@
 //! Reports rejected orders to the seller, with an event. The leader rejects orders without writing a log entry for
-//! each, and proposes a summary, the [tally](super::tally), once a second. So a sale has at most one such event a
-//! second.
+//! each, and proposes summaries, the [tallies](super::tally). Each tally causes at most one event.
 
 use scheduler::domain::DomainError;
 

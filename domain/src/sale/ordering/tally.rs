@@ -1,6 +1,6 @@
 //! Counts the orders that the leader answered without a log entry.
 //!
-//! The leader answers rejections and duplicates directly, and proposes their counts once a second, as a *tally*.
+//! The leader answers rejections and duplicates directly, and proposes their counts once a second, as *tallies*.
 //! Tallies are numbered within the leader's term, so one that is proposed again counts once.
 
 use scheduler::domain::DomainError;
@@ -28,7 +28,7 @@ pub struct UnloggedOrderTally {
     pub number: u64,
     #[prost(message, repeated, tag = "4")]
     pub items: Vec<TallyOfItem>,
-    /// The first few rejected orders, for an event to the seller. Empty if the sale has no topic for such events.
+    /// The rejected orders, for an event to the seller. Empty if the sale has no topic for such events.
     #[prost(message, repeated, tag = "5")]
     pub rejections: Vec<RejectedOrder>,
     /// The number of orders rejected as CLOSED because the sale had sold out. They are reported to the seller from

@@ -1,6 +1,7 @@
 //! Counts the order requests that the leader answered without a log entry: duplicates and rejections. Once a second, it
-//! commits a sale's counts as one command, a *tally*. If the sale has a rejection topic, the tally also carries the
-//! first rejected orders of that second, for an event to the seller.
+//! commits a sale's counts as a command, a *tally*. If the sale has a rejection topic, a tally also carries the
+//! rejected orders for one event to the seller, so a rush takes many tallies. They are committed one at a time, so that
+//! no order waits behind more than one of them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,13 +21,15 @@ use rpc::calls::LeaderContext;
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of attempts to commit a tally after an unknown outcome or an overload.
 const COMMIT_ATTEMPTS_MAX: u32 = 5;
+/// The most tallies of a sale in one interval, which limits memory and disk use. Further orders are only counted.
+const TALLIES_MAX: usize = 200;
 
 /// A namespace and a sale id.
 type SaleKey = (String, String);
 /// Counts by item and result.
 type ResultCounts = BTreeMap<(String, String), u64>;
 
-/// The responses for one sale since its last tally.
+/// The responses that one tally will carry.
 #[derive(Debug, Default, PartialEq)]
 struct PendingTally {
     counts: ResultCounts,
@@ -35,9 +38,32 @@ struct PendingTally {
     closed_as_sold_out: u64,
 }
 
+impl PendingTally {
+    fn is_full(&self) -> bool {
+        self.rejections.len() >= REJECTIONS_PER_EVENT_MAX
+    }
+}
+
+/// Returns the tally for the next response. It is full only if the sale has reached [`TALLIES_MAX`].
+fn open_tally(tallies: &mut Vec<PendingTally>) -> &mut PendingTally {
+    if tallies.last().is_none_or(PendingTally::is_full) && tallies.len() < TALLIES_MAX {
+        tallies.push(PendingTally::default());
+    }
+    tallies.last_mut().expect("an empty list has just got a tally")
+}
+
+/// Returns one tally with all counts and no orders, for a sale without a rejection topic.
+fn sum_counts(tallies: Vec<PendingTally>) -> PendingTally {
+    let mut sum = PendingTally::default();
+    for (item_and_result, count) in tallies.into_iter().flat_map(|tally| tally.counts) {
+        *sum.counts.entry(item_and_result).or_default() += count;
+    }
+    sum
+}
+
 /// The counts that have not been committed yet. It is cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct PendingTallies(Arc<Mutex<BTreeMap<SaleKey, PendingTally>>>);
+pub(crate) struct PendingTallies(Arc<Mutex<BTreeMap<SaleKey, Vec<PendingTally>>>>);
 
 impl PendingTallies {
     /// Counts one response. `result` is `repeated` for a duplicate request, or else the reason of the rejection.
@@ -47,10 +73,10 @@ impl PendingTallies {
         let reason = if is_sold_out { "SOLD_OUT" } else { result };
         let mut by_sale = self.0.lock();
         let is_first = !by_sale.contains_key(&key);
-        let pending = by_sale.entry(key.clone()).or_default();
+        let pending = open_tally(by_sale.entry(key.clone()).or_default());
         *pending.counts.entry((order.item.clone(), result.to_owned())).or_default() += 1;
         pending.closed_as_sold_out += u64::from(is_sold_out);
-        if pending.rejections.len() < REJECTIONS_PER_EVENT_MAX && sale::is_rejection_reported_to_seller(reason) {
+        if !pending.is_full() && sale::is_rejection_reported_to_seller(reason) {
             pending.rejections.push(RejectedOrder {
                 order: order.id.clone(),
                 item: order.item.clone(),
@@ -69,9 +95,9 @@ impl PendingTallies {
 
     /// Takes the counts since the previous call. If there are none, it removes the sale, so that the next count starts
     /// a new task.
-    fn take(&self, key: &SaleKey) -> Option<PendingTally> {
+    fn take(&self, key: &SaleKey) -> Option<Vec<PendingTally>> {
         let mut by_sale = self.0.lock();
-        let pending = by_sale.get_mut(key).map(std::mem::take).filter(|counted| !counted.counts.is_empty());
+        let pending = by_sale.get_mut(key).map(std::mem::take).filter(|tallies| !tallies.is_empty());
         if pending.is_none() {
             by_sale.remove(key);
         }
@@ -95,33 +121,38 @@ async fn commit_counts(tallies: PendingTallies, replica: Replica, key: SaleKey) 
     let (namespace, sale_id) = &key;
     loop {
         tokio::time::sleep(COMMIT_INTERVAL).await;
-        let Some(PendingTally { counts, mut rejections, closed_as_sold_out }) = tallies.take(&key) else { return };
+        let Some(mut pending) = tallies.take(&key) else { return };
         let status = replica.read_local(|rows| sale::line_status(rows, namespace, sale_id, "")).ok().flatten();
         if status.is_none_or(|status| status.sale.rejection_topic.is_empty()) {
-            rejections.clear();
+            pending = vec![sum_counts(pending)];
         }
-        let term = replica.raft_group().watch_leadership().borrow().term;
-        let number = next_tally_number(replica.current_time().as_millis());
-        let tally = UnloggedOrderTally {
-            sale: sale_id.clone(),
-            term,
-            number,
-            items: group_by_item(counts),
-            rejections,
-            closed_as_sold_out,
-        };
-        for _ in 0..COMMIT_ATTEMPTS_MAX {
-            let command = Command { kind: Some(CommandKind::UnloggedOrderTally(tally.clone())) };
-            match replica.commit_business_command::<SaleBusiness>(namespace, command).await {
-                Err(Error::OutcomeUnknown { .. } | Error::Overloaded { .. }) => {
-                    tokio::time::sleep(COMMIT_INTERVAL).await
-                }
-                Err(error) => {
-                    tracing::debug!(sale = sale_id, %error, "the sale's request counts of the last second were lost");
-                    break;
-                }
-                Ok(_) => break,
+        for tally in pending {
+            commit_tally(&replica, &key, tally).await;
+        }
+    }
+}
+
+async fn commit_tally(replica: &Replica, (namespace, sale_id): &SaleKey, pending: PendingTally) {
+    let PendingTally { counts, rejections, closed_as_sold_out } = pending;
+    let term = replica.raft_group().watch_leadership().borrow().term;
+    let number = next_tally_number(replica.current_time().as_millis());
+    let tally = UnloggedOrderTally {
+        sale: sale_id.clone(),
+        term,
+        number,
+        items: group_by_item(counts),
+        rejections,
+        closed_as_sold_out,
+    };
+    for _ in 0..COMMIT_ATTEMPTS_MAX {
+        let command = Command { kind: Some(CommandKind::UnloggedOrderTally(tally.clone())) };
+        match replica.commit_business_command::<SaleBusiness>(namespace, command).await {
+            Err(Error::OutcomeUnknown { .. } | Error::Overloaded { .. }) => tokio::time::sleep(COMMIT_INTERVAL).await,
+            Err(error) => {
+                tracing::debug!(sale = sale_id, %error, "some of the sale's request counts were lost");
+                break;
             }
+            Ok(_) => break,
         }
     }
 }
@@ -159,10 +190,23 @@ mod tests {
         let tallies = PendingTallies::default();
         let key = ("shop".to_owned(), "spring".to_owned());
         let counts = ResultCounts::from([(("a".to_owned(), "SOLD_OUT".to_owned()), 3)]);
-        let counted = || PendingTally { counts: counts.clone(), ..PendingTally::default() };
+        let counted = || vec![PendingTally { counts: counts.clone(), ..PendingTally::default() }];
         tallies.0.lock().insert(key.clone(), counted());
         assert_eq!([tallies.take(&key), tallies.take(&key)], [Some(counted()), None]);
         assert!(tallies.0.lock().is_empty());
+    }
+
+    #[test]
+    fn orders_beyond_the_limit_are_only_counted() {
+        let mut tallies = Vec::new();
+        let key = ("a".to_owned(), "SOLD_OUT".to_owned());
+        for number in 0..20_050 {
+            let tally = open_tally(&mut tallies);
+            assert_eq!(tally.is_full(), number >= 20_000, "order {number}");
+            tally.rejections.push(RejectedOrder::default());
+            *tally.counts.entry(key.clone()).or_default() += 1;
+        }
+        assert_eq!(sum_counts(tallies), PendingTally { counts: [(key, 20_050)].into(), ..PendingTally::default() });
     }
 
     #[test]
