@@ -92,10 +92,11 @@ PANELS: list[dict[str, Any]] = [
         "Orders and gifts that need manual review",
         "short",
         """Orders and gifts that cannot be resolved automatically. Normal is no line. `bosingak order list
-        --attention` and `bosingak gift attention` list them.""",
+        --attention` and `bosingak gift attention` list them. A provider has a line at 1 while it fails.""",
         [
             query(f"sum by (namespace) (bosingak_orders_attention{{{NODES}}})", "{{namespace}} orders"),
             query(f"sum by (namespace) (bosingak_gifts_attention{{{NODES}}})", "{{namespace}} gifts"),
+            query(f"max by (namespace, provider) (bosingak_provider_failing{{{NODES}}})", "{{namespace}} {{provider}}"),
         ],
         width=12,
     ),

@@ -190,6 +190,11 @@ impl RateLimitedMessageProvider {
         self.provider.name()
     }
 
+    /// Returns the name without its channel, because `solapi-kakao` and `solapi-sms` share an account.
+    pub(super) fn account_name(&self) -> &'static str {
+        self.name().strip_suffix(&format!("-{}", self.provider.channel().as_str())).unwrap_or(self.name())
+    }
+
     /// Returns whether the provider still deduplicates an idempotency key that was first used at this time.
     pub(super) fn deduplicates_key_first_used_at(&self, first_used: SystemTime) -> bool {
         match self.provider.idempotency() {

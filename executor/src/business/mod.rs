@@ -40,6 +40,7 @@ mod notify;
 mod origin;
 mod payment;
 mod postponing_limiter;
+mod provider_alarm;
 mod recipient;
 mod report;
 mod texts;
@@ -65,6 +66,7 @@ use crate::builder::Builder;
 use crate::providers::message::Language;
 use alert::SendToSlackChannel;
 use gift::capacity::{MAIL_CHANNELS, PHONE_CHANNELS};
+use provider_alarm::ProviderAlarm;
 
 /// The topics of payments. [`Services::register`] adds `payment.refund-part` to `payment.refund`.
 pub const PAYMENT_TOPICS: [&str; 3] = ["payment.confirm", "payment.query", "payment.refund"];
@@ -160,13 +162,14 @@ impl Services {
             true => NAMED_CHANNEL_POOL_SIZE,
             false => concurrency.unwrap_or_else(|| self.default_concurrency(topic)),
         };
+        let alarm = ProviderAlarm::new(&client);
         let builder = match topic {
-            "payment.confirm" => builder.handler(topic, ConfirmPayment::new(payments)),
+            "payment.confirm" => builder.handler(topic, alarm.watch(payments, ConfirmPayment::new)),
             "payment.query" => builder.handler(topic, QueryPayment::new(payments)),
             "payment.refund" => {
                 return builder
-                    .handler(topic, RefundPayment::new(payments.clone()))
-                    .handler("payment.refund-part", RefundPart::new(payments))
+                    .handler(topic, alarm.clone().watch(payments.clone(), RefundPayment::new))
+                    .handler("payment.refund-part", alarm.watch(payments, RefundPart::new))
                     .built_in_pool(&[topic, "payment.refund-part"], pool_size);
             }
             "gift.send" => {

@@ -90,6 +90,13 @@ pub trait PaymentProvider: Send + Sync + 'static {
         false
     }
 
+    /// Returns the code in an outcome's `error`, if it is about the merchant's account, such as a wrong key or a limit
+    /// on refunds. Such an error raises an alarm.
+    fn account_error_code<'a>(&self, error: &'a str) -> Option<&'a str> {
+        let _ = error;
+        None
+    }
+
     /// Returns the deadline for refunds, which depends on the method and time of the payment. `None` means a year or
     /// more.
     fn refundable_until(&self, captured: &Captured) -> Option<SystemTime> {

@@ -24,6 +24,23 @@ tests:
               summary: 'Orders of shop need manual review in cluster c'
               description: '2 orders have a payment or a refund that cannot be resolved automatically.'
               runbook_url: 'docs/runbooks/BosingakOrdersNeedAttention.md'
+  - name: 'two nodes know of the limit on refunds, which is then raised'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_provider_failing{cluster="c", node="1", namespace="shop", provider="toss"}', values: '1x6 stale'}
+      - {series: 'bosingak_provider_failing{cluster="c", node="2", namespace="shop", provider="toss"}', values: '1x6 stale'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: BosingakProviderFails
+        exp_alerts:
+          - exp_labels: {cluster: 'c', namespace: 'shop', provider: 'toss', severity: 'warning'}
+            exp_annotations:
+              summary: 'Provider toss fails for shop in cluster c'
+              description: 'It rejects the account or stays down. `bosingak cluster status` shows its error.'
+              runbook_url: 'docs/runbooks/BosingakProviderFails.md'
+      - eval_time: 8m
+        alertname: BosingakProviderFails
+        exp_alerts: []
   - name: 'gifts on two nodes need manual review'
     interval: 1m
     input_series:

@@ -142,6 +142,7 @@ impl Commerce {
             gift::write_gauges(page, node);
             sale::write_gauges(page, led_replicas);
             node::health::manual_review::write_gauges(page, led_replicas);
+            node::health::provider_errors::write_gauge(page, node);
             sale::write_payment_metrics(page, led_replicas);
             sale::write_open_and_upcoming_metrics(page, node).await;
             wallet::write_gauges(page, led_replicas);

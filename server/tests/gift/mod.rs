@@ -6,6 +6,7 @@ mod over_http;
 mod payments;
 mod prepared;
 mod privacy;
+mod provider_errors;
 mod refusals;
 mod requests;
 mod shops;

@@ -1,8 +1,8 @@
 //! Checks that gifts and orders recover without a person, and that an alarm names those that cannot.
 //!
 //! This workload has its own namespace and all providers. Its executors are never killed, so only nodes fail. Toss
-//! Payments, SOLAPI and the mail relay each reject the account at first. Only three cases may end in manual review: a
-//! gift and an order whose refunds are rejected permanently, and one e-mail whose response is lost.
+//! Payments, SOLAPI and the mail relay each reject the account until an alarm names them. Only three cases may end in
+//! manual review: a gift and an order whose refunds are rejected permanently, and one e-mail whose response is lost.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use checkers::Violation;
 use checkers::history::Key;
+use client::Client;
 use fakes::switches::{Failure, Mode, Reach, Switch, Switches};
 use fakes::{smtp, solapi, toss};
 use futures::{StreamExt, TryStreamExt};
@@ -26,7 +27,7 @@ use crate::gifts::SOLAPI_TIMEOUT;
 use crate::hang::SENT_ONCE;
 
 pub const RECOVERS: &str = "failed nodes and ended refusals leave nothing for manual review";
-pub const ALARMED: &str = "whatever needs manual review has raised an alarm";
+pub const ALARMED: &str = "whatever waits for a person has raised an alarm";
 
 const NAMESPACE: &str = "review";
 const PRODUCT: &str = "coffee";
@@ -49,7 +50,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// The running workload.
 pub struct Review {
     world: World,
-    relay: JoinHandle<Result<()>>,
+    operator: JoinHandle<Result<Vec<Violation>>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,20 +94,21 @@ impl Review {
             |number| Gift::new(number).reserve(&world, first_ms + interval_ms * (number / BATCH.len()) as i64);
         futures::stream::iter(0..BATCHES * BATCH.len()).map(Ok).try_for_each_concurrent(16, reserve).await?;
         let switches = world.fakes().switches().clone();
-        switches.set(refusal(solapi::NAME, 402, "NotEnoughBalance").call("send").reach(Reach::Next(3))).await?;
+        switches.set(refusal(solapi::NAME, 402, "NotEnoughBalance").call("send")).await?;
         switches.set(refusal(smtp::NAME, 554, "5.7.1")).await?;
-        Ok(Review { world, relay: tokio::spawn(drive_relay(switches)) })
+        let operator = tokio::spawn(repair_accounts(world.client().clone(), switches));
+        Ok(Review { world, operator })
     }
 
     /// Returns as soon as both guarantees hold, or the violations when the time is up. Call it after the last fault.
     pub async fn judge(self) -> Result<Vec<Violation>> {
         let began = Instant::now();
-        self.relay.await??;
+        let missing_alarms = self.operator.await??;
         loop {
             let found = violations(&self.world).await;
             if began.elapsed() > PATIENCE || found.as_ref().is_ok_and(Vec::is_empty) {
                 eprintln!("          the check of manual reviews took {:.1} s", began.elapsed().as_secs_f64());
-                return found;
+                return Ok(missing_alarms.into_iter().chain(found?).collect());
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
@@ -122,11 +124,33 @@ async fn until_hit(switches: &Switches, provider: &str) -> Result<()> {
     Ok(wait::until(provider, PATIENCE, || std::future::ready(is_hit().then_some(()).ok_or("no call"))).await?)
 }
 
+/// Ends each provider's refusal once an alarm names it. Returns a violation for each alarm that did not come.
+async fn repair_accounts(client: Client, switches: Switches) -> Result<Vec<Violation>> {
+    let repairs = [toss::NAME, solapi::NAME, smtp::NAME].map(|provider| repair_account(&client, &switches, provider));
+    Ok(futures::future::try_join_all(repairs).await?.into_iter().flatten().collect())
+}
+
+async fn repair_account(client: &Client, switches: &Switches, provider: &str) -> Result<Option<Violation>> {
+    until_hit(switches, provider).await?;
+    let expected = format!("provider {provider} fails for namespace {NAMESPACE}: ");
+    let alarmed = wait::until("one alarm about the account", PATIENCE, || async {
+        let alarms = client.cluster_status().await?.review_alarms;
+        ensure!(alarms.iter().filter(|alarm| alarm.starts_with(&expected)).count() == 1, "{alarms:?}");
+        Ok(())
+    })
+    .await;
+    match provider {
+        smtp::NAME => drive_relay(switches).await?,
+        _ => switches.reset(provider).await?,
+    }
+    let trigger = Key::new(NAMESPACE, provider);
+    Ok(alarmed.err().map(|error| Violation { promise: ALARMED, trigger, detail: error.to_string() }))
+}
+
 /// Ends the relay's refusal, loses one response, and then makes the relay slow.
-async fn drive_relay(switches: Switches) -> Result<()> {
-    until_hit(&switches, smtp::NAME).await?;
+async fn drive_relay(switches: &Switches) -> Result<()> {
     switches.set(Switch::new(smtp::NAME, Mode::ResetAfterAccept).reach(Reach::Next(1))).await?;
-    until_hit(&switches, smtp::NAME).await?;
+    until_hit(switches, smtp::NAME).await?;
     Ok(switches.set(Switch::new(smtp::NAME, Mode::Slow { ms: RELAY_MS })).await?)
 }
 
@@ -153,7 +177,7 @@ async fn start_refunds(world: &World) -> Result<()> {
     })
     .await?;
 
-    switches.set(refusal(toss::NAME, 403, "EXCEED_CANCEL_LIMIT").call("cancel").reach(Reach::Next(4))).await?;
+    switches.set(refusal(toss::NAME, 403, "EXCEED_CANCEL_LIMIT").call("cancel")).await?;
     for (id, units) in LIMITED {
         buy_and_cancel(world, id, units).await?;
     }

@@ -14,7 +14,7 @@ const MOVE_NO_MONEY: &[&str] = &[
     "FindGifts", "OpenGift", "WatchGift", "GetLink", "QuoteCancel", "WatchOrder", "WatchPlace", "GetVoucher",
     "ListVoucherUses", "CheckSession", "CheckSessions",
     // Sending is repeated by executors.
-    "BeginSend", "BatchBeginSend", "ReportMail", "RetryNotification",
+    "BeginSend", "BatchBeginSend", "ReportMail", "ReportProviderError", "RetryNotification",
     // Settings.
     "PutSale", "OpenSale", "CloseSale", "PutProduct", "PutShop", "AddTerminal", "RevokeTerminal", "UnlockTerminal",
     "SetGiftRetention",

@@ -14,6 +14,7 @@ use crate::providers::message::{DeliveryStatus, FindOutcome};
 
 use super::turns;
 use crate::business::messengers::Messengers;
+use crate::business::provider_alarm::ProviderAlarm;
 use crate::business::recipient;
 use crate::business::report::{self, Report};
 
@@ -40,6 +41,7 @@ const PENDING_DELIVERY_ATTEMPTS_MAX: u32 = 28;
 /// an unknown outcome, which starts a manual review.
 #[derive(Clone)]
 pub struct FindGift {
+    alarm: ProviderAlarm,
     client: Client,
     messengers: Messengers,
     listing_delay: Duration,
@@ -49,7 +51,7 @@ impl FindGift {
     /// Creates the handler for these providers. `listing_delay` is explained at
     /// [`Services::settle`](crate::business::Services::settle).
     pub fn new(client: Client, messengers: Messengers, listing_delay: Duration) -> Self {
-        FindGift { client, messengers, listing_delay }
+        FindGift { alarm: ProviderAlarm::new(&client), client, messengers, listing_delay }
     }
 
     /// Checks whether a message that the provider has accepted has reached its recipient.
@@ -79,7 +81,8 @@ impl FindGift {
         // `NotFound` comes from a provider that never reports deliveries. The report then omits the message's id, so
         // that it starts no manual review.
         let provider_id = if response == FindOutcome::NotFound { String::new() } else { work.provider_id.clone() };
-        if is_account_failure {
+        if is_account_failure && let Some(provider) = self.messengers.provider_for_lookup(work.channel()) {
+            self.alarm.raise(delivery, provider.account_name(), "accepted and not delivered");
             tracing::warn!(
                 gift = work.gift,
                 provider_id,

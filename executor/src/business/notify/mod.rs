@@ -25,6 +25,7 @@ use crate::providers::throttling::is_throttling_error;
 use super::bulkhead::Bulkhead;
 use super::interruption::InterruptGuard;
 use super::messengers::{Messengers, RateLimitedMessageProvider};
+use super::provider_alarm::ProviderAlarm;
 use super::recipient;
 use super::report::{self, Report};
 use super::texts::{self, Subject, Templates, TextValues};
@@ -54,6 +55,7 @@ const FALLBACKS_MAX: usize = 64;
 /// sent nothing. An executor that stops between sending an e-mail and reporting it still causes a duplicate.
 #[derive(Clone)]
 pub struct Notify {
+    alarm: ProviderAlarm,
     client: Client,
     messengers: Messengers,
     templates: Templates,
@@ -92,6 +94,7 @@ impl Notify {
         let fallback_limits =
             [Channel::Kakao, Channel::Sms, Channel::Email].map(|channel| (channel, Bulkhead::new(FALLBACKS_MAX)));
         Notify {
+            alarm: ProviderAlarm::new(&client),
             client,
             messengers,
             templates,
@@ -329,6 +332,7 @@ impl Notify {
         match outcome {
             SendOutcome::Accepted { provider_id } => return ChannelResult::Sent(channel, provider_id),
             SendOutcome::Rejected { code, message } if provider.is_account_error(&code) => {
+                self.alarm.raise(delivery, provider.account_name(), &code);
                 let after = Some(provider.account_retry_after(&code)).filter(|after| !after.is_zero());
                 failures.record_temporary_failure(channel, after, &format!("{code} {message}"));
             }

@@ -83,6 +83,11 @@ impl Payments {
         JOBS_MAX * self.0.len().max(1)
     }
 
+    /// Returns the name of the provider that recognizes this error as one of its account, and the error's code.
+    pub(crate) fn find_account_error<'a>(&self, error: &'a str) -> Option<(&'static str, &'a str)> {
+        self.0.iter().find_map(|(name, entry)| Some((*name, entry.provider.account_error_code(error)?)))
+    }
+
     /// Waits for the limits of the named provider, and returns the provider.
     ///
     /// An unknown name fails permanently, so that an operator sees it in the dead letters. Another executor might know

@@ -58,6 +58,10 @@ pub fn is_configuration(code: &str) -> bool {
     MERCHANT_SETTINGS_ERRORS.contains(&code)
 }
 
+pub(super) fn is_about_account(code: &str) -> bool {
+    is_configuration(code) || MERCHANT_REFUND_LIMITS.contains(&code)
+}
+
 pub(super) fn classify_confirm(code: &str) -> Option<ConfirmCode> {
     find(
         code,
@@ -80,6 +84,7 @@ pub(super) fn classify_cancel(code: &str) -> Option<CancelCode> {
             (&CANCEL_REFUSED, CancelCode::Refused),
             // The customer is owed the money even if the settings are wrong, so the refund is retried.
             (&MERCHANT_SETTINGS_ERRORS, CancelCode::RetryLater),
+            (&MERCHANT_REFUND_LIMITS, CancelCode::RetryLater),
             (&CANCEL_LATER, CancelCode::RetryLater),
             (&CANCEL_UNKNOWN, CancelCode::Unknown),
         ],
@@ -200,14 +205,10 @@ const CANCEL_REFUSED: [&str; 14] = [
     "NOT_CANCELABLE_AMOUNT",
 ];
 
-/// Temporary rejections like those of a confirmation, and the merchant's limits on refunds.
-const CANCEL_LATER: [&str; 5] = [
-    "FORBIDDEN_CONSECUTIVE_REQUEST",
-    "NOT_AVAILABLE_BANK",
-    "MAINTAINED_METHOD",
-    "EXCEED_MAX_REFUND_AMOUNT",
-    "EXCEED_CANCEL_LIMIT",
-];
+/// Temporary rejections like those of a confirmation.
+const CANCEL_LATER: [&str; 3] = ["FORBIDDEN_CONSECUTIVE_REQUEST", "NOT_AVAILABLE_BANK", "MAINTAINED_METHOD"];
+
+const MERCHANT_REFUND_LIMITS: [&str; 2] = ["EXCEED_MAX_REFUND_AMOUNT", "EXCEED_CANCEL_LIMIT"];
 
 const CANCEL_UNKNOWN: [&str; 11] = [
     "PROVIDER_ERROR",
@@ -235,8 +236,14 @@ mod tests {
     fn every_code_means_one_thing() {
         let confirm: [&[&str]; 5] =
             [&MERCHANT_SETTINGS_ERRORS, &CONFIRM_DECLINED, &CONFIRM_LATER, &CONFIRM_UNKNOWN, &CONFIRM_PROCESSED];
-        let cancel: [&[&str]; 5] =
-            [&MERCHANT_SETTINGS_ERRORS, &CANCEL_DONE, &CANCEL_REFUSED, &CANCEL_LATER, &CANCEL_UNKNOWN];
+        let cancel: [&[&str]; 6] = [
+            &MERCHANT_SETTINGS_ERRORS,
+            &CANCEL_DONE,
+            &CANCEL_REFUSED,
+            &CANCEL_LATER,
+            &MERCHANT_REFUND_LIMITS,
+            &CANCEL_UNKNOWN,
+        ];
         for tables in [&confirm[..], &cancel[..]] {
             let mut seen = HashSet::new();
             for code in tables.iter().copied().flatten() {

@@ -224,6 +224,10 @@ impl PaymentProvider for Toss {
         Box::pin(self.clone().refund(request, tax_free_won))
     }
 
+    fn account_error_code<'a>(&self, error: &'a str) -> Option<&'a str> {
+        error.split([' ', ':']).find(|word| codes::is_about_account(word))
+    }
+
     fn waits_for_deposit(&self, status: &str) -> bool {
         status == "WAITING_FOR_DEPOSIT"
     }

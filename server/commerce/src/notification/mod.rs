@@ -1,4 +1,5 @@
 //! The handlers of `NotificationService`: they read the notifications of a gift, and retry those that are dead letters.
+//! That of `ProviderService` raises the alarm for a failing provider.
 
 mod convert;
 
@@ -7,6 +8,7 @@ use domain::notification::{self, Notification};
 use domain::triggers::{self, ParsedTriggerId, Purpose};
 use node::Node;
 use node::error::{Error, not_found, unexpected_reply};
+use node::health::provider_errors;
 use node::validate::Violations;
 use proto::notification::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
@@ -23,12 +25,31 @@ pub(crate) struct NotificationHandler {
     pub(crate) node: Node,
 }
 
-rpc::handler!(NotificationHandler: NotificationService);
+rpc::handler!(NotificationHandler: NotificationService, ProviderService);
 
 /// A notification, with its trigger while that is retained.
 struct NotificationWithTrigger {
     notification: Notification,
     trigger: Option<TriggerView>,
+}
+
+impl LeaderHandler<v1::ReportProviderErrorRequest> for NotificationHandler {
+    async fn handle_on_leader(
+        &self,
+        leader: LeaderContext<'_>,
+        mut message: v1::ReportProviderErrorRequest,
+    ) -> Result<v1::ReportProviderErrorResponse, Error> {
+        Violations::run_checks(|v| {
+            v.check_trigger_id("trigger_id", &message.trigger_id);
+            for (field, text) in [("provider", &message.provider), ("code", &message.code)] {
+                let is_valid = (1..=64).contains(&text.chars().count()) && !text.contains(char::is_control);
+                v.require(is_valid, field, || "expected 1 to 64 characters on one line".into());
+            }
+        })?;
+        leader.namespace.clone_into(&mut message.namespace);
+        provider_errors::record(&self.node, message);
+        Ok(v1::ReportProviderErrorResponse {})
+    }
 }
 
 impl LeaderHandler<v1::ListNotificationsRequest> for NotificationHandler {

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use proto::notification::v1::ReportProviderErrorRequest;
+use scheduler::time::Timestamp;
 
 use super::protocol::WarningAndConfigReport;
 
@@ -26,6 +28,8 @@ pub struct ReportTable {
     /// The number of gifts that need manual review, by namespace, for this node's health report.
     pub gifts_in_review: BTreeMap<String, u64>,
     pub orders_in_review: BTreeMap<String, u64>,
+    /// The latest error of each namespace and provider, and the time until which it is recent.
+    pub provider_errors: Vec<(ReportProviderErrorRequest, Timestamp)>,
 }
 
 #[derive(Default)]
@@ -72,6 +76,10 @@ impl NodeReports {
         peer.warnings = theirs.warnings;
         peer.tzdb_version = theirs.tzdb_version;
         peer.initial_members = theirs.initial_members;
+    }
+
+    pub fn provider_errors(&self) -> Vec<ReportProviderErrorRequest> {
+        self.lock().provider_errors.iter().map(|(error, _)| error.clone()).collect()
     }
 
     pub fn lock(&self) -> MutexGuard<'_, ReportTable> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use domain::review::ReviewList;
 
+use super::provider_errors;
 use super::report::Survey;
 use crate::metrics::gauges::MetricsPage;
 use crate::node::Node;
@@ -18,8 +19,8 @@ const RECORDS_MAX: usize = 10_000;
 /// The most namespaces of a list in a node's health report, which must stay small.
 const NAMESPACES_MAX: usize = 64;
 
-/// Returns an alarm for each list and namespace, with its number of records in the whole cluster. `survey` has the
-/// health reports of all nodes.
+/// Returns an alarm for each list and namespace, with its number of records in the whole cluster, and those about
+/// providers. `survey` has the health reports of all nodes.
 pub fn alarms(survey: &Survey) -> Vec<String> {
     let mut totals: BTreeMap<_, u64> = BTreeMap::new();
     for report in survey.values().flatten() {
@@ -30,7 +31,8 @@ pub fn alarms(survey: &Survey) -> Vec<String> {
             }
         }
     }
-    totals.into_iter().map(|((list, namespace), count)| alarm(list, namespace, count)).collect()
+    let reviews = totals.into_iter().map(|((list, namespace), count)| alarm(list, namespace, count));
+    provider_errors::alarms(survey).chain(reviews).collect()
 }
 
 fn alarm(list: ReviewList, namespace: &str, count: u64) -> String {
@@ -47,6 +49,7 @@ fn alarm(list: ReviewList, namespace: &str, count: u64) -> String {
 pub(crate) async fn keep_counts_current(node: Node) {
     loop {
         sleep_until_process_wide_tick(COUNT_EVERY).await;
+        provider_errors::forget_ended(&node);
         let led_replicas = node.led_replicas();
         let gifts = count_by_namespace(ReviewList::Gifts, &led_replicas);
         let orders = count_by_namespace(ReviewList::Orders, &led_replicas);

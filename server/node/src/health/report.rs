@@ -59,6 +59,7 @@ impl HealthReport {
             alarms,
             gifts_in_review,
             orders_in_review,
+            provider_errors: node.cluster().warning_reports.provider_errors(),
             replicas_by_partition: replicas.collect(),
             unreachable_nodes: unreachable,
             drained,

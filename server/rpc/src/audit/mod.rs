@@ -89,7 +89,13 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
         // gift, and a client that polls with `Wait` would write one every few seconds.
         _ if caller.is_operator() => !matches!(
             declared.name,
-            "ListAudit" | "PreviewBulk" | "BeginSend" | "BatchBeginSend" | "ReportMail" | "Wait"
+            "ListAudit"
+                | "PreviewBulk"
+                | "BeginSend"
+                | "BatchBeginSend"
+                | "ReportMail"
+                | "ReportProviderError"
+                | "Wait"
         ),
         // Staff are the roles `marketer` and `support`. Their imports call `Get` for every trigger.
         _ if caller.is_marketer_or_support() => !matches!(declared.name, "Get" | "Wait" | "PreviewBulk"),

@@ -1,6 +1,6 @@
 //! End-to-end tests of gifts and sales: real nodes (most on a virtual clock), gift executors and fake providers.
 //!
-//! - Gifts: `story`, `faults`, `late_executor`, `demo`.
+//! - Gifts: `story`, `faults`, `late_executor`, `provider_alarms`, `demo`.
 //! - Sales and payments: `sales`, `checkout`, `compare`.
 //! - The CLI: `cli`, `sales_cli`, `import`, and `released` for compatibility with releases.
 //! - Operations: `console`, `migrate`, `proxy`, `restore`, `scrub`.
@@ -14,6 +14,7 @@ mod faults;
 mod import;
 mod late_executor;
 mod migrate;
+mod provider_alarms;
 mod proxy;
 mod released;
 mod restore;

@@ -100,6 +100,7 @@ use super::lost_sends::SharedLostSendFinder;
 use super::turns::{self, TurnClient};
 use crate::business::interruption::InterruptGuard;
 use crate::business::messengers::{Messengers, RateLimitedMessageProvider};
+use crate::business::provider_alarm::ProviderAlarm;
 use crate::business::recipient;
 use crate::business::report::{self, ATTEMPTS_WITHOUT_PROVIDER_MAX, Report, truncate_error};
 use crate::business::texts::{self, Subject, Templates, TextValues};
@@ -123,6 +124,7 @@ const CHANNELS: [Channel; 3] = [Channel::Kakao, Channel::Sms, Channel::Email];
 /// confirms that it has none. If the provider can do neither, the gift goes to manual review.
 #[derive(Clone)]
 pub struct SendGift {
+    alarm: ProviderAlarm,
     turn_client: TurnClient,
     capacity: Arc<ProviderCapacity>,
     lost_send_finder: SharedLostSendFinder,
@@ -150,6 +152,7 @@ impl SendGift {
     pub fn new(client: Client, messengers: Messengers, templates: Templates, listing_delay: Duration) -> Self {
         let capacity = Arc::new(ProviderCapacity::new(&messengers, None));
         SendGift {
+            alarm: ProviderAlarm::new(&client),
             turn_client: TurnClient::new(client),
             capacity,
             lost_send_finder: SharedLostSendFinder::default(),
@@ -411,7 +414,7 @@ impl SendGift {
     }
 
     fn build_turn<'a>(
-        &self,
+        &'a self,
         grant: &'a GrantedTurn<'_>,
         provider: &'a RateLimitedMessageProvider,
         to: &'a Address,
@@ -424,6 +427,7 @@ impl SendGift {
             granted,
             call_guard: call,
             provider,
+            alarm: &self.alarm,
             to,
             first_turn_at: begun,
             listing_delay: self.listing_delay,

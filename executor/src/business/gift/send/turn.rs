@@ -11,11 +11,15 @@ use proto::gift::v1::{BeginSendResponse, Channel, Rejection, SendLater, SendUnkn
 use crate::business::gift::capacity::ProviderCallGuard;
 use crate::business::gift::turns;
 use crate::business::messengers::RateLimitedMessageProvider;
+use crate::business::provider_alarm::ProviderAlarm;
 use crate::business::report::{self, Report, truncate_error};
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 use crate::providers::address::Address;
 use crate::providers::message::{FindOutcome, SendOutcome};
+
+/// The round from which an outage raises the alarm. The gift has then waited for about 90 s.
+const OUTAGE_ALARM_ROUND: u32 = 4;
 
 /// One attempt to send a gift on one channel.
 pub(super) struct Turn<'a> {
@@ -26,6 +30,7 @@ pub(super) struct Turn<'a> {
     /// Counts this handler as calling the provider, and records how the call ends.
     pub(super) call_guard: &'a ProviderCallGuard<'a>,
     pub(super) provider: &'a RateLimitedMessageProvider,
+    pub(super) alarm: &'a ProviderAlarm,
     pub(super) to: &'a Address,
     /// The time of the first turn that may have sent this message.
     pub(super) first_turn_at: SystemTime,
@@ -134,6 +139,7 @@ impl Turn<'_> {
         let provider = self.provider.name();
         let is_account_error = self.provider.is_account_error(code);
         if is_account_error {
+            self.alarm.raise(self.delivery, self.provider.account_name(), code);
             tracing::warn!(gift, provider, code, "the provider rejects the account: check its key, balance and sender");
         } else {
             tracing::info!(gift, provider, code, "rejected; trying the next channel");
@@ -151,6 +157,9 @@ impl Turn<'_> {
         // A round that fails because of an `outage` does not count as a retry. A provider that gives a delay, as for
         // greylisting, is treated alike: it is expected to accept the message after that delay.
         let outage = is_throttled || after.is_some() || self.provider.temporary_failure_means_outage();
+        if round >= OUTAGE_ALARM_ROUND && !is_throttled && self.provider.temporary_failure_means_outage() {
+            self.alarm.raise(self.delivery, self.provider.account_name(), "unavailable");
+        }
         let after_ms = after.map_or(0, |after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
         tracing::info!(
             gift,

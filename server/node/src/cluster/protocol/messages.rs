@@ -71,6 +71,8 @@ pub struct HealthReport {
     /// The same for orders.
     #[prost(btree_map = "string, uint64", tag = "87")]
     pub orders_in_review: BTreeMap<String, u64>,
+    #[prost(message, repeated, tag = "88")]
+    pub provider_errors: Vec<proto::notification::v1::ReportProviderErrorRequest>,
 }
 
 /// One partition on the reporting node.
