@@ -9,8 +9,8 @@ use scheduler::domain::{DomainContext, DomainError};
 use scheduler::lane::Generation;
 use scheduler::reply::{Receipt, Refusal as SchedulerRefusal, Reply};
 use scheduler::store::{Read, StoreError};
-use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5};
+use scheduler::time::{Delay, Timestamp};
+use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6};
 
 use crate::base::refusal::Refusal;
 use crate::base::{stored, text};
@@ -92,6 +92,11 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     /// Returns whether feature level 5, or a later one, is in force.
     pub(crate) fn has_feature_level_5(&self) -> bool {
         self.feature_level() >= LEVEL_0_5
+    }
+
+    /// Returns whether feature level 6, or a later one, is in force.
+    pub(crate) fn has_feature_level_6(&self) -> bool {
+        self.feature_level() >= LEVEL_0_6
     }
 
     /// Cuts a name or note to its stored length. The server's limit `chars_max` counts visible characters, which can
@@ -209,6 +214,11 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     /// retention.
     pub(crate) fn has_trigger_ended_or_is_dead(&self, id: &str) -> Result<Option<bool>, DomainError> {
         self.cx.has_ended_or_is_dead(self.namespace, id)
+    }
+
+    /// Returns the time from a trigger's creation to its completion, if it has completed and is still retained.
+    pub(crate) fn time_to_completion(&self, id: &str) -> Result<Option<Delay>, DomainError> {
+        self.cx.time_to_completion(self.namespace, id)
     }
 
     /// Returns whether a trigger is a dead letter that can still be requeued.

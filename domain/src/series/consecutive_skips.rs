@@ -9,12 +9,44 @@ use scheduler::reply::TriggerStatus;
 use scheduler::store::{Read, StoreError};
 
 use super::get;
-use super::record::{Series, State};
+use super::record::{OverlapPolicy, Series, State};
 use crate::base::context::Context;
 use crate::base::keys;
 
 /// The number of consecutive skipped occurrences at which a series is reported.
 pub const SKIPS_BEFORE_WARNING: u32 = 3;
+/// The number of durations that a series remembers.
+const RECENT_RUNS_MAX: usize = 8;
+/// A run is stuck when it has lasted this many times as long as usual.
+const STUCK_FACTOR: u64 = 3;
+/// An election, or a worker's restart, can delay any run this long.
+const STUCK_AFTER_MS_MIN: u64 = 10_000;
+
+impl Series {
+    /// Returns the duration from which a run counts as stuck, or `None` if no completed run is known.
+    pub fn stuck_after_ms(&self) -> Option<u64> {
+        let mut durations = self.recent_run_ms.clone();
+        durations.sort_unstable();
+        // Take the second longest, so that one run that hung and then completed does not hide the next.
+        let usual_ms = durations.get(durations.len().saturating_sub(2))?;
+        Some(STUCK_AFTER_MS_MIN.max(usual_ms * STUCK_FACTOR))
+    }
+}
+
+/// Makes `work_id` the latest work, and remembers how long the previous one took.
+pub(super) fn record_new_run(cx: &mut Context, series: &mut Series, work_id: String) -> Result<(), DomainError> {
+    let previous_id = std::mem::replace(&mut series.latest_work_trigger_id, work_id);
+    if cx.has_feature_level_6()
+        && series.settings.overlap() != OverlapPolicy::Allow
+        && let Some(duration) = cx.time_to_completion(&previous_id)?
+    {
+        if series.recent_run_ms.len() >= RECENT_RUNS_MAX {
+            series.recent_run_ms.remove(0);
+        }
+        series.recent_run_ms.push(duration.as_millis());
+    }
+    reset_count(cx, series)
+}
 
 /// Counts an occurrence that the overlap policy has skipped.
 pub(super) fn count_skip(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
@@ -37,9 +69,10 @@ pub(super) fn reset_count(cx: &mut Context, series: &mut Series) -> Result<(), D
 }
 
 /// Calls `visit` with the namespace and the record of every active series that keeps skipping, and whose work has
-/// still not ended.
+/// still not ended. Leaves out those whose runs usually take that long.
 pub fn for_each_series_that_keeps_skipping(
     rows: &dyn Read,
+    now_ms: u64,
     mut visit: impl FnMut(&str, Series),
 ) -> Result<(), StoreError> {
     let mut series_ids = Vec::new();
@@ -51,12 +84,17 @@ pub fn for_each_series_that_keeps_skipping(
         let Some(series) = get(rows, &namespace, &id)?.filter(|series| series.state() == State::Active) else {
             continue;
         };
-        let work = read::get_trigger(rows, &namespace, &series.latest_work_trigger_id)?;
-        if work.is_some_and(|work| {
-            matches!(work.state, TriggerStatus::Scheduled | TriggerStatus::Fired | TriggerStatus::Retrying)
-        }) {
+        let start = unfinished_run_start(rows, &namespace, &series.latest_work_trigger_id)?;
+        if start.is_some_and(|start| series.stuck_after_ms().is_none_or(|limit| now_ms > start + limit)) {
             visit(&namespace, series);
         }
     }
     Ok(())
+}
+
+/// Returns the time at which the work of a series was created, unless it has ended or is a dead letter.
+pub fn unfinished_run_start(rows: &dyn Read, namespace: &str, work_id: &str) -> Result<Option<u64>, StoreError> {
+    Ok(read::get_trigger(rows, namespace, work_id)?
+        .filter(|work| matches!(work.state, TriggerStatus::Scheduled | TriggerStatus::Fired | TriggerStatus::Retrying))
+        .map(|work| work.first_scheduled_at.as_millis()))
 }

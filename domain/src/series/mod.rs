@@ -32,7 +32,7 @@ mod verify;
 mod work;
 
 pub use command::{AdvanceSeries, Answer, Command, CommandKind, Exclude, MoveNextDate, PutSeries, Resume, RunNow};
-pub use consecutive_skips::{SKIPS_BEFORE_WARNING, for_each_series_that_keeps_skipping};
+pub use consecutive_skips::{SKIPS_BEFORE_WARNING, for_each_series_that_keeps_skipping, unfinished_run_start};
 pub use manage::check_id;
 pub use read::{for_each, get, list, not_run_count};
 pub use record::{

@@ -142,9 +142,8 @@ fn start_work(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), D
     if !cx.try_schedule_with_caller_limits(work)? {
         return record_not_run(cx, series, date, NotRunReason::Refused);
     }
-    series.latest_work_trigger_id = id;
     series.counts.ran += 1;
-    consecutive_skips::reset_count(cx, series)
+    consecutive_skips::record_new_run(cx, series, id)
 }
 
 fn buffer_overlapping_date(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {

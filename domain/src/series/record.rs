@@ -73,6 +73,9 @@ pub struct Series {
     /// The last manual runs that had a request id, the newest last. Since feature level 3.
     #[prost(message, repeated, tag = "21")]
     pub manual_runs: Vec<ManualRun>,
+    /// The durations of its last completed runs, including their waits, the newest last. Since feature level 6.
+    #[prost(uint64, repeated, tag = "22")]
+    pub recent_run_ms: Vec<u64>,
 }
 
 /// A request to run a series now, and its result.

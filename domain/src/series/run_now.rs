@@ -42,9 +42,8 @@ fn start_or_buffer(cx: &mut Context, series: &mut Series) -> Result<ManualRunRes
     let date = Date { local_time: name, due_ms: cx.now().as_millis(), ..Date::default() };
     if occurrence::overlap_policy_allows_start(cx, series)? {
         let work = work_schedule_command(cx.namespace(), series, &date);
-        series.latest_work_trigger_id.clone_from(&work.id);
+        consecutive_skips::record_new_run(cx, series, work.id.clone())?;
         cx.schedule_with_caller_limits(work)?;
-        consecutive_skips::reset_count(cx, series)?;
         return Ok(ManualRunResult::Started);
     }
     // Only the timer of an active series starts buffered work.

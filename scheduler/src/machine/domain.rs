@@ -9,9 +9,9 @@ use crate::command::{Abort, Cancel, Drop, Reschedule, Schedule};
 use crate::keys;
 use crate::lane::Generation;
 use crate::record::encode_erasure_time;
-use crate::reply::{Refusal, Reply};
+use crate::reply::{Refusal, Reply, TriggerStatus};
 use crate::store::{Read, StoreError};
-use crate::time::Timestamp;
+use crate::time::{Delay, Timestamp};
 use crate::upgrade::LEVEL_0_4;
 
 use super::triggers::redact::{redact, stored_payload};
@@ -172,6 +172,14 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     /// has passed.
     pub fn has_ended_or_is_dead(&self, namespace: &str, id: &str) -> Result<Option<bool>, DomainError> {
         Ok(self.context.partition.has_ended_or_is_dead(namespace, id)?)
+    }
+
+    /// Returns the time from a trigger's creation to its completion, if it has completed and is still retained.
+    pub fn time_to_completion(&self, namespace: &str, id: &str) -> Result<Option<Delay>, DomainError> {
+        let Some(lookup) = self.context.partition.look_up_id(keys::IdHash::of(namespace, id))? else { return Ok(None) };
+        let receipt = self.context.partition.receipt_of_current_state(&lookup)?;
+        let elapsed = receipt.decided_at.saturating_since(lookup.record.first_scheduled_at);
+        Ok((receipt.outcome == TriggerStatus::Completed).then_some(elapsed))
     }
 
     /// Schedules a trigger, as the Schedule command does.

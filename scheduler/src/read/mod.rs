@@ -13,6 +13,7 @@ mod campaigns;
 mod counts;
 mod dispatch;
 pub mod erasure;
+mod failures;
 mod leased;
 mod links;
 mod list;
@@ -49,6 +50,7 @@ pub use dispatch::{
     positions_in_range, rows_to_deliver,
 };
 pub(crate) use dispatch::{all_completed_in_runs, positions_between, which_completed_in_runs};
+pub use failures::latest_failure;
 pub use leased::visit_leased_rows;
 pub use links::Obstacles;
 pub use list::{Cursor, DeadLetterFilter, ListQuery, Page, list};

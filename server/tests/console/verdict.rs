@@ -62,7 +62,7 @@ async fn each_problem_is_named_for_its_own_topic_with_its_remedy() {
     kim.open("tonight?lang=ko").await.assert_shows(&["준비되지 않음: 문제 3건", "속도 제한 때문에"], &["will miss"]);
     kim.until_shows("topic?topic=sms&lang=en", "at least 5 minutes 37 seconds late")
         .await
-        .assert_shows(&[], &["Show topic"]);
+        .assert_shows(&["State Not ready"], &["Show topic"]);
     // Only the series names this topic.
     kim.until_shows("topic?topic=sms&ns=mall", "has no executor").await.assert_shows(&[], &["Check the name"]);
     let tenant = shop.person("tenant").await;
@@ -106,4 +106,41 @@ async fn work_that_fits_into_the_handlers_of_a_polling_worker_is_ready() {
         })
         .await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failing_provider_is_a_problem_tonight() {
+    let shop = Shop::start().await;
+    let error = proto::notification::v1::ReportProviderErrorRequest {
+        namespace: "default".into(),
+        trigger_id: "ended".into(),
+        provider: "solapi".into(),
+        code: "NotEnoughBalance".into(),
+    };
+    let channel = shop.world.one.channel.clone();
+    let mut client = proto::notification::v1::provider_service_client::ProviderServiceClient::new(channel);
+    client.report_provider_error(error).await.expect("reported");
+    let kim = shop.person("operator").await;
+    kim.until_shows("tonight", "NotEnoughBalance").await.assert_shows(&["Not ready: 1 problem"], &["Ready All work"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stuck_series_links_to_its_run_and_only_work_past_its_target_is_late() {
+    let shop = Shop::start().await;
+    let kim = shop.person("operator").await;
+    shop.schedule("overdue", 1, json!({ "topic": "mail", "when": { "after": "0s" } })).await;
+    shop.schedule("timely", 1, json!({ "topic": "mail", "when": { "after": "230s" } })).await;
+    shop.api("PUT topics/mail/target", json!({ "target": "2m" })).await;
+    shop.api("PUT series/sync", json!({ "every": "60s", "trigger": { "topic": "sync" } })).await;
+    for outcome in [json!({ "success": {} }), json!({ "retry": { "error": "locked", "retryAfter": "1h" } })] {
+        shop.api("POST series/sync/run-now", json!({})).await;
+        shop.work("sync", 1, outcome).await;
+    }
+    shop.world.advance(250).await;
+    shop.work("mail", 2, json!({ "success": {} })).await;
+    assert_eq!(findings(&shop, "problems").await, ["default/sync STUCK_SERIES 4"]);
+    kim.until_shows("tonight", "overdue-0").await.assert_shows(&[], &["timely-0"]);
+    let page = kim.until_shows("tonight", "its series has not run 4 of its occurrences").await;
+    assert!(page.href("Show trigger").contains("manual-"));
+    kim.open("tonight?lang=ko").await.assert_shows(&["시리즈가 4회 실행되지 못했습니다"], &["has not ended"]);
 }

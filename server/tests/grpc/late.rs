@@ -35,7 +35,10 @@ async fn late_triggers_are_listed_with_their_cause() {
     work.complete(&deliveries).await;
 
     let listed = until(async || {
-        let answer = list(admin::ListLateRequest { node: 1, limit: 10 }).await.expect("answered").into_inner();
+        let answer = list(admin::ListLateRequest { node: 1, limit: 10, ..Default::default() })
+            .await
+            .expect("answered")
+            .into_inner();
         assert!(answer.missing.is_empty());
         (!answer.triggers.is_empty()).then_some(answer.triggers)
     })
@@ -47,9 +50,9 @@ async fn late_triggers_are_listed_with_their_cause() {
     let by = late.late.expect("a duration");
     assert!(by.seconds > 0 || i128::from(by.nanos) > bound.as_nanos() as i128, "{by:?}");
 
-    let unknown = list(admin::ListLateRequest { node: 7, limit: 1 }).await;
+    let unknown = list(admin::ListLateRequest { node: 7, limit: 1, ..Default::default() }).await;
     assert_eq!(reason(unknown), (Code::NotFound, "UNKNOWN_NODE".into()));
-    let many = list(admin::ListLateRequest { node: 0, limit: 10_001 }).await;
+    let many = list(admin::ListLateRequest { node: 0, limit: 10_001, ..Default::default() }).await;
     assert_eq!(reason(many), (Code::InvalidArgument, "INVALID_FIELD".into()));
     one.stop().await;
 }
@@ -80,4 +83,27 @@ async fn a_slow_executor_is_a_cause() {
         }
     }
     panic!("none was handed out in time");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_between_two_polls_is_busy_and_its_work_is_within_the_target() {
+    let one =
+        One::start_with(|config| (config.partition_count, config.late_bound) = (1, Duration::from_millis(50))).await;
+    let now_ms = || one.server.node().clock().wall_time().as_millis();
+    let poll = proto::v1::PollRequest { executor: "w".into(), topics: vec!["t".into()], max: 1, ..Default::default() };
+    for (id, detail) in [("before-any-poll", "no executor"), ("between-polls", "busy")] {
+        one.scheduler().schedule(after(id, "t", Duration::ZERO)).await.expect("scheduled");
+        let late_at = now_ms() + 1_500;
+        until(async || (now_ms() > late_at).then_some(())).await;
+        let late = until(async || {
+            one.executor().poll(poll.clone()).await.expect("polled");
+            let listed = one.admin().list_late(admin::ListLateRequest::default()).await.expect("answered");
+            listed.into_inner().triggers.into_iter().find(|late| late.id == id)
+        })
+        .await;
+        assert_eq!((late.detail.as_str(), late.within_target), (detail, true));
+    }
+    let request = admin::ListLateRequest { only_past_target: true, ..Default::default() };
+    assert_eq!(one.admin().list_late(request).await.expect("answered").into_inner().triggers, []);
+    one.stop().await;
 }

@@ -307,8 +307,12 @@ async fn the_forecast_and_the_status_match_grpc() {
         (late["triggers"].as_array().is_some_and(|found| !found.is_empty())).then_some(late)
     })
     .await;
-    let theirs =
-        one.admin().list_late(admin::ListLateRequest { limit: 10, node: 0 }).await.expect("answered").into_inner();
+    let theirs = one
+        .admin()
+        .list_late(admin::ListLateRequest { limit: 10, node: 0, ..Default::default() })
+        .await
+        .expect("answered")
+        .into_inner();
     assert_eq!(late, proto_json("bosingak.admin.v1.ListLateResponse", &theirs));
     assert_eq!(late["triggers"][0]["id"], "late");
     one.stop().await;

@@ -128,21 +128,23 @@ async fn a_series_that_keeps_skipping_is_reported_and_its_work_can_be_aborted() 
     let (one, http) = start().await;
     let path = format!("{BASE}/series/s");
     assert_eq!(http.put(&path, json!({"every": "1s", "trigger": {"topic": "t"}})).await.status, 200);
-    let warnings = async || {
-        let status = one.admin().status(proto::admin::v1::StatusRequest::default()).await.expect("a status");
-        status.into_inner().warnings.into_iter().find(|warning| warning.contains("series default/s has skipped"))
+    let job = poll(&http).await;
+    assert_eq!(http.put(&format!("{BASE}/topics/t/target"), json!({"target": "1s"})).await.status, 200);
+    let stuck = async || {
+        let verdict = http.get(&format!("{BASE}/verdict")).await.json;
+        verdict["doubts"].as_array()?.iter().find(|doubt| doubt["kind"] == "FINDING_KIND_STUCK_SERIES").cloned()
     };
-    let warning = until(warnings).await;
+    let doubt = until(stuck).await;
     let skipped = http.post(&format!("{path}/run-now"), json!({})).await.json;
     assert_eq!(skipped["result"], "RUN_NOW_RESULT_SKIPPED");
     let work = skipped["triggerId"].as_str().expect("an id");
-    assert!(warning.contains(work), "{warning}");
+    assert_eq!(doubt["triggerId"], work);
 
-    report(&http, &poll(&http).await, "retry", json!({"retryAfter": "1h"})).await;
+    report(&http, &job, "retry", json!({"retryAfter": "1h"})).await;
     let deleted = http.send(http.request(Method::DELETE, &format!("{path}?abortPending=true"))).await.json;
     assert_eq!((&deleted["deleted"], &deleted["aborted"]), (&json!(true), &json!(1)));
     assert_eq!(act(&http, work, "retry-now").await.json["receipt"]["outcome"], "OUTCOME_ABORTED");
-    assert_eq!(warnings().await, None);
+    assert_eq!(stuck().await, None);
     one.stop().await;
 }
 

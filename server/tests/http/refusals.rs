@@ -119,7 +119,7 @@ async fn http_and_grpc_return_the_same_reason() {
     let ours = http.patch("/v1/namespaces/default/topics/t", json!({ "limits": { "lease": "1ms" } })).await;
     assert_eq!(ours.reason(), (400, reason(topics.update_topic(update).await).1.as_str()));
     assert_eq!(ours.fields(), ["limits.lease"]);
-    let late = proto::admin::v1::ListLateRequest { node: 77, limit: 1 };
+    let late = proto::admin::v1::ListLateRequest { node: 77, limit: 1, ..Default::default() };
     let ours = http.get("/v1/cluster/late?node=77&limit=1").await;
     assert_eq!(ours.reason(), (404, reason(one.admin().list_late(late).await).1.as_str()));
     assert_eq!(ours.json["metadata"]["node"], "77");

@@ -150,18 +150,14 @@ async fn work_without_its_key_waits_among_the_dead_letters() {
     assert!(site.get("w-0").await.unreadable);
     assert!(site.schedule("new", PHONE).await.unwrap_err().message().contains("is not the key"));
     assert!(
-        node::health::warnings::for_cluster(site.one.server.node(), Vec::new())
-            .iter()
-            .any(|text| text.contains("default.key"))
+        node::health::warnings::for_cluster(site.one.server.node()).iter().any(|text| text.contains("default.key"))
     );
 
     site.write_key("a");
     letters.requeue_dead_letter(v1::RequeueDeadLetterRequest { id: "w-0".into(), ..Default::default() }).await.unwrap();
     assert_eq!(work.deliveries().await[0].payload, PHONE);
     assert!(
-        node::health::warnings::for_cluster(site.one.server.node(), Vec::new())
-            .iter()
-            .all(|text| !text.contains("default.key"))
+        node::health::warnings::for_cluster(site.one.server.node()).iter().all(|text| !text.contains("default.key"))
     );
 
     // After a key is destroyed, the namespace can continue with a new one.

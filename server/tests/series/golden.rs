@@ -87,6 +87,8 @@ fn golden_bytes_of_series() {
     let manual = Series { skipped_in_a_row: 3, manual_runs: vec![run.clone()], ..Series::default() };
     golden.assert_matches_and_read("series-run-manually", &stored::encode(&manual));
     golden.assert_matches_and_read("answer-run-now", &Answer { series: None, manual_run: Some(run) }.encode_to_vec());
+    let timed = Series { recent_run_ms: vec![40, 90_000], ..Series::default() };
+    golden.assert_matches_and_read("series-with-durations", &stored::encode(&timed));
     golden.assert_matches_and_read("key-skipping", &domain::keys::series_that_keeps_skipping("shop", "nightly"));
     let answer = Answer { series: Some(series), manual_run: None };
     golden.value("answer", answer, Message::encode_to_vec, |bytes| Answer::decode(bytes).expect("an answer"));

@@ -28,10 +28,14 @@ pub enum ClusterSubcommand {
     ///
     /// It also shows the verdict on the work of the next 24 hours, which does not affect the exit code.
     Status,
-    /// Lists the latest late triggers with their causes, the newest first. Exits with 5 if a node did not respond.
+    /// Lists the latest delayed triggers with their causes, newest first. Exits with 5 if a node did not respond.
     ///
-    /// Each node keeps its newest 1,000 in memory, and loses them when it restarts.
+    /// A trigger is late if it has missed its topic's target. Each node keeps its newest 1,000 in memory, and loses
+    /// them when it restarts.
     Late {
+        /// Lists only the late ones, as the console does.
+        #[arg(long)]
+        past_target: bool,
         /// Queries only this node (default: all nodes).
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "NODE")]
         node: u64,
@@ -123,7 +127,9 @@ pub async fn run(context: &mut Context, subcommand: ClusterSubcommand) -> Result
     let client = context.client.clone();
     match subcommand {
         ClusterSubcommand::Status => return run_status(context).await,
-        ClusterSubcommand::Late { node, limit } => return list_late(context, node, limit).await,
+        ClusterSubcommand::Late { past_target, node, limit } => {
+            return list_late(context, ListLateRequest { node, limit, only_past_target: past_target }).await;
+        }
         ClusterSubcommand::Backup { dir } => return crate::operations::backup::run(context, &dir).await,
         ClusterSubcommand::Scrub => return super::scrub::run(context).await,
         ClusterSubcommand::SkipEntry { partition, index, digest, without } => {
@@ -197,7 +203,7 @@ async fn run_status(context: &mut Context) -> Result<u8, Failure> {
         status.alarms = merge_partition_alarms(&status.alarms);
     }
     // Scripts use the exit code to check the health of the nodes. So it ignores a backlog of triggers, and
-    // `review_alarms`, which are about gifts and orders that need manual review.
+    // `review_alarms`, which are about manual reviews and failing providers.
     let code = if problem_summary(&status).is_empty() { 0 } else { EXIT_PARTIAL_OR_UNHEALTHY };
     // Findings are notes on the work, such as a backlog, some with a command that helps. A node that is not a member
     // has no verdict, and `print_status` then prints no findings, so the error needs no text.
@@ -427,14 +433,24 @@ fn leader_cell(partition: &PartitionStatus) -> String {
     }
 }
 
-async fn list_late(context: &mut Context, node: u64, limit: u32) -> Result<u8, Failure> {
-    let response = context.client.list_late(ListLateRequest { node, limit }).await?;
+async fn list_late(context: &mut Context, request: ListLateRequest) -> Result<u8, Failure> {
+    let response = context.client.list_late(request).await?;
     if context.out.is_json() {
         // `None`: the list has no next page.
         context.out.write_json_list("triggers", json::to_values(&response.triggers)?, None)?;
     } else {
-        let mut table =
-            Table::new(&["DUE", "LATE MS", "CAUSE", "DETAIL", "NAMESPACE", "TOPIC", "ID", "PARTITION", "NODE"]);
+        let mut table = Table::new(&[
+            "DUE",
+            "DELAY MS",
+            "CAUSE",
+            "DETAIL",
+            "NAMESPACE",
+            "TOPIC",
+            "ID",
+            "PARTITION",
+            "NODE",
+            "LATE",
+        ]);
         for trigger in &response.triggers {
             let late = trigger.late.as_ref().map_or(0, |late| late.seconds * 1_000 + i64::from(late.nanos / 1_000_000));
             table.add_row([
@@ -447,6 +463,7 @@ async fn list_late(context: &mut Context, node: u64, limit: u32) -> Result<u8, F
                 trigger.id.clone(),
                 trigger.partition.to_string(),
                 trigger.node.to_string(),
+                if trigger.within_target { "no" } else { "yes" }.to_owned(),
             ]);
         }
         context.out.write_table(&table)?;

@@ -138,6 +138,7 @@ fn remedy_command(problem: &v1::Finding) -> String {
         FindingKind::Failing | FindingKind::DeadLetter => {
             format!("bosingak -n {namespace} dead-letter list --topic {topic}")
         }
+        FindingKind::StuckSeries => format!("bosingak -n {namespace} trigger explain '{}'", problem.trigger_id),
         FindingKind::Blocked => format!("bosingak -n {namespace} trigger list --topic {topic} --blocked"),
         _ => "bosingak cluster late".to_owned(),
     }
@@ -182,7 +183,7 @@ async fn backlog_findings(
 }
 
 fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Finding> {
-    let TopicBacklog { namespace, topic, waiting, retrying, refused, dead_lettered, .. } = backlog;
+    let TopicBacklog { namespace, topic, waiting, retrying, dead_lettered, .. } = backlog;
     let mut findings = Vec::new();
     let mut add = |text: String, command| {
         findings.push(Finding { text: format!("{namespace}/{topic}: {text}"), remedy_command: command })
@@ -198,7 +199,7 @@ fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Findi
             add(format!("{waiting} due, {}", pause::describe(pause)), pause::resume_command(pause, namespace, topic))
         }
         _ if has_problem(FindingKind::NoExecutor) || has_problem(FindingKind::Late) => {}
-        (None, _) if *waiting > 0 && backlog.executors == 0 => {
+        (None, _) if *waiting > 0 && backlog.executors == 0 && backlog.outstanding == 0 => {
             add(format!("{waiting} due, and no executor is connected"), start_executor_command(namespace, topic))
         }
         (None, Some(lateness)) => add(
@@ -206,13 +207,6 @@ fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Findi
             "bosingak cluster late".to_owned(),
         ),
         _ => {}
-    }
-    // Only the topic `gift.send` has this count. It comes from a sample of the gifts that are due soon.
-    if *refused > 0 {
-        add(
-            format!("providers refuse at least {refused} gifts: {error}"),
-            format!("bosingak -n {namespace} gift summary --due today"),
-        );
     }
     if *retrying > 0 && !has_problem(FindingKind::Failing) {
         add(

@@ -25,7 +25,7 @@ pub const BLOCKED_WORK_WARNING_PREFIX: &str = "blocked work: ";
 const EXCHANGE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Returns the warnings of all nodes. A warning that several nodes have is listed once.
-pub fn for_cluster(node: &Node, series_warnings: Vec<String>) -> Vec<String> {
+pub fn for_cluster(node: &Node) -> Vec<String> {
     let mut by_node = BTreeMap::from([(node.raft().id(), local_warnings(node))]);
     by_node.extend(node.cluster().warning_reports.lock().by_peer.iter().map(|(id, peer)| (*id, peer.warnings.clone())));
     let mut by_text: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -33,7 +33,6 @@ pub fn for_cluster(node: &Node, series_warnings: Vec<String>) -> Vec<String> {
         warnings.into_iter().for_each(|text| by_text.entry(text).or_default().push(id.to_string()));
     }
     let mut all_warnings = about_differences_between_nodes(node);
-    all_warnings.extend(series_warnings);
     for (text, ids) in by_text {
         all_warnings.push(format!("{}: {text}", format_noun_with_numbers("node", &ids)));
     }

@@ -1,28 +1,44 @@
-//! Remembers the most recent late triggers of the partitions that this node has led. A trigger counts as late if its
-//! delay exceeds the configuration option `late.bound`.
+//! Remembers the most recent triggers whose delay has exceeded the configuration option `late.bound`, in the partitions
+//! that this node has led.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use scheduler::dispatcher::LateTrigger;
+
+use super::targets;
 
 pub const REMEMBERED_MAX: usize = 1_000;
 
 /// The recent late triggers, each with its partition. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct LateTriggers(Arc<Mutex<VecDeque<(u32, LateTrigger)>>>);
+pub struct LateTriggers {
+    pub all: RecentTriggers,
+    /// A list of their own keeps harmless delays from displacing them.
+    pub past_target: RecentTriggers,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct RecentTriggers(Arc<Mutex<VecDeque<(u32, LateTrigger)>>>);
 
 impl LateTriggers {
-    /// Adds triggers of a partition, given oldest first. Beyond the limit, the oldest are dropped.
-    pub fn remember(&self, partition: u32, late: impl IntoIterator<Item = LateTrigger>) {
-        let mut remembered = self.0.lock();
-        for trigger in late {
-            if remembered.len() == REMEMBERED_MAX {
-                remembered.pop_front();
-            }
-            remembered.push_back((partition, trigger));
+    pub fn remember(&self, partition: u32, trigger: LateTrigger, default_target: Duration) {
+        if !targets::is_within_target(&trigger, default_target) {
+            self.past_target.push(partition, trigger.clone());
         }
+        self.all.push(partition, trigger);
+    }
+}
+
+impl RecentTriggers {
+    fn push(&self, partition: u32, trigger: LateTrigger) {
+        let mut remembered = self.0.lock();
+        if remembered.len() == REMEMBERED_MAX {
+            remembered.pop_front();
+        }
+        remembered.push_back((partition, trigger));
     }
 
     /// Returns the newest triggers with their partitions, newest first.
@@ -54,10 +70,25 @@ mod tests {
             detail: "busy",
         };
         let triggers = LateTriggers::default();
-        triggers.remember(3, (0..REMEMBERED_MAX + 10).map(late));
-        let newest = triggers.newest(usize::MAX);
+        let target = Duration::from_secs(300);
+        for (number, (cause, delay_ms)) in [
+            (LateCause::NoCredit, 300_000),
+            (LateCause::NoCredit, 300_001),
+            (LateCause::Executor, 900_000),
+            (LateCause::NoLeader, 2_000),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            let lateness_ended_at = Timestamp::from_millis(5 + delay_ms);
+            triggers.remember(3, LateTrigger { cause, lateness_ended_at, ..late(number) }, target);
+        }
+        (0..REMEMBERED_MAX + 10).for_each(|number| triggers.remember(3, late(number), target));
+        let past_target = triggers.past_target.newest(usize::MAX);
+        assert_eq!(past_target.iter().map(|(_, trigger)| &*trigger.id).collect::<Vec<_>>(), ["3", "1"]);
+        let newest = triggers.all.newest(usize::MAX);
         assert_eq!((newest.len(), newest[0].0, &*newest[0].1.id), (REMEMBERED_MAX, 3, "1009"));
         assert_eq!(&*newest[REMEMBERED_MAX - 1].1.id, "10");
-        assert_eq!(triggers.newest(2).len(), 2);
+        assert_eq!(triggers.all.newest(2).len(), 2);
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use scheduler::command::TopicSettings;
-use scheduler::dispatcher::{Delivery, LateCause};
+use scheduler::dispatcher::{self, Delivery, LateCause, LateTrigger};
 use scheduler::lane::TopicId;
 use scheduler::record::{ALERT_TOPIC, Topic};
 use scheduler::time::{Delay, Timestamp};
@@ -32,6 +32,18 @@ fn specific_target(topic: &str, settings: &TopicSettings) -> Option<Delay> {
 /// Returns the target of a topic.
 pub fn lateness_target(topic: &str, settings: &TopicSettings, default: Duration) -> Delay {
     specific_target(topic, settings).unwrap_or(crate::time::clock::duration_to_delay(default))
+}
+
+/// Returns whether a trigger that has exceeded `late.bound` was still dispatched within its target.
+pub fn is_within_target(trigger: &LateTrigger, default: Duration) -> bool {
+    let LateTrigger { topic, cause, due, lateness_ended_at, .. } = trigger;
+    let deadline = due.after(lateness_target(&topic.name, &topic.settings, default));
+    *cause == LateCause::Executor || (*lateness_ended_at <= deadline && !is_late_bound_the_target(topic, *cause))
+}
+
+fn is_late_bound_the_target(topic: &dispatcher::Topic, cause: LateCause) -> bool {
+    matches!(cause, LateCause::NoLeader | LateCause::Consensus | LateCause::DispatchQueue)
+        && specific_target(&topic.name, &topic.settings).is_none()
 }
 
 /// The targets of a partition's topics, in one term of its leader.
@@ -87,11 +99,7 @@ impl LatenessTargets {
         let due = delivery.row.position.due;
         self.target(delivery.topic.id, due).is_some_and(|target| match delivery.late_cause {
             // The cluster caused the delay, so `late.bound` applies. A cause is set only when that bound is exceeded.
-            Some(LateCause::NoLeader | LateCause::Consensus | LateCause::DispatchQueue)
-                if specific_target(&delivery.topic.name, &delivery.topic.settings).is_none() =>
-            {
-                true
-            }
+            Some(cause) if is_late_bound_the_target(&delivery.topic, cause) => true,
             // Count a miss only once: at the first delivery after the target has passed.
             _ => (delivery.previous_delivery_time.unwrap_or(due)..now).contains(&due.after(target)),
         })

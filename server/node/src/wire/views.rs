@@ -50,7 +50,7 @@ pub fn dependency_to_proto(dependency: Dependency) -> v1::Dependency {
 }
 
 /// Converts a trigger that was late in a partition that this node led.
-pub fn late_trigger_to_proto(node: u64, partition: u32, late: &LateTrigger) -> admin::LateTrigger {
+pub fn late_trigger_to_proto(node: u64, partition: u32, late: &LateTrigger, within_target: bool) -> admin::LateTrigger {
     let cause = match late.cause {
         LateCause::NoLeader => admin::LateCause::NoLeader,
         LateCause::Consensus => admin::LateCause::Consensus,
@@ -70,6 +70,7 @@ pub fn late_trigger_to_proto(node: u64, partition: u32, late: &LateTrigger) -> a
         late: Some(delay_to_proto(late.lateness_ended_at.saturating_since(late.due))),
         cause: cause as i32,
         detail: late.detail.into(),
+        within_target,
     }
 }
 

@@ -1,12 +1,9 @@
-//! Metrics and warnings about series. A series *keeps skipping* if it has skipped three or more occurrences in a row,
-//! because the trigger of an earlier occurrence has not ended.
+//! Metrics about series. A series *keeps skipping* if it has skipped three or more occurrences in a row, because the
+//! trigger of an earlier occurrence has not ended in its usual time.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use domain::series::{self, NotRunReason, TIMER_TOPIC};
-use node::Node;
-use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::metrics::gauges::MetricsPage;
@@ -18,7 +15,6 @@ const NOT_RUN_METRIC: &str = "bosingak_series_not_run_total";
 const SKIPPING_METRIC: &str = "bosingak_series_skipping";
 /// The maximum number of series that the cluster status lists by name.
 const WARNINGS_MAX: usize = 5;
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Writes the metrics of the partitions that this node leads. The counts are stored, so a new leader continues them.
 pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
@@ -40,13 +36,14 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
     }
     page.begin_gauge(
         SKIPPING_METRIC,
-        "Series that skipped 3 or more occurrences in a row because a run has not ended. Labels: namespace, partition.",
+        "Series that skipped 3 or more occurrences in a row because a run is stuck. Labels: namespace, partition.",
     );
     for replica in led_replicas {
         let mut counts: BTreeMap<String, u32> =
             namespaces_with_series(replica).into_iter().map(|name| (name, 0)).collect();
         let count = |namespace: &str, _| *counts.entry(namespace.to_owned()).or_default() += 1;
-        if replica.read_local(|rows| series::for_each_series_that_keeps_skipping(rows, count)).is_ok() {
+        let now_ms = replica.current_time().as_millis();
+        if replica.read_local(|rows| series::for_each_series_that_keeps_skipping(rows, now_ms, count)).is_ok() {
             for (namespace, count) in counts {
                 page.add_sample(&[("namespace", namespace), ("partition", replica.number().to_string())], count.into());
             }
@@ -54,35 +51,7 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
     }
 }
 
-/// Returns the warnings about series that keep skipping. An unavailable partition is left out, because it has an alarm
-/// of its own.
-pub async fn repeated_skip_warnings(node: &Node) -> Vec<String> {
-    let available = node
-        .partitions()
-        .iter()
-        .filter(|partition| partition.has_confirmed_leader() || partition.member_replica_with_data().is_some());
-    let queries: Vec<_> = available
-        .map(|partition| {
-            node.query_partition(
-                partition,
-                &RepeatedlySkippingSeriesQuery {},
-                CallContext::with_timeout(ANSWER_TIMEOUT),
-            )
-        })
-        .collect();
-    let mut warnings = Vec::new();
-    let mut count = 0;
-    for part in futures::future::join_all(queries).await.into_iter().flatten() {
-        warnings.extend(part.warnings);
-        count += part.count;
-    }
-    warnings.truncate(WARNINGS_MAX);
-    let more = count - warnings.len() as u64;
-    warnings.extend((more > 0).then(|| format!("{more} more series keep skipping occurrences")));
-    warnings
-}
-
-/// Asks for the series of a partition that keep skipping.
+/// Asks for the series of a partition that keep skipping. Only nodes of release 0.5.0 send it.
 #[derive(prost::Message)]
 pub(super) struct RepeatedlySkippingSeriesQuery {}
 
@@ -111,7 +80,8 @@ impl Query for RepeatedlySkippingSeriesQuery {
                 ));
             }
         };
-        replica.read_local(|rows| series::for_each_series_that_keeps_skipping(rows, warn))?;
+        let now_ms = replica.current_time().as_millis();
+        replica.read_local(|rows| series::for_each_series_that_keeps_skipping(rows, now_ms, warn))?;
         Ok(skipping)
     }
 }

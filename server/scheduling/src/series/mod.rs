@@ -11,7 +11,7 @@
 //! - [`plan`] builds the leader's commands from a series and its calendar, and `timers` completes the timers.
 //! - `manage` creates, updates, reads, pauses and deletes a series. `backfill` schedules its past dates, `exclude`
 //!   skips a date or a day, and `work` runs it manually and aborts its pending triggers.
-//! - `health` warns of series that keep skipping dates, because an earlier trigger has not ended.
+//! - `health` counts the series that keep skipping dates, because an earlier trigger has not ended.
 //! - `times` formats the names of dates, and parses the times that callers give.
 
 mod backfill;
@@ -42,7 +42,7 @@ pub use calendar::{ClockChange, Occurrence, RuleWithDaysOff};
 pub(crate) use calendar_sync::run as follow_calendars;
 pub use convert::parse_settings;
 pub use days_off::CalendarSnapshot;
-pub use health::{repeated_skip_warnings, write_metrics};
+pub use health::write_metrics;
 pub use timers::move_next_date_if_outdated;
 pub(crate) use timers::run_timers;
 

@@ -25,19 +25,25 @@ pub(crate) struct SeriesGroup {
 }
 
 /// Returns the series of a partition that have a date up to `until`, each with its namespace.
+/// `visit_active` sees every active series of the wanted namespaces, which saves its caller a second scan.
 pub(crate) fn read_series_groups(
     rows: &dyn Read,
     is_wanted_namespace: impl Fn(&str) -> bool,
     (now, until): (u64, u64),
+    mut visit_active: impl FnMut(&str, &Series),
 ) -> Result<Vec<(String, SeriesGroup)>, StoreError> {
     let mut groups = BTreeMap::new();
     series::for_each(rows, |namespace, series| {
+        if !is_wanted_namespace(namespace) || series.state() != State::Active {
+            return Ok(());
+        }
+        visit_active(namespace, &series);
         let next_due_ms = series.next_date.as_ref().map_or(0, |next| next.due_ms);
         // `next_due_ms` is 0 if no next date is stored.
         let is_overdue = series.date_awaiting_previous_work.is_some()
             || series.due_date_of_previous_rule.is_some()
             || (1..=now).contains(&next_due_ms);
-        if is_wanted_namespace(namespace) && series.state() == State::Active && (is_overdue || next_due_ms <= until) {
+        if is_overdue || next_due_ms <= until {
             let Settings { rule, overlap, template: WorkTemplate { topic, priority, .. }, .. } = series.settings;
             let template = WorkTemplate { topic, priority, ..WorkTemplate::default() };
             let settings = Settings { rule, overlap, template, ..Settings::default() };

@@ -22,6 +22,7 @@ use scheduler::time::Timestamp;
 use scheduler::wheel::Wheel;
 use scheduler::{keys, read};
 
+use super::blocking_runs::{BlockingRun, Candidates};
 use super::{LOOKAHEAD_MS, follow_on};
 use crate::series::upcoming::{self, SeriesGroup};
 use crate::topics::{delivery, pause};
@@ -103,6 +104,11 @@ pub(super) struct TopicEvidence {
     /// The dead letters that other triggers wait for.
     #[prost(uint64, tag = "20")]
     pub blocking_dead_letters: u64,
+    #[prost(message, repeated, tag = "21")]
+    pub blocking_runs: Vec<BlockingRun>,
+    /// The time at which one of `dead_or_retrying` last failed.
+    #[prost(uint64, optional, tag = "22")]
+    pub latest_failure_ms: Option<u64>,
 }
 
 /// A *cell*: the number of triggers that are due from `from` up to and including `to`, in Unix milliseconds.
@@ -214,7 +220,13 @@ impl EvidenceQuery {
             }
             evidence.insert((topic.namespace.clone(), topic.name.clone()), topic_evidence);
         }
-        for (namespace, group) in upcoming::read_series_groups(rows, is_wanted_namespace, (now, now + LOOKAHEAD_MS))? {
+        let mut candidates = Candidates::default();
+        let groups =
+            upcoming::read_series_groups(rows, is_wanted_namespace, (now, now + LOOKAHEAD_MS), |namespace, series| {
+                candidates.consider(namespace, series)
+            })?;
+        candidates.add_unfinished(rows, &mut evidence, now)?;
+        for (namespace, group) in groups {
             evidence.entry((namespace, group.series.settings.template.topic.clone())).or_default().series.push(group);
         }
         for (name, cell) in follow_on::estimate_sale_triggers(rows, is_wanted_namespace, now)? {
@@ -265,8 +277,10 @@ fn read_topic_evidence(
         let lane = topic.lane(class);
         let (unfinished, _) = read::unfinished_and_completed_counts(rows, lane)?;
         let due = unfinished.saturating_sub(wheel_counts.not_due_in_lane(lane));
-        if class == Class::Dead || class.is_retry() {
+        if unfinished > 0 && (class == Class::Dead || class.is_retry()) {
             evidence.dead_or_retrying += unfinished;
+            let failed_at = read::latest_failure(rows, lane, Timestamp::from_millis(now))?;
+            evidence.latest_failure_ms = evidence.latest_failure_ms.max(failed_at.map(Timestamp::as_millis));
         }
         if class == Class::Blocked {
             evidence.blocked = due

@@ -11,6 +11,7 @@ use prost::Message;
 use proto::v1::Pause;
 use scheduler::command::TopicSettings;
 
+use super::blocking_runs::BlockingRun;
 use super::evidence::{DueCell, NamespacedTopic, PartitionEvidence, TopicEvidence};
 use crate::series::upcoming::SeriesGroup;
 
@@ -62,6 +63,8 @@ pub(super) struct TopicLoad {
     pub blocked: u64,
     pub longest_blocked_ms: u64,
     pub dead_or_retrying: u64,
+    pub latest_failure_ms: Option<u64>,
+    pub blocking_runs: Vec<BlockingRun>,
     /// The number of dead letters that other triggers wait for.
     pub blocking_dead_letters: u64,
     /// This count and the next include only the partitions in which the topic has work.
@@ -164,6 +167,8 @@ fn sum_topic(parts: Vec<TopicEvidence>) -> (TopicLoad, Vec<SeriesGroup>) {
         load.blocked += part.blocked;
         load.longest_blocked_ms = load.longest_blocked_ms.max(part.longest_blocked_ms);
         load.dead_or_retrying += part.dead_or_retrying;
+        load.latest_failure_ms = load.latest_failure_ms.max(part.latest_failure_ms);
+        load.blocking_runs.append(&mut part.blocking_runs);
         load.blocking_dead_letters += part.blocking_dead_letters;
         lane_class_bits |= part.lane_class_bits;
         for group in part.series {

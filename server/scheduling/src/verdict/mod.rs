@@ -20,12 +20,13 @@
 //! # Modules, in the order of the calculation
 //!
 //! - `evidence`: one partition's work, settings and executors. `follow_on` adds the work that gifts and sales will
-//!   create.
+//!   create, and `blocking_runs` the runs that hold up their series.
 //! - `load`: adds up the evidence by namespace and topic, with the occurrences of series.
 //! - `model`: turns loads into findings and peaks, with the arithmetic of `queue`. Both are pure.
 //! - `text`, `metrics`: the English sentences, and the gauges.
 //! - `nights`: tests that check the verdict against random nights.
 
+mod blocking_runs;
 mod evidence;
 mod follow_on;
 mod load;

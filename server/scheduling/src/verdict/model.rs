@@ -18,6 +18,7 @@
 
 use std::cmp::Reverse;
 
+use domain::series::SKIPS_BEFORE_WARNING;
 use node::wire;
 use proto::v1::{Finding, FindingKind as Kind, GetVerdictResponse, Peak, Readiness};
 use scheduler::time::Delay;
@@ -255,7 +256,11 @@ impl<'a> TopicModel<'a> {
                 ..self.finding(Kind::Failing, failed)
             };
             findings.push((failed > completed && failed >= ATTEMPTS_MIN, failing));
+        } else if load.latest_failure_ms.is_some_and(|at| at >= load.recent_activity.failures_known_until_ms) {
+            // The failure is stored, but the node that counted it has lost its memory.
+            findings.push((false, self.finding(Kind::UnknownRecovery, load.dead_or_retrying)));
         }
+        findings.extend(self.stuck_series());
         if load.blocking_dead_letters > 0 {
             findings.push((true, self.finding(Kind::DeadLetter, load.blocking_dead_letters)));
         }
@@ -267,6 +272,17 @@ impl<'a> TopicModel<'a> {
             findings.push((false, self.finding(Kind::Unavailable, 0)));
         }
         findings
+    }
+
+    /// Returns the worst of the runs that hold up their series for unusually long, with `true` for a problem.
+    fn stuck_series(&self) -> Option<(bool, Finding)> {
+        let runs = self.load.blocking_runs.iter();
+        let (is_problem, run) = runs
+            .filter(|run| run.lasted_ms > run.stuck_after_ms.unwrap_or(self.load.lateness_target_ms))
+            .map(|run| (run.stuck_after_ms.is_some() && run.held_occurrences >= SKIPS_BEFORE_WARNING, run))
+            .max_by_key(|(is_problem, run)| (*is_problem, run.lasted_ms))?;
+        let finding = self.overdue_finding(Kind::StuckSeries, run.held_occurrences.into(), run.lasted_ms);
+        Some((is_problem, Finding { trigger_id: run.trigger_id.clone(), ..finding }))
     }
 
     /// Returns the delay that the tightest limit causes even in the best case.

@@ -6,7 +6,7 @@ use proto::v1::{Finding, FindingKind as Kind};
 /// Describes a finding about one topic. `is_problem` is true if it holds even in the best case, and false if it is only
 /// a risk.
 pub(super) fn describe_finding(finding: &Finding, is_problem: bool) -> String {
-    let Finding { namespace, topic, count, error, .. } = finding;
+    let Finding { namespace, topic, count, error, trigger_id, .. } = finding;
     let work = format!("{count} trigger{}", if *count == 1 { "" } else { "s" });
     // `at` is the due time of the first affected work, and `target` is the lateness that the topic allows.
     let at = finding.at.map(|at| prost_types::Timestamp { nanos: 0, ..at }.to_string()).unwrap_or_default();
@@ -34,6 +34,10 @@ pub(super) fn describe_finding(finding: &Finding, is_problem: bool) -> String {
         Kind::Blocked if is_problem => format!("{work} blocked, the oldest for {late_by} past its due time"),
         Kind::Blocked => format!("{work} blocked, with an unknown start"),
         Kind::DeadLetter => format!("other triggers wait for {count} of its dead letters"),
+        Kind::StuckSeries => {
+            format!("{trigger_id} has not ended for {late_by}, so its series has not run {count} of its occurrences")
+        }
+        Kind::UnknownRecovery => "it has failed work, and no later success is known".to_owned(),
         Kind::Unavailable | Kind::Unspecified => "the dates of some of its series could not be calculated".to_owned(),
     };
     format!("{namespace}/{topic}: {text}")

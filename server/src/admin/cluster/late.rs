@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use node::call::CallContext;
 use node::error::Error;
+use node::leadership::targets;
 use node::validate::Violations;
 use node::wire;
 use proto::admin::v1;
@@ -37,7 +38,7 @@ impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
             node => vec![self.find_member(node)?],
         };
         let remote_calls = members.iter().filter(|member| member.node != own_id).map(|member| async move {
-            let request = v1::ListLateRequest { node: member.node, limit };
+            let request = v1::ListLateRequest { node: member.node, limit, ..message };
             let result =
                 tokio::time::timeout(NODE_TIMEOUT, self.node.forward_to(&member.client_endpoint, &request, call)).await;
             let timed_out = |_| Err(Error::OutcomeUnknown { reason: format!("no answer within {NODE_TIMEOUT:?}") });
@@ -55,10 +56,12 @@ impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
             }
         }
         if members.iter().any(|member| member.node == own_id) {
-            let local_triggers = self.node.late_triggers().newest(limit as usize).into_iter();
-            response
-                .triggers
-                .extend(local_triggers.map(|(partition, late)| wire::late_trigger_to_proto(own_id, partition, &late)));
+            let lists = self.node.late_triggers();
+            let list = if message.only_past_target { &lists.past_target } else { &lists.all };
+            for (partition, late) in list.newest(limit as usize) {
+                let within_target = targets::is_within_target(&late, self.node.config().default_lateness_target);
+                response.triggers.push(wire::late_trigger_to_proto(own_id, partition, &late, within_target));
+            }
         }
         // Newest first. `until` is the time of the dispatch, or of the completion if the executor caused the delay.
         let late_until = |trigger: &v1::LateTrigger| trigger.until.map(|at| (at.seconds, at.nanos));

@@ -102,10 +102,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
                 node::health::placement::warnings(&self.node, &survey),
                 scrub::overdue_warnings(&unscrubbed_nodes, self.node.current_time()),
                 scheduling::topic_warnings(&self.node).await,
-                node::health::warnings::for_cluster(
-                    &self.node,
-                    scheduling::series::repeated_skip_warnings(&self.node).await,
-                ),
+                node::health::warnings::for_cluster(&self.node),
             ]
             .concat(),
             alarms: alarms::from_survey(&self.node, &survey),

@@ -32,7 +32,7 @@ async fn lateness_without_a_leader_is_reported_with_its_cause() {
     scene.finished().await.unwrap();
     for node in scene.cluster.ids().into_iter().filter(|node| *node != leader) {
         let channel = caller::channel(&scene.cluster.node(node).endpoint()).unwrap();
-        let request = ListLateRequest { node: 0, limit: 1_000 };
+        let request = ListLateRequest { node: 0, limit: 1_000, ..Default::default() };
         let answer = caller::cluster(channel).list_late(request).await.unwrap().into_inner();
         assert_eq!(answer.missing, [leader]);
         let due_without = answer.triggers.iter().filter(|late| late.cause() == LateCause::NoLeader).count();

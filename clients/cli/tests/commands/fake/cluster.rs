@@ -81,10 +81,12 @@ impl ClusterService for Fake {
             late: Some(prost_types::Duration { seconds: 2, nanos: 500_000_000 }),
             cause: cause as i32,
             detail: detail.into(),
+            within_target: cause == LateCause::RateLimit,
             ..LateTrigger::default()
         };
         let mut triggers =
             vec![late("g-2", LateCause::NoLeader, "no leader"), late("g-1", LateCause::RateLimit, "paused")];
+        triggers.retain(|trigger| !(request.only_past_target && trigger.within_target));
         triggers.truncate(request.limit as usize);
         ok(ListLateResponse { triggers, missing: vec![3] })
     }

@@ -10,7 +10,10 @@ use node::error::Error;
 use node::validate::INTERNAL_NAME_PREFIX;
 use proto::admin::v1::{LateCause, LateTrigger, ListLateRequest, StatusRequest};
 use proto::gift::v1::SummarizeGiftsRequest;
-use proto::v1::{ForecastResponse, ListBacklogRequest, ListBacklogResponse, ListTopicsRequest, Topic, TopicBacklog};
+use proto::v1::{
+    Finding, ForecastResponse, GetVerdictRequest, ListBacklogRequest, ListBacklogResponse, ListTopicsRequest, Topic,
+    TopicBacklog,
+};
 
 use super::counts::{self, CountKind};
 use super::forecast::{self, Resolution};
@@ -23,23 +26,22 @@ const LATE_TRIGGERS_SHOWN: u32 = 10;
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let sees_all_namespaces = cx.sees_all_namespaces();
-    let verdict = async {
-        let status = OptionFuture::from(sees_all_namespaces.then(|| cx.call_cached(StatusRequest {}))).await;
-        verdict::verdict_and_peak_sections(cx, status.as_ref()).await
-    };
-    let ([verdict, peaks], by_minute, by_second, late, backlog, topics) = tokio::join!(
-        verdict,
+    // `*` means all namespaces, and an empty one means that of the page.
+    let scope = if sees_all_namespaces { "*" } else { "" };
+    let (verdict, status, by_minute, by_second, late, backlog, topics) = tokio::join!(
+        cx.call_cached(GetVerdictRequest { namespace: scope.into() }),
+        OptionFuture::from(sees_all_namespaces.then(|| cx.call_cached(StatusRequest {}))),
         OptionFuture::from(sees_all_namespaces.then(|| cx.call_cached(Resolution::Minute.forecast_request()))),
         OptionFuture::from(sees_all_namespaces.then(|| cx.call_cached(Resolution::Second.forecast_request()))),
         OptionFuture::from(
             // Node 0 means all nodes.
-            sees_all_namespaces.then(|| cx.call_cached(ListLateRequest { node: 0, limit: LATE_TRIGGERS_SHOWN }))
+            sees_all_namespaces.then(|| cx.call_cached(ListLateRequest {
+                node: 0,
+                limit: LATE_TRIGGERS_SHOWN,
+                only_past_target: true
+            }))
         ),
-        // `*` means all namespaces, and an empty one means that of the page.
-        cx.call_cached(ListBacklogRequest {
-            namespace: if sees_all_namespaces { "*" } else { "" }.into(),
-            ..Default::default()
-        }),
+        cx.call_cached(ListBacklogRequest { namespace: scope.into(), ..Default::default() }),
         cx.call_cached(ListTopicsRequest::default()),
     );
     // `unconfirmed` lists the partitions that did not answer. Without them, the sums would be too low.
@@ -49,7 +51,9 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     });
     let figures =
         backlog.clone().and_then(|backlog| Ok(vec![summary_figures(cx, by_minute.clone().transpose()?, &backlog)]));
-    let table = topics.and_then(|list| Ok(vec![topic_table(cx, &list.topics, &backlog?)]));
+    let problems = verdict.as_ref().map_or(&[][..], |verdict| &verdict.problems);
+    let table = topics.and_then(|list| Ok(vec![topic_table(cx, &list.topics, &backlog?, problems)]));
+    let [verdict, peaks] = verdict::verdict_and_peak_sections(cx, verdict, status.as_ref());
     // A page refresh matches each section with its new version by its `refresh_id`. The figures have no title.
     let mut sections = vec![
         verdict,
@@ -154,7 +158,7 @@ fn forecast_figures(cx: &Cx, day_forecast: &ForecastResponse, other_namespaces: 
     ]
 }
 
-fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Block {
+fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse, problems: &[Finding]) -> Block {
     let backlogs: BTreeMap<_, _> =
         backlog.topics.iter().map(|entry| ((&entry.namespace, &entry.topic), entry)).collect();
     let row = |topic: &Topic| {
@@ -172,7 +176,7 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
             cx.link_if_permitted("", "topic", &params).map(|link| Link { href: link.href + "#executors", ..link });
         [
             cx.linked_id_cell(name, "topic", &params),
-            topic::state_badge(cx, topic, backlog),
+            topic::state_badge(cx, topic, backlog, problems),
             CountKind::Scheduled.cell(cx, name, counts.scheduled),
             CountKind::Blocked.cell(cx, name, counts.blocked),
             CountKind::Waiting.cell(cx, name, backlog.waiting),
@@ -224,7 +228,7 @@ fn late_table(cx: &Cx, triggers: &[LateTrigger]) -> Block {
         cx.t("지연된 트리거", "Late triggers"),
         headers,
         triggers.iter().map(|late| late_row(cx, late)),
-        cx.t("지연된 트리거가 없습니다.", "No trigger was late."),
+        cx.t("목표를 넘긴 트리거가 없습니다.", "No trigger has missed its target."),
     )
 }
 
@@ -234,9 +238,6 @@ fn late_row(cx: &Cx, late: &LateTrigger) -> [Cell; 5] {
         _ if late.detail == "rate" => cx.t("속도 제한", "Rate limit"),
         _ if late.detail == "concurrency" => cx.t("동시 실행 제한", "Concurrency limit"),
         _ if late.detail == "no executor" => cx.t("실행기 없음", "No executor"),
-        _ if late.detail == "slow" => cx.t("느린 실행", "Slow work"),
-        _ if late.detail == "retried" => cx.t("재시도", "Retry"),
-        _ if late.detail == "lease expired" => cx.t("리스 만료", "Expired lease"),
         LateCause::NoLeader => cx.t("리더 없음", "No leader"),
         LateCause::Consensus => cx.t("복제 지연", "Slow replication"),
         LateCause::DispatchQueue | LateCause::Unspecified => cx.t("전달 대기열", "Dispatch queue"),

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use input::number::format_with_commas;
 use jiff::SignedDuration;
 use proto::v1::{
-    ActivityStep, ErrorGroup, GetTopicActivityRequest, GetTopicActivityResponse, GetTopicRequest, ListBacklogRequest,
-    Topic, TopicBacklog, TopicExecutor,
+    ActivityStep, ErrorGroup, Finding, FindingKind, GetTopicActivityRequest, GetTopicActivityResponse, GetTopicRequest,
+    GetVerdictRequest, ListBacklogRequest, Topic, TopicBacklog, TopicExecutor,
 };
 
 use super::counts::CountKind;
@@ -24,12 +24,14 @@ const TABLE_ROW_SPAN_S: i64 = 900;
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let name = cx.param("topic");
-    let (findings, topic, backlog, activity) = tokio::join!(
-        verdict::topic_findings(cx, name),
+    let (verdict, topic, backlog, activity) = tokio::join!(
+        cx.call_cached(GetVerdictRequest::default()),
         cx.call_cached(GetTopicRequest { name: name.into(), ..Default::default() }),
         cx.call_cached(ListBacklogRequest { topic: name.into(), ..Default::default() }),
         cx.call_cached(GetTopicActivityRequest { name: name.into(), ..Default::default() }),
     );
+    let verdict = verdict.unwrap_or_default();
+    let findings = verdict::topic_findings(cx, &verdict, name);
     let topic = match topic {
         Err(error) if matches!(error_reason(&error), "NOT_FOUND" | "INVALID_FIELD") => {
             return Ok(cx.auto_refreshing_page(unknown_topic_page(cx, name, findings, activity.ok())));
@@ -40,7 +42,9 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let is_partial = backlog.as_ref().is_ok_and(|backlog| !backlog.unconfirmed.is_empty())
         || activity.as_ref().is_ok_and(|activity| activity.partial);
     let backlog = backlog.map(|backlog| backlog.topics.into_iter().next().unwrap_or_default());
-    let status = topic.clone().and_then(|topic| Ok(status_blocks(cx, &topic, &backlog?, findings, is_partial)));
+    let status = topic
+        .clone()
+        .and_then(|topic| Ok(status_blocks(cx, &topic, &backlog?, &verdict.problems, findings, is_partial)));
     let activity_section = |id, title: &str, blocks: &dyn Fn(&GetTopicActivityResponse) -> Vec<Block>| {
         cx.section_or_error(title, activity.as_ref().map(blocks).map_err(Clone::clone)).refresh_id(id)
     };
@@ -107,27 +111,34 @@ fn attention_notice(cx: &Cx, lines: Vec<NoticeLine>) -> Notice {
     Notice::new(Tone::Warning, cx.t("확인이 필요합니다", "Needs attention"), lines)
 }
 
-/// Returns the badge for the state of a topic.
-pub fn state_badge(cx: &Cx, topic: &Topic, backlog: &TopicBacklog) -> Cell {
+/// Returns the badge for the state of a topic. `problems` are those of the verdict, in any topic.
+pub fn state_badge(cx: &Cx, topic: &Topic, backlog: &TopicBacklog, problems: &[Finding]) -> Cell {
+    let problem = problems.iter().find(|problem| problem.topic == topic.name && problem.namespace == topic.namespace);
     match &topic.pause {
         Some(_) => cx.badge(Tone::Warning, "일시 중지", "Paused"),
         None if lacks_executor(topic, backlog) => cx.badge(Tone::Bad, "실행기 없음", "No executor"),
-        // `past_target` is how far waiting work has exceeded the topic's lateness target.
-        None if duration_ms(backlog.past_target) > 0 => cx.badge(Tone::Bad, "지연", "Late"),
-        None if backlog.executors > 0 => cx.badge(Tone::Good, "가동 중", "Active"),
+        None if problem.map(Finding::kind) == Some(FindingKind::Late) => cx.badge(Tone::Bad, "지연", "Late"),
+        None if problem.is_some() => cx.badge(Tone::Bad, "준비되지 않음", "Not ready"),
+        None if has_executor(backlog) => cx.badge(Tone::Good, "가동 중", "Active"),
         None => cx.badge(Tone::Muted, "유휴", "Idle"),
     }
 }
 
+/// A worker that polls is not connected while all its handlers are busy.
+fn has_executor(backlog: &TopicBacklog) -> bool {
+    backlog.executors > 0 || backlog.outstanding > 0
+}
+
 fn lacks_executor(topic: &Topic, backlog: &TopicBacklog) -> bool {
     let counts = topic.counts.unwrap_or_default();
-    backlog.executors == 0 && (counts.scheduled > counts.blocked || backlog.waiting + backlog.retrying > 0)
+    !has_executor(backlog) && (counts.scheduled > counts.blocked || backlog.waiting + backlog.retrying > 0)
 }
 
 fn status_blocks(
     cx: &Cx,
     topic: &Topic,
     backlog: &TopicBacklog,
+    problems: &[Finding],
     mut warnings: Vec<NoticeLine>,
     is_partial: bool,
 ) -> Vec<Block> {
@@ -142,7 +153,7 @@ fn status_blocks(
     }
     let pause = topic.pause.as_ref().map(|pause| cx.pause_text(pause, name)).unwrap_or_default();
     let mut blocks = vec![Block::non_empty_facts([
-        (cx.t("상태", "State"), state_badge(cx, topic, backlog)),
+        (cx.t("상태", "State"), state_badge(cx, topic, backlog, problems)),
         (cx.t("일시 중지", "Pause"), Cell::Text(pause)),
     ])];
     if !warnings.is_empty() {

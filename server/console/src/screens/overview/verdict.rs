@@ -7,8 +7,9 @@
 
 use input::number::format_with_commas;
 use node::error::Error;
+use node::health::provider_errors::ALARM_PREFIX;
 use proto::admin::v1::StatusResponse;
-use proto::v1::{Finding, FindingKind, GetVerdictRequest, Peak};
+use proto::v1::{Finding, FindingKind, GetVerdictResponse, Peak};
 
 use crate::context::Cx;
 use crate::format::{OptionalTime, duration_ms, from_proto_time, to_proto_time};
@@ -19,11 +20,15 @@ const FINDINGS_SHOWN_MAX: usize = 20;
 
 /// Returns the sections of the verdict and of its peaks. `status` is `None` if the API key is limited to some
 /// namespaces.
-pub async fn verdict_and_peak_sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -> [Section; 2] {
-    // The empty name stands for the namespace that is selected in the console.
-    let namespace = if cx.sees_all_namespaces() { "*" } else { "" }.into();
-    let verdict = cx.call_cached(GetVerdictRequest { namespace }).await;
-    let alarms = status.into_iter().flatten().flat_map(|status| &status.alarms);
+pub fn verdict_and_peak_sections(
+    cx: &Cx,
+    verdict: Result<GetVerdictResponse, Error>,
+    status: Option<&Result<StatusResponse, Error>>,
+) -> [Section; 2] {
+    let alarms = status.into_iter().flatten().flat_map(|status| {
+        // Unlike a manual review, a failing provider also stops the coming work.
+        status.alarms.iter().chain(status.review_alarms.iter().filter(|alarm| alarm.starts_with(ALARM_PREFIX)))
+    });
     let mut problems: Vec<NoticeLine> = alarms.map(|alarm| NoticeLine::new(alarm.clone(), cluster_link(cx))).collect();
     let failed_check = |error: &Error| {
         let why = cx.error_notice(error).title;
@@ -77,9 +82,8 @@ pub async fn verdict_and_peak_sections(cx: &Cx, status: Option<&Result<StatusRes
     [Section::new("", notices).without_border().refresh_id("verdict"), peaks.refresh_id("peaks")]
 }
 
-/// Returns the problems and doubts of one topic, for its own page. It has none if the verdict is unavailable.
-pub async fn topic_findings(cx: &Cx, topic: &str) -> Vec<NoticeLine> {
-    let verdict = cx.call_cached(GetVerdictRequest::default()).await.unwrap_or_default();
+/// Returns the problems and doubts of one topic, for its own page.
+pub fn topic_findings(cx: &Cx, verdict: &GetVerdictResponse, topic: &str) -> Vec<NoticeLine> {
     let findings = verdict
         .problems
         .iter()
@@ -108,7 +112,7 @@ fn qualified_topic(cx: &Cx, namespace: &str, topic: &str) -> String {
 }
 
 fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
-    let Finding { namespace, topic, count, error, .. } = finding;
+    let Finding { namespace, topic, count, error, trigger_id, .. } = finding;
     let name = qualified_topic(cx, namespace, topic);
     let work = cx.format_trigger_count(*count);
     let late_by = cx.format_duration(duration_ms(finding.late_by));
@@ -189,6 +193,22 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
                 "{name} has failed {count} of its latest attempts. {error}"
             ),
             topic_link(),
+        ),
+        FindingKind::UnknownRecovery => (
+            tr!(
+                cx,
+                "{name}: 실패한 작업이 있고, 그 뒤의 성공은 확인되지 않았습니다.",
+                "{name} has failed work, and no later success is known."
+            ),
+            topic_link(),
+        ),
+        FindingKind::StuckSeries => (
+            tr!(
+                cx,
+                "{name}: {trigger_id} 작업이 {late_by} 동안 끝나지 않아 시리즈가 {count}회 실행되지 못했습니다.",
+                "{name}: {trigger_id} has not ended for {late_by}, so its series has not run {count} of its occurrences."
+            ),
+            cx.link_if_permitted(cx.t("트리거 보기", "Show trigger"), "trigger", &[params[0], ("id", trigger_id)]),
         ),
         FindingKind::DeadLetter => (
             tr!(

@@ -39,6 +39,8 @@ pub struct RecentActivity {
     /// The latest completed triggers and failed attempts. `completed` is 0 if the topic has since begun to fail.
     pub completed: u64,
     pub failed: u64,
+    /// A failure before this time was counted, or a success has followed it.
+    pub failures_known_until_ms: u64,
     /// The most frequent error of those attempts, or empty.
     pub most_frequent_error: String,
     pub speed: Option<ExecutorSpeed>,
@@ -122,6 +124,15 @@ impl NodeActivitySummary {
             total_run_ms,
             completed: if has_begun_to_fail(&self.reference_minutes) { 0 } else { latest.completed },
             failed: latest.failed,
+            failures_known_until_ms: match self
+                .reference_minutes
+                .iter()
+                .rfind(|minute| minute.completed + minute.failed > 0)
+            {
+                Some(minute) if minute.failed > 0 => minute.start_ms + MinuteActivity::MINUTE_MS,
+                Some(minute) => minute.start_ms,
+                None => 0,
+            },
             most_frequent_error: error.unwrap_or_default().error,
             speed: estimate_speed(
                 latest_period(&self.reference_minutes, SPEED_PERIOD_MS),

@@ -296,7 +296,14 @@ impl DispatchLoop {
         }
         if let Some(lateness_events) = self.driver.dispatcher.take_lateness_events() {
             crate::metrics::record_lateness_events(&lateness_events);
-            self.context.late_triggers.remember(self.context.partition, lateness_events.late);
+            for mut trigger in lateness_events.late {
+                self.pollers.correct_late_cause(&mut trigger);
+                self.context.late_triggers.remember(
+                    self.context.partition,
+                    trigger,
+                    self.context.default_lateness_target,
+                );
+            }
         }
         Ok(())
     }

@@ -2,10 +2,11 @@
 //! them only during such a call, so between polls their topics would seem to have no executor.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use scheduler::dispatcher::{Delivery, SessionId, SessionStatus, Status, Topic, WaitCause};
+use scheduler::dispatcher::{Delivery, LateTrigger, SessionId, SessionStatus, Status, Topic, WaitCause};
 use scheduler::lane::{LaneId, Position};
 
 use crate::leadership::activity::BACKLOG_SAMPLE_INTERVAL_MS;
@@ -60,8 +61,8 @@ pub(super) struct Pollers {
     /// The worker that received each row. The row may have ended since.
     worker_by_row: HashMap<(LaneId, Position), PollerName>,
     prune_at_len: usize,
-    /// The time of the last poll or renewal of each topic.
-    last_poll_by_topic: HashMap<TopicName, Instant>,
+    /// For each topic, the time from which it has been served without a break, up to its last poll or renewal.
+    served_periods: HashMap<TopicName, Range<Instant>>,
     /// The number of retries that the workers have caused.
     retries: u64,
 }
@@ -170,16 +171,33 @@ impl Pollers {
     pub fn mark_topics_polled(&mut self, now: Instant, namespace: &Arc<str>, topics: &[Arc<str>]) {
         for topic in topics {
             let served = (namespace.clone(), topic.clone());
-            if self.last_poll_by_topic.len() < SERVED_TOPICS_MAX || self.last_poll_by_topic.contains_key(&served) {
-                self.last_poll_by_topic.insert(served, now);
+            if self.served_periods.len() < SERVED_TOPICS_MAX || self.served_periods.contains_key(&served) {
+                let period = self.served_periods.entry(served).or_insert(now..now);
+                if now.saturating_duration_since(period.end) >= SERVED_FOR {
+                    period.start = now;
+                }
+                period.end = now;
             }
+        }
+    }
+
+    /// Blames a busy executor instead of a missing one, if workers have polled the topic for most of a trigger's wait.
+    pub fn correct_late_cause(&self, trigger: &mut LateTrigger) {
+        let half_wait = Duration::from_millis(trigger.lateness_ended_at.saturating_since(trigger.due).as_millis() / 2);
+        if trigger.detail == "no executor"
+            && let Some(period) =
+                self.served_periods.get(&(trigger.topic.namespace.clone(), trigger.topic.name.clone()))
+            && period.start.elapsed() > half_wait
+            && period.end.elapsed() < half_wait
+        {
+            trigger.detail = "busy";
         }
     }
 
     /// Returns the topics that were polled in the last ten minutes, and forgets the others.
     pub fn recently_polled_topics(&mut self, now: Instant) -> Vec<TopicName> {
-        self.last_poll_by_topic.retain(|_, polled_at| now.saturating_duration_since(*polled_at) < SERVED_FOR);
-        self.last_poll_by_topic.keys().cloned().collect()
+        self.served_periods.retain(|_, period| now.saturating_duration_since(period.end) < SERVED_FOR);
+        self.served_periods.keys().cloned().collect()
     }
 
     /// Returns the number of handlers of the workers that have polled a topic within one sampling interval of its

@@ -2,6 +2,8 @@
 
 mod healthy;
 mod incidents;
+mod restarts;
+mod series;
 mod world;
 
 use std::cell::Cell;

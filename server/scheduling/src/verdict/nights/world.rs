@@ -27,7 +27,7 @@ use scheduler::memory::MemoryStore;
 use scheduler::read;
 use scheduler::reply::Reply;
 use scheduler::shares::Coordinator;
-use scheduler::time::{Now, Timestamp, Uptime};
+use scheduler::time::{Delay, Now, Timestamp, Uptime};
 
 use crate::series::{RuleWithDaysOff, plan, upcoming};
 use crate::verdict::LOOKAHEAD_MS;
@@ -52,6 +52,8 @@ pub struct World {
     pub jobs: BTreeMap<String, Vec<Job>>,
     /// The topics whose jobs become dead letters.
     pub broken: BTreeSet<&'static str>,
+    /// The topics whose jobs ask for a retry in a day.
+    pub retrying: BTreeSet<&'static str>,
     /// The deliveries that the alerts count as late.
     pub missed: u64,
     partitions: Vec<Partition>,
@@ -93,14 +95,14 @@ fn series_command(id: &str, kind: SeriesKind) -> bytes::Bytes {
 }
 
 impl Partition {
-    fn new(partition: u32, now: u64) -> Partition {
+    fn new(partition: u32, now: u64, lease_slack: Delay) -> Partition {
         let term = TermStart { epoch: 1, term: 1, first_index: 1, watermark_at_start: Timestamp::MIN };
         let mut new = Partition {
             machine: Machine::new(AllBusinesses),
             store: MemoryStore::default(),
             dues: DueTracker::default(),
             driver: Driver::new(
-                Config { partition, ..Config::default() },
+                Config { partition, lease_slack, ..Config::default() },
                 term,
                 clock(now),
                 Duration::from_millis(now),
@@ -162,13 +164,19 @@ impl Partition {
 
 impl World {
     pub fn new(now: u64, partitions: u32) -> World {
+        World::with_lease_slack(now, partitions, Config::default().lease_slack)
+    }
+
+    /// The workers renew no lease, so long jobs need a long slack.
+    pub fn with_lease_slack(now: u64, partitions: u32, lease_slack: Delay) -> World {
         let mut world = World {
             now,
             run_ms: BTreeMap::new(),
             jobs: BTreeMap::new(),
             broken: BTreeSet::new(),
+            retrying: BTreeSet::new(),
             missed: 0,
-            partitions: (0..partitions).map(|number| Partition::new(number, now)).collect(),
+            partitions: (0..partitions).map(|number| Partition::new(number, now, lease_slack)).collect(),
             workers: Vec::new(),
             coordinator: Coordinator::new(1, partitions),
             history: ActivityHistory::new(Timestamp::from_millis(now)),
@@ -213,6 +221,24 @@ impl World {
         let calendar = RuleWithDaysOff::from_rule(&settings.rule, &self.zones).unwrap();
         let body = series_command(id, SeriesKind::Put(Box::new(plan::put_command(settings, 0, &calendar, self.now))));
         self.ask(partition, vec![CommandKind::Business(Business { namespace: NAMESPACE.into(), body })]);
+    }
+
+    /// Gives the node an empty memory, as a restart does. Returns the former one.
+    pub fn take_history(&mut self) -> ActivityHistory {
+        std::mem::replace(&mut self.history, ActivityHistory::new(Timestamp::from_millis(self.now)))
+    }
+
+    pub fn restore_history(&mut self, history: ActivityHistory) {
+        self.history = history;
+    }
+
+    /// Returns the number of series that the alert on skipping counts.
+    pub fn skipping_series(&self) -> usize {
+        let mut count = 0;
+        for partition in &self.partitions {
+            series::for_each_series_that_keeps_skipping(&partition.store, self.now, |_, _| count += 1).unwrap();
+        }
+        count
     }
 
     /// Gathers the evidence as a node does.
@@ -348,6 +374,10 @@ impl World {
     fn result_of(&self, partition: usize, delivery: &Delivery) -> WorkResult {
         if self.broken.contains(&*delivery.topic.name) {
             return WorkResult::Fail { error: "rejected".into() };
+        }
+        if self.retrying.contains(&*delivery.topic.name) {
+            let after = Delay::from_millis(LOOKAHEAD_MS);
+            return WorkResult::Retry { error: "down".into(), after, hints: Default::default() };
         }
         let Some(id) = series::series_id_of_timer(&delivery.row.id) else {
             return WorkResult::success(bytes::Bytes::new());

@@ -1,0 +1,43 @@
+//! Nights after nodes have lost the outcomes that they had counted.
+
+use proto::v1::Readiness;
+use scheduler::lane::Class;
+
+use super::world::World;
+use super::{MINUTE, Random, afternoon, model, schedule};
+
+fn run_exports(world: &mut World, prefix: &str, random: &mut Random) {
+    let at = world.now + MINUTE;
+    schedule(world, "export", Class::Normal, (0..random.pick(&[1, 4, 80])).map(|_| at), prefix);
+    world.play_until(at + random.pick(&[17, 200]) * MINUTE);
+}
+
+#[test]
+fn a_failing_topic_becomes_ready_by_a_success_and_never_by_a_restart() {
+    for seed in 0..60 {
+        let random = &mut Random::new(seed);
+        let mut world = afternoon(random);
+        let is_ready = |world: &World| model::judge(&world.night()).readiness() == Readiness::Ready;
+        world.connect("worker", &["export"], 100);
+        // Dead letters of an earlier incident may remain.
+        world.broken.extend(random.pick(&[None, Some("export")]));
+        run_exports(&mut world, "old", random);
+        world.broken.clear();
+        run_exports(&mut world, "good", random);
+        assert!(is_ready(&world), "night {seed}");
+
+        let former_leader = world.take_history();
+        if random.below(2) == 0 { &mut world.broken } else { &mut world.retrying }.insert("export");
+        run_exports(&mut world, "bad", random);
+        assert!(!is_ready(&world), "night {seed}");
+        world.take_history();
+        assert!(!is_ready(&world), "night {seed}: no outcome is remembered");
+        world.restore_history(former_leader);
+        assert!(!is_ready(&world), "night {seed}: only earlier successes are remembered");
+
+        world.broken.clear();
+        world.retrying.clear();
+        run_exports(&mut world, "repaired", random);
+        assert!(is_ready(&world), "night {seed}");
+    }
+}
