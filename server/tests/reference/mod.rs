@@ -149,7 +149,8 @@ fn split(help: &str) -> (&str, Vec<&str>) {
 const HEADINGS: &[(&str, &[&str])] = &[
     ("Calls and connections", &["budget_", "call", "certificate_", "connections_", "limit_", "plain_"]),
     ("Gifts, sales and users", &[
-        "gifts_", "line_", "orders_", "password_", "payment", "remote_", "sale_", "terminal", "user_", "wallet_",
+        "gifts_", "line_", "orders_", "password_", "payment", "provider_", "remote_", "sale_", "terminal", "user_",
+        "wallet_",
     ]),
     ("Raft", &["apply_", "bare_", "clock_", "commands_", "entries_", "entry_", "given_up_", "node_", "overloaded_", "raft_"]),
     ("Storage and process", &["backup_", "build_", "disk_", "log_", "memory_", "process_", "rocksdb_", "tzdb_"]),
