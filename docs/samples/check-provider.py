@@ -151,10 +151,13 @@ def solapi_search(arguments: argparse.Namespace) -> str:
 def solapi_replacement(arguments: argparse.Namespace) -> str:
     solapi = Solapi(arguments.settings)
     template = solapi.all_settings["templates"]["gift"]["ko"]
-    variables = {f"#{{{name}}}": "test" for name in template.get("variables", {})}
-    button = {"buttonType": "WL", "buttonName": "선물 받기", "linkMo": arguments.link, "linkPc": arguments.link}
+    fields = template.get("variables", {})
+    link = arguments.link.split("://", 1)[-1]
     options = {"pfId": solapi.settings["kakao_pf_id"], "templateId": template["id"], "disableSms": False}
-    options |= {"variables": variables, "buttons": [button]}
+    options["variables"] = {f"#{{{name}}}": link if field == "link" else "test" for name, field in fields.items()}
+    if "link" not in fields.values():
+        button = {"buttonType": "WL", "buttonName": "선물 받기", "linkMo": arguments.link, "linkPc": arguments.link}
+        options["buttons"] = [button]
     text = solapi.message(arguments.phone, text=TEXT)
     message = solapi.message(
         arguments.phone, type="ATA", kakaoOptions=options, customFields=text["customFields"], replacements=[text]

@@ -251,6 +251,11 @@ pub struct Link {
     pub url: String,
 }
 
+/// Returns a URL as the value of a [`Template`]'s placeholder. The scheme is a fixed part of the registered button.
+pub(crate) fn without_scheme(url: &str) -> &str {
+    url.split_once("://").map_or(url, |(_, rest)| rest)
+}
+
 /// A text with placeholders that the provider has approved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template {

@@ -290,3 +290,37 @@ async fn an_alert_arrives_once_after_slack_was_busy() {
     assert!(format!("{received:?}").contains("node 2 is unreachable"));
     assert!(retry(send("plain").await).1.contains("expected JSON with a text"));
 }
+
+/// Follows the manual's sample: registers each text and button, and copies the sections into the settings.
+#[tokio::test]
+async fn every_sample_template_is_sent_in_a_form_that_solapi_documents() {
+    let sample = include_str!("../../../docs/samples/kakao-templates.toml");
+    let mut world = World::open().await;
+    world.restart_with_templates(sample);
+    for section in sample.split("\n[templates.").skip(1) {
+        let (name, _) = section.split_once(']').expect("a header");
+        let (subject, language) = name.split_once('.').expect("a language");
+        let lines = |prefix: &'static str| section.lines().filter_map(move |line| line.strip_prefix(prefix));
+        let text = lines("# text: ").collect::<Vec<_>>().join("\n");
+        let buttons: Vec<_> = lines("# button: ").map(|line| line.split_once(", ").expect("a URL")).collect();
+        world.fakes.solapi().approve_with_buttons(&format!("{subject}-{language}"), &text, &buttons).expect("approved");
+
+        let reader = Party { language: language.into(), ..person() };
+        world.cluster.add(name, reader.clone());
+        let count_before = world.inbox(PHONE).len();
+        let outcome = if subject == "gift" {
+            world.send(name, 1, 1).await
+        } else {
+            let news = News::from_str_name(&format!("NEWS_{}", subject.to_uppercase())).expect(name);
+            let notice = Notice { gift: name.into(), to: Some(reader), ..notice(news, &[Channel::Kakao]) };
+            world.send_notice(&notice, 1).await
+        };
+
+        let received = world.inbox(PHONE).split_off(count_before);
+        assert!(received.len() == 1 && received[0].channel == "kakao", "{name}: {outcome:?}");
+        assert!(received[0].body.contains("아메리카노"), "{name}: {received:?}");
+        let links: Vec<_> = received[0].links.iter().map(|link| link.url.clone()).collect();
+        assert_eq!(links, vec![format!("https://gift.example/g/{name}"); buttons.len()]);
+    }
+    assert_eq!(world.inbox(PHONE).len(), 20);
+}

@@ -146,26 +146,51 @@ async fn gifts_and_notifications_have_the_sellers_name_from_the_welcome() {
     let notice =
         Notice { gift: "g".into(), news: News::Sent.into(), to: Some(recipient), channels, ..Notice::default() };
     let jobs = [delivery("gift.send", &send_work("g", 1), 1), delivery("notify.email", &notice, 1)];
-    for (index, job) in jobs.into_iter().enumerate() {
-        let mut net = Net::with_one_leader();
-        let builder = world.services.register(Executor::builder(net.client(&["a:1"])), [job.topic()]);
-        let running = tokio::spawn(builder.build().expect("settings").run(std::future::pending()));
-        let session = net.session().await;
-        session
-            .send(work_response::Message::Welcome(Welcome {
-                seller_name: Some("달빛".into()), ..Welcome::default()
-            }));
-        let leased = Delivery {
-            token: Some(FencingToken { epoch: 1, term: 1, counter: 1 }),
-            lease: Some(prost_types::Duration { seconds: 600, nanos: 0 }),
-            ..job.as_proto().clone()
-        };
-        session.send(work_response::Message::Deliveries(Deliveries { deliveries: vec![leased] }));
-        world.until_received(EMAIL, index + 1).await;
-        let title = world.inbox(EMAIL)[index].title.clone().expect("a subject");
+    for job in jobs {
+        let received = send_as_seller(&world, "달빛", job, EMAIL).await;
+        let title = received.title.expect("a subject");
         assert!(title.starts_with("[달빛] "), "{title}");
-        running.abort();
     }
+}
+
+#[tokio::test]
+async fn abroad_the_sellers_name_displaces_neither_the_link_nor_the_sender_nor_the_gift() {
+    let phone = "+14155550100";
+    let recipient = Party { phone: phone.into(), ..person() };
+    let world = World::with_gift_for(recipient.clone()).await;
+    let notice = Notice {
+        gift: "g".into(),
+        news: News::Arrived.into(),
+        to: Some(recipient),
+        channels: vec![Channel::Sms.into()],
+        sender_name: "박선물".into(),
+        product: "아메리카노".into(),
+        ..Notice::default()
+    };
+    for job in [delivery("gift.send", &send_work("g", 1), 1), delivery("notify.sms", &notice, 1)] {
+        let received = send_as_seller(&world, &"달".repeat(60), job, phone).await;
+        let name = "달".repeat(17);
+        assert_eq!(received.body, format!("[{name}] 박선물님의 선물 아메리카노.\nhttps://gift.example/g/g"));
+    }
+}
+
+/// Runs a job in an executor whose node reports this seller's name. Returns the message that arrives at the address.
+async fn send_as_seller(world: &World, seller: &str, job: executor::Delivery, address: &str) -> fakes::inbox::Message {
+    let count_before = world.inbox(address).len();
+    let mut net = Net::with_one_leader();
+    let builder = world.services.register(Executor::builder(net.client(&["a:1"])), [job.topic()]);
+    let running = tokio::spawn(builder.build().expect("settings").run(std::future::pending()));
+    let session = net.session().await;
+    session.send(work_response::Message::Welcome(Welcome { seller_name: Some(seller.into()), ..Welcome::default() }));
+    let leased = Delivery {
+        token: Some(FencingToken { epoch: 1, term: 1, counter: 1 }),
+        lease: Some(prost_types::Duration { seconds: 600, nanos: 0 }),
+        ..job.as_proto().clone()
+    };
+    session.send(work_response::Message::Deliveries(Deliveries { deliveries: vec![leased] }));
+    world.until_received(address, count_before + 1).await;
+    running.abort();
+    world.inbox(address).remove(count_before)
 }
 
 /// Runs an executor with these deliveries of one topic, and interrupts it when `ready` returns. Drops the result of

@@ -120,6 +120,12 @@ impl World {
         self.restart(&self.settings.replace("[slack]", &format!("[slack]{settings}")));
     }
 
+    /// Replaces the sections of all KakaoTalk templates.
+    pub fn restart_with_templates(&mut self, templates: &str) {
+        let (providers, _) = self.settings.split_once("[templates.").expect("templates");
+        self.restart(&format!("{providers}\n{templates}"));
+    }
+
     fn restart(&mut self, settings: &str) {
         let path = self.files.path().join("gift.toml");
         std::fs::write(&path, settings).expect("written");

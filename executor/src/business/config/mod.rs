@@ -45,12 +45,12 @@
 //!
 //! [templates.gift.ko]                     # Kakao: one template per subject and language
 //! id = "KA01TP…"
-//! variables = { "보낸사람" = "sender", "상품" = "product" }
+//! variables = { "보낸사람" = "sender", "상품" = "product", "링크" = "link" }
 //! ```
 //!
 //! - Relative paths start at the directory of the TOML file.
 //! - The subject of a template is its kind of message: the [name](Subject::name) of one of [`Subject::ALL`].
-//!   `variables` maps each placeholder to one of [`TEMPLATE_FIELDS`](super::TEMPLATE_FIELDS).
+//!   `variables` maps each placeholder to one of [`TEMPLATE_FIELDS`](super::TEMPLATE_FIELDS), or to `link`.
 //! - Every provider accepts `rate_per_s`. The HTTP providers accept `timeout_ms` (100..=120,000) and `ca_file` (PEM;
 //!   default: the system's root certificates). Except for Slack, they also accept `base_url` (`https://…`, or `http://`
 //!   to a loopback address).

@@ -165,6 +165,7 @@ async fn errors_name_the_invalid_field() {
         ("operator_language = \"fr\"", "operator_language: ko or en expected, not \"fr\""),
         ("[smtp]\nhost = \"mail.example.com\"\ntls = \"none\"\nsender = \"a@example.com\"", "smtp.tls: "),
         ("[templates.gfit.ko]\nid = \"x\"", "templates.gfit: one of gift, reserved, "),
+        ("[templates.sent.ko]\nid = \"x\"\nvariables = { a = \"link\" }", "templates.sent.ko: variables.a: one of "),
         ("[templates.gift.fr]\nid = \"x\"", "templates.gift.fr: ko or en expected"),
         (
             "[templates.gift.ko]\nid = \"x\"\nvariables = { a = \"code\" }",

@@ -195,7 +195,7 @@ impl Notify {
         let values = TextValues::from_notice(notice, language);
         let template = match channel {
             Channel::Kakao => {
-                Some(self.templates.fill_kakao_template(subject, language, &values).ok_or("NO_TEMPLATE")?)
+                Some(self.templates.fill_kakao_template(subject, language, &values, link).ok_or("NO_TEMPLATE")?)
             }
             _ => None,
         };
@@ -204,7 +204,7 @@ impl Notify {
         } else {
             texts::render(subject, &values, language, channel)
         };
-        let text = text.with_seller_name(delivery.seller_name(), channel);
+        let text = text.with_seller_name(delivery.seller_name(), channel, &to, link);
         let has_link = !link.is_empty();
         let message = Message {
             to,

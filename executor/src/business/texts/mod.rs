@@ -16,9 +16,13 @@ pub(super) use values::TextValues;
 use proto::gift::v1::Channel;
 use proto::notification::v1::News;
 
+use crate::providers::address::Address;
 use crate::providers::charset;
 use crate::providers::message::Language;
 use crate::providers::solapi::text::{SMS_BYTES_MAX, euc_kr_length, truncate_to_euc_kr_bytes};
+
+/// The length limit of the seller's name in a title. Inboxes and lock screens show only a title's beginning.
+const TITLE_SELLER_CHARS_MAX: usize = 20;
 
 /// The kind of a message: the event that it is about. It is not the subject line of an e-mail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -122,24 +126,30 @@ pub(super) struct MessageText {
 }
 
 impl MessageText {
-    /// Puts the seller's name where a customer reads it first. In a text message, the name is cut to the room that is
-    /// left, because a longer message costs more and cannot be sent abroad.
-    pub(super) fn with_seller_name(self, name: &str, channel: Channel) -> MessageText {
+    /// Puts the seller's name where a customer reads it first. The name is cut or omitted, so that it never displaces
+    /// the link, the sender or the gift. `link` is empty if the message has none.
+    pub(super) fn with_seller_name(self, name: &str, channel: Channel, to: &Address, link: &str) -> MessageText {
         let prefixed = |name: &str, text: String| if name.is_empty() { text } else { format!("[{name}] {text}") };
         match channel {
             Channel::Operator => self,
             Channel::Sms | Channel::Kakao => {
-                let bytes_left = SMS_BYTES_MAX.saturating_sub(euc_kr_length(&self.body) + "[] ".len());
-                MessageText {
-                    body: prefixed(
-                        truncate_to_euc_kr_bytes(&charset::to_carrier_charset(name), bytes_left).trim(),
-                        self.body,
-                    ),
-                    ..self
-                }
+                let bytes_left = SMS_BYTES_MAX.saturating_sub(self.essential_sms_bytes(to, link) + "[] ".len());
+                let name = charset::to_carrier_charset(name);
+                MessageText { body: prefixed(truncate_to_euc_kr_bytes(&name, bytes_left).trim(), self.body), ..self }
             }
-            _ => MessageText { title: prefixed(name, self.title), ..self },
+            _ => MessageText { title: prefixed(&values::ellipsize(name, TITLE_SELLER_CHARS_MAX), self.title), ..self },
         }
+    }
+
+    /// Returns the bytes of a short text message that the seller's name must leave free.
+    fn essential_sms_bytes(&self, to: &Address, link: &str) -> usize {
+        // In Korea, a link that does not fit makes it a long message.
+        if link.is_empty() || to.as_korean_phone().is_some() {
+            return euc_kr_length(&self.body);
+        }
+        // Abroad, the provider's adapter cuts the text to fit the link. Only the expiry, after the last period, may go.
+        let sentence = self.body.rfind('.').map_or(self.body.as_str(), |period| &self.body[..=period]);
+        euc_kr_length(sentence) + "\n".len() + link.len()
     }
 }
 

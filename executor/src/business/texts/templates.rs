@@ -5,14 +5,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::providers::message::{Language, Template};
+use crate::providers::message::{Language, Template, without_scheme};
 
 use super::values::TextValues;
 use super::{Subject, non_empty_or};
 
-/// The fields that the placeholders of a template can be mapped to.
+/// The fields that the placeholders of every template can be mapped to. A message with a link also has the field
+/// `link`: its URL without the scheme, for a button that is registered as `https://#{link}`.
 pub const TEMPLATE_FIELDS: [&str; 8] =
     ["sender", "recipient", "product", "brand", "price", "message", "send_at", "expires_at"];
+
+const LINK_FIELD: &str = "link";
 
 /// The length limit of a placeholder's value. Kakao truncates or rejects longer ones.
 const VARIABLE_CHARS_MAX: usize = 500;
@@ -22,7 +25,7 @@ const VARIABLE_CHARS_MAX: usize = 500;
 pub struct TemplateConfig {
     /// The provider's id of the template, 1 to 100 characters.
     pub id: String,
-    /// A map from the name of each placeholder (`name` for `#{name}`) to one of [`TEMPLATE_FIELDS`].
+    /// A map from the name of each placeholder (`name` for `#{name}`) to one of [`TEMPLATE_FIELDS`], or to `link`.
     pub variables: BTreeMap<String, String>,
 }
 
@@ -38,18 +41,23 @@ impl Templates {
     }
 
     /// Adds a template, and replaces any other with the same subject and language. Returns an error if its id has an
-    /// invalid length, or if a placeholder is mapped to an unknown field.
+    /// invalid length, or if a placeholder is mapped to a field that this subject does not have.
     pub fn with(mut self, subject: Subject, language: Language, template: TemplateConfig) -> Result<Self, String> {
         if !(1..=100).contains(&template.id.chars().count()) {
             return Err("id: 1 to 100 characters expected".to_owned());
         }
+        let mut fields = TEMPLATE_FIELDS.to_vec();
+        fields.extend(subject.needs_gift_url().then_some(LINK_FIELD));
         for (placeholder, field) in &template.variables {
-            if !TEMPLATE_FIELDS.contains(&field.as_str()) {
-                return Err(format!(
-                    "variables.{placeholder}: one of {} expected, not {field:?}",
-                    TEMPLATE_FIELDS.join(", ")
-                ));
+            if !fields.contains(&field.as_str()) {
+                return Err(format!("variables.{placeholder}: one of {} expected, not {field:?}", fields.join(", ")));
             }
+        }
+        if subject.needs_gift_url() && !template.variables.values().any(|field| field == LINK_FIELD) {
+            tracing::warn!(
+                template = template.id,
+                "SOLAPI may reject this KakaoTalk template: map the placeholder of its button to \"link\""
+            );
         }
         Arc::make_mut(&mut self.0).insert((subject, language), template);
         Ok(self)
@@ -60,9 +68,13 @@ impl Templates {
         subject: Subject,
         language: Language,
         values: &TextValues,
+        link: &str,
     ) -> Option<Template> {
         let template = self.0.get(&(subject, language))?;
         let variables = template.variables.iter().map(|(placeholder, field)| {
+            if field == LINK_FIELD {
+                return (placeholder.clone(), without_scheme(link).to_owned());
+            }
             // Kakao rejects a message with an empty value.
             let value =
                 non_empty_or(values.template_field(field).unwrap_or_default(), default_value(field, subject, language));

@@ -46,6 +46,10 @@ fn notice(filler: &str) -> Notice {
     }
 }
 
+fn korean_phone() -> Address {
+    Address::phone("010-9876-5432").expect("a number")
+}
+
 fn each(mut check: impl FnMut(Subject, Language, Channel)) {
     for subject in Subject::ALL {
         for language in LANGUAGES {
@@ -107,7 +111,7 @@ fn text_messages_are_short() {
             }
             let values = TextValues::from_notice(&notice(filler), language);
             let words = render(subject, &values, language, channel);
-            let words = words.with_seller_name(&"달빛 상점".repeat(12), channel);
+            let words = words.with_seller_name(&"달빛 상점".repeat(12), channel, &korean_phone(), "");
             assert!(words.body.starts_with("[달빛"), "{}", words.body);
             let bytes = euc_kr_bytes(&words.body);
             assert!(bytes <= 90, "{bytes} bytes, {subject:?} {language:?}: {}", words.body);
@@ -120,14 +124,21 @@ fn customers_read_the_name_of_the_seller_and_no_other() {
     each(|subject, language, channel| {
         let plain = render(subject, &TextValues::from_notice(&notice("김"), language), language, channel);
         assert!(!format!("{plain:?}").contains('['), "{plain:?}");
-        assert_eq!(plain.clone().with_seller_name("", channel), plain);
-        let named = plain.clone().with_seller_name("Café", channel);
+        assert_eq!(plain.clone().with_seller_name("", channel, &korean_phone(), ""), plain);
+        let named = plain.clone().with_seller_name("Café", channel, &korean_phone(), "");
         match channel {
             Channel::Operator => assert_eq!(named, plain),
             Channel::Sms | Channel::Kakao => assert_eq!(named.body, format!("[Cafe] {}", plain.body)),
             _ => assert_eq!(named.title, format!("[Café] {}", plain.title)),
         }
     });
+}
+
+#[test]
+fn a_long_name_of_the_seller_leaves_room_in_a_title() {
+    let plain = MessageText { title: "A gift from Kim".into(), ..MessageText::default() };
+    let named = plain.with_seller_name("Moonlight Coffee Roasters of Seoul", Channel::Push, &korean_phone(), "");
+    assert_eq!(named.title, "[Moonlight Coffee Ro…] A gift from Kim");
 }
 
 #[test]
@@ -254,11 +265,11 @@ fn templates_are_filled_by_placeholder_name() {
     let templates =
         Templates::new().with(Subject::Received, Language::Korean, template.clone()).expect("fields there are");
     let values = TextValues { sender: "김".into(), product: "커피".into(), ..TextValues::default() };
-    let filled = templates.fill_kakao_template(Subject::Received, Language::Korean, &values).expect("a template");
+    let filled = templates.fill_kakao_template(Subject::Received, Language::Korean, &values, "").expect("a template");
     let expected = [("보낸사람", "김"), ("상품", "커피"), ("내용", "-")];
     assert_eq!(filled.variables, expected.map(|(gap, value)| (gap.to_owned(), value.to_owned())).into());
-    assert_eq!(templates.fill_kakao_template(Subject::Received, Language::English, &values), None);
-    assert_eq!(templates.fill_kakao_template(Subject::Sent, Language::Korean, &values), None);
+    assert_eq!(templates.fill_kakao_template(Subject::Received, Language::English, &values, ""), None);
+    assert_eq!(templates.fill_kakao_template(Subject::Sent, Language::Korean, &values, ""), None);
 
     let wrong = TemplateConfig { variables: BTreeMap::from([("코드".into(), "code".into())]), ..template };
     let error = Templates::new().with(Subject::Gift, Language::Korean, wrong).expect_err("no such field");

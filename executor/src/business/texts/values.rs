@@ -140,7 +140,7 @@ impl TextValues {
     }
 }
 
-fn ellipsize(text: &str, chars_max: usize) -> String {
+pub(super) fn ellipsize(text: &str, chars_max: usize) -> String {
     if text.chars().count() <= chars_max {
         return text.to_owned();
     }

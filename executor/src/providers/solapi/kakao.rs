@@ -2,13 +2,15 @@
 
 use super::Solapi;
 use super::body::{Button, KakaoOptions, MessageBody};
-use crate::providers::message::{InvalidMessage, Link, Message};
+use crate::providers::message::{InvalidMessage, Link, Message, without_scheme};
 
 /// A provider of KakaoTalk notifications (AlimTalk, type `ATA`) to Korean numbers.
 ///
-/// It requires [`Message::template`], because Kakao accepts only approved texts. A link becomes a button, which the
-/// template must have; its label may have 14 characters and its URL 100 bytes. If the template's button has
-/// placeholders of its own, send the message without a link.
+/// It requires [`Message::template`], because Kakao accepts only approved texts. For a message with a link, register a
+/// button such as `https://#{link}`, and set that variable to the link's URL without its scheme.
+///
+/// If no variable has that value, the link is sent as a button beside the variables, a form that SOLAPI does not
+/// document. Its label may then have 14 characters, and its URL 100 bytes.
 ///
 /// If KakaoTalk cannot deliver, SOLAPI sends `title`, `body` and the link as a text message, formatted as by
 /// [`Sms`](super::Sms).
@@ -50,12 +52,13 @@ impl Kakao {
             variables.push((format!("#{{{name}}}"), value.clone()));
         }
 
+        let is_in_variables = |link: &Link| template.variables.values().any(|value| value == without_scheme(&link.url));
         let options = KakaoOptions {
             pf_id: self.kakao_channel_id.clone(),
             template_id: template.id.clone(),
             disable_sms: false,
             variables,
-            buttons: message.link.as_ref().map(link_buttons).transpose()?,
+            buttons: message.link.as_ref().filter(|link| !is_in_variables(link)).map(link_buttons).transpose()?,
         };
         Ok(MessageBody {
             to,
@@ -93,6 +96,18 @@ mod tests {
     use super::super::fixtures::{message, request_json, test_account};
     use super::*;
     use crate::providers::address::Address;
+
+    #[test]
+    fn a_link_in_a_variable_is_sent_without_buttons_and_stays_in_the_replacement() {
+        let mut message = message();
+        message.template.as_mut().expect("there").variables.insert("url".into(), "gift.example/g/abc".into());
+        let kakao = test_account().kakao("KA01PF").expect("a channel");
+        let body = request_json(kakao.validate_and_build_body(&message).expect("valid"));
+        let variables = json!({ "#{name}": "보신각", "#{url}": "gift.example/g/abc" });
+        let options = json!({ "pfId": "KA01PF", "templateId": "GIFT01", "disableSms": false, "variables": variables });
+        assert_eq!(body["kakaoOptions"], options);
+        assert_eq!(body["replacements"][0]["text"], "보신각님의 선물\nhttps://gift.example/g/abc");
+    }
 
     #[test]
     fn a_notification_is_a_template_and_the_text_that_replaces_it() {

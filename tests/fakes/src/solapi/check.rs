@@ -15,6 +15,8 @@ pub(super) struct Template {
     pub(super) template_id: String,
     pub(super) content: String,
     pub(super) title: Option<String>,
+    /// The approved buttons, whose URLs may have placeholders. With `None`, a message may bring any buttons.
+    pub(super) buttons: Option<Vec<Button>>,
 }
 
 /// A message in a request. Empty strings count as absent.
@@ -39,15 +41,15 @@ struct KakaoOptions {
     pf_id: String,
     template_id: String,
     disable_sms: bool,
-    variables: BTreeMap<String, String>,
+    variables: Option<BTreeMap<String, String>>,
     buttons: Vec<Button>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Button {
-    button_name: String,
-    link_mo: String,
+pub(super) struct Button {
+    pub(super) button_name: String,
+    pub(super) link_mo: String,
 }
 
 /// An accepted message, as the recipient will read it.
@@ -135,7 +137,7 @@ pub(super) fn check(message: &Message, templates: &BTreeMap<String, Template>) -
         // Only SMS can be sent abroad.
         Some("ATA" | "LMS") if !is_korean => code("1058", "전송경로 없음"),
         Some("ATA") => {
-            let (title, text, links) = alimtalk(message.kakao_options.as_ref(), templates)?;
+            let (title, text, links) = alimtalk(message, templates)?;
             let accepted = accepted("ATA", title, text, links);
             let replacement = replacement_of(&accepted, message, templates)?;
             Ok(Accepted { replacement, ..accepted })
@@ -194,22 +196,69 @@ fn replacement_of(
 
 type Shown = (Option<String>, String, Vec<Link>);
 
-fn alimtalk(options: Option<&KakaoOptions>, templates: &BTreeMap<String, Template>) -> Result<Shown, Refusal> {
-    let Some(options) = options.filter(|options| options.pf_id == PF_ID) else {
+fn alimtalk(message: &Message, templates: &BTreeMap<String, Template>) -> Result<Shown, Refusal> {
+    let Some(options) = message.kakao_options.as_ref().filter(|options| options.pf_id == PF_ID) else {
         return code("1041", "유효한 플러스 친구 값이 아닙니다.");
     };
     if options.template_id.is_empty() {
         return code("1042", "유효한 템플릿 아이디가 아닙니다.");
     }
-    let variables = &options.variables;
-    if let Some(name) = variables.keys().find(|name| !name.starts_with("#{") || !name.ends_with('}')) {
+    let variables = || options.variables.iter().flatten();
+    if let Some((name, _)) = variables().find(|(name, _)| !name.starts_with("#{") || !name.ends_with('}')) {
         return Err(Refusal::Invalid(format!("variables: texts by #{{name}} expected, not {name}")));
     }
-    if options.buttons.len() > 5 {
+    let Some(template) = templates.get(&options.template_id) else {
+        // The template is unknown, so only the variables can be shown.
+        let list: Vec<_> = variables().map(|(name, value)| format!("{}: {value}", &name[2..name.len() - 1])).collect();
+        return Ok((Some(options.template_id.clone()), list.join("\n"), links_of(&options.buttons)?));
+    };
+    let text = match (&options.variables, text_of(&message.text)) {
+        (Some(variables), None) => fill(&template.content, variables),
+        (None, Some(text)) => matches_template(text, &template.content).then(|| text.to_owned()),
+        _ => return Err(Refusal::Invalid("either variables or text expected".into())),
+    };
+    let Some(text) = text else { return code("1043", "등록한 템플릿과 내용이 다릅니다.") };
+    if text.chars().count() > 1_000 {
+        return code("1031", "an AlimTalk has at most 1,000 characters");
+    }
+    Ok((template.title.clone(), text, links_of(&shown_buttons(options, template)?)?))
+}
+
+/// Returns the template's buttons with the variables filled in, or else the message's own, which must match them.
+fn shown_buttons(options: &KakaoOptions, template: &Template) -> Result<Vec<Button>, Refusal> {
+    let given = &options.buttons;
+    let Some(approved) = &template.buttons else { return Ok(given.clone()) };
+    if approved.is_empty() && !given.is_empty() {
+        return code("1047", "the template has no buttons");
+    }
+    if let Some(variables) = &options.variables {
+        if !given.is_empty() {
+            return code("1044", "buttons go with text, not with variables");
+        }
+        let filled = |button: &Button| match fill(&button.link_mo, variables) {
+            Some(link_mo) => Ok(Button { link_mo, ..button.clone() }),
+            None => code("1045", "a placeholder of a button has no value"),
+        };
+        return approved.iter().map(filled).collect();
+    }
+    if given.is_empty() && !approved.is_empty() {
+        return code("1046", "the template's buttons are missing");
+    }
+    let is_approved = |(given, approved): (&Button, &Button)| {
+        given.button_name == approved.button_name && matches_template(&given.link_mo, &approved.link_mo)
+    };
+    if given.len() != approved.len() || !given.iter().zip(approved).all(is_approved) {
+        return code("1044", "the buttons differ from the template's");
+    }
+    Ok(given.clone())
+}
+
+fn links_of(buttons: &[Button]) -> Result<Vec<Link>, Refusal> {
+    if buttons.len() > 5 {
         return code("1050", "버튼은 최대 5개까지 사용 가능합니다.");
     }
     let mut links = Vec::new();
-    for Button { button_name, link_mo } in &options.buttons {
+    for Button { button_name, link_mo } in buttons {
         if button_name.is_empty() || link_mo.is_empty() {
             return code("1044", "유효한 버튼 값이 아닙니다.");
         }
@@ -221,25 +270,38 @@ fn alimtalk(options: Option<&KakaoOptions>, templates: &BTreeMap<String, Templat
         }
         links.push(Link { label: button_name.clone(), url: link_mo.clone() });
     }
-    let Some(template) = templates.get(&options.template_id) else {
-        // The template is unknown, so only the variables can be shown.
-        let list: Vec<_> =
-            variables.iter().map(|(name, value)| format!("{}: {value}", &name[2..name.len() - 1])).collect();
-        return Ok((Some(options.template_id.clone()), list.join("\n"), links));
-    };
-    // Substitute in one pass, so that a value that looks like a placeholder stays unchanged.
-    let (mut text, mut rest) = (String::new(), template.content.as_str());
-    while let Some((before, from)) = rest.split_once("#{") {
-        let Some((name, after)) = from.split_once('}') else { break };
-        let Some(value) = variables.get(format!("#{{{name}}}").as_str()) else {
-            return code("1043", "등록한 템플릿과 내용이 다릅니다.");
-        };
+    Ok(links)
+}
+
+/// Splits a template into the text before its first placeholder, that placeholder, and the rest.
+fn split_at_placeholder(template: &str) -> Option<(&str, &str, &str)> {
+    let (before, rest) = template.split_at(template.find("#{")?);
+    let (placeholder, after) = rest.split_at(rest.find('}')? + 1);
+    Some((before, placeholder, after))
+}
+
+/// Replaces the placeholders in one pass, so that a value that looks like one stays unchanged. Returns `None` if one
+/// has no value.
+fn fill(mut template: &str, variables: &BTreeMap<String, String>) -> Option<String> {
+    let mut text = String::new();
+    while let Some((before, placeholder, after)) = split_at_placeholder(template) {
         text.push_str(before);
-        text.push_str(value);
-        rest = after;
+        text.push_str(variables.get(placeholder)?);
+        template = after;
     }
-    text.push_str(rest);
-    Ok((template.title.clone(), text, links))
+    Some(text + template)
+}
+
+/// Returns whether some values of the placeholders turn the template into this text.
+fn matches_template(text: &str, template: &str) -> bool {
+    let Some((start, _, mut template)) = split_at_placeholder(template) else { return text == template };
+    let Some(mut text) = text.strip_prefix(start) else { return false };
+    while let Some((fixed, _, after)) = split_at_placeholder(template) {
+        let Some((_, rest)) = text.split_once(fixed) else { return false };
+        text = rest;
+        template = after;
+    }
+    text.ends_with(template)
 }
 
 #[cfg(test)]
@@ -295,7 +357,7 @@ mod tests {
     #[test]
     fn placeholders_are_filled_once() {
         let content = "#{name}님이 #{gift} 선물을 보냈어요";
-        let template = Template { template_id: "T".into(), content: content.into(), title: None };
+        let template = Template { template_id: "T".into(), content: content.into(), title: None, buttons: None };
         let templates = [("T".to_owned(), template)].into();
         let message = |variables: Value| {
             json!({ "to": "01012345678", "from": SENDER, "type": "ATA",
@@ -306,6 +368,41 @@ mod tests {
         assert_eq!(accepted.text, "#{gift}님이 커피 선물을 보냈어요");
         let refused = check(&read(&message(json!({ "#{name}": "김" }))), &templates).expect_err("a gap");
         assert!(matches!(refused, Refusal::Code("1043", _)));
+    }
+
+    #[test]
+    fn an_alimtalk_has_either_variables_or_a_text_with_buttons() {
+        let button = |name: &str, url: &str| json!([{ "buttonName": name, "linkMo": url }]);
+        let approved = button("Open", "https://#{url}");
+        let given = button("Open", "https://a.example/1");
+        let variables = json!({ "#{name}": "Kim", "#{url}": "a.example/1" });
+        for (approved, text, mut options, expected) in [
+            (&approved, "", json!({ "variables": variables }), "https://a.example/1"),
+            (&approved, "Hi Kim!", json!({ "buttons": given }), "https://a.example/1"),
+            (&approved, "", json!({ "variables": variables, "buttons": given }), "1044"),
+            (&approved, "", json!({ "variables": { "#{name}": "Kim" } }), "1045"),
+            (&approved, "", json!({ "variables": { "#{name}": "Kim", "#{url}": "a".repeat(93) } }), "1048"),
+            (&approved, "", json!({ "variables": { "#{name}": "가".repeat(997), "#{url}": "a" } }), "1031"),
+            (&approved, "Hi Kim!", json!({ "variables": variables }), "invalid"),
+            (&approved, "Hi Kim?", json!({ "buttons": given }), "1043"),
+            (&approved, "Hi Kim!", json!({}), "1046"),
+            (&approved, "Hi Kim!", json!({ "buttons": button("See", "https://a.example/1") }), "1044"),
+            (&approved, "Hi Kim!", json!({ "buttons": button("Open", "http://a.example/1") }), "1044"),
+            (&json!([]), "Hi Kim!", json!({ "buttons": given }), "1047"),
+        ] {
+            let template = json!({ "templateId": "T", "content": "Hi #{name}!", "buttons": approved });
+            let template: Template = serde_json::from_value(template).expect("a template");
+            options["pfId"] = json!(PF_ID);
+            options["templateId"] = json!("T");
+            let message =
+                json!({ "to": "01012345678", "from": SENDER, "type": "ATA", "text": text, "kakaoOptions": options });
+            let result = match check(&read(&message), &[("T".to_owned(), template)].into()) {
+                Ok(accepted) => accepted.links[0].url.clone(),
+                Err(Refusal::Code(code, _)) => code.to_owned(),
+                Err(Refusal::Invalid(_)) => "invalid".to_owned(),
+            };
+            assert_eq!(result, expected, "{message}");
+        }
     }
 
     #[test]

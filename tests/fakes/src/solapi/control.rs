@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use serde::Deserialize;
 
-use super::check::Template;
+use super::check::{Button, Template};
 use super::store::Ending;
 use super::{Limits, Solapi};
 use crate::control::{Parsed, refusal};
@@ -17,7 +17,15 @@ impl Solapi {
     /// Registers an approved template, in which `#{name}` is a placeholder. Fails if there are 1,000 already.
     pub fn approve(&self, template_id: &str, title: Option<&str>, content: &str) -> Result<(), String> {
         let (title, content) = (title.map(str::to_owned), content.to_owned());
-        self.keep_template(Template { template_id: template_id.to_owned(), content, title })
+        self.keep_template(Template { template_id: template_id.to_owned(), content, title, buttons: None })
+    }
+
+    /// Like [`approve`](Self::approve), with the name and the URL of each button. Messages with this template must then
+    /// have one of the two documented forms.
+    pub fn approve_with_buttons(&self, id: &str, content: &str, buttons: &[(&str, &str)]) -> Result<(), String> {
+        let buttons = buttons.iter().map(|&(name, url)| Button { button_name: name.into(), link_mo: url.into() });
+        let buttons = Some(buttons.collect());
+        self.keep_template(Template { template_id: id.into(), content: content.into(), title: None, buttons })
     }
 
     /// Sets the four-digit status code with which further messages to this number end. `kind` is `ATA`, `SMS`, `LMS`,

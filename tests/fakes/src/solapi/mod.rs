@@ -8,7 +8,7 @@
 //! | `GET /messages/v4/list?to=&messageId=&messageIds=["…"]&startDate=&limit=&startKey=` | newest first |
 //! | `GET /messages/v4/groups/{id}` | the status and the log of the group that a call created |
 //! | `POST /fake/solapi/limits` | `{quota?, failsLater?, sendCalls?, readCalls?}`: see [`Limits`] |
-//! | `POST /fake/solapi/templates` | `{templateId, content, title?}`: see [`Solapi::approve`] |
+//! | `POST /fake/solapi/templates` | `{templateId, content, title?, buttons?: [{buttonName, linkMo}]}` |
 //! | `POST /fake/solapi/results` | `{to, type?, statusCode, atOnce?}`: see [`Solapi::end_with`] |
 //! | `POST /fake/solapi/reports` | `{url, copies}`: posts each report 1 to 10 times; `{url: null}` stops that |
 //!
@@ -16,7 +16,8 @@
 //! status 4000, unless a test has configured another result. Then it is not delivered.
 //!
 //! An unknown template is accepted and shown as a list of its variables, so that demos need no setup. For a registered
-//! template, every placeholder must have a value (status 1043).
+//! template, a message has one of the two forms in SOLAPI's examples: `variables` for all placeholders, including those
+//! of the buttons, or the finished `text` with `buttons`.
 //!
 //! If an accepted AlimTalk fails, a text message replaces it at once, unless `disableSms` is set. The text is the first
 //! of `replacements`, or else the AlimTalk's own. The replacement is a separate message with its own result, in the
@@ -27,6 +28,8 @@
 //! - Callers should rely only on the type, status and `customFields` of a listed replacement.
 //! - A well-formed single message that fails gets HTTP 200 with a `statusCode`. If that is 1xxx, the message was not
 //!   accepted: it is neither listed nor replaced.
+//! - `variables` with `buttons` is rejected (1044) if the template was registered with a list of buttons. Otherwise it
+//!   is accepted, because settings without the field `link` send that form.
 //! - The list requires both `startDate` and `endDate`, or neither.
 
 mod check;

@@ -444,10 +444,12 @@ impl SendGift {
     ) -> Option<Message> {
         let language = granted.recipient.as_ref().map_or(Language::Korean, recipient::language);
         let values = TextValues::from_granted_turn(&work.gift, granted, language);
-        let text = texts::render(Subject::Gift, &values, language, granted.channel())
-            .with_seller_name(seller, granted.channel());
+        let text = texts::render(Subject::Gift, &values, language, granted.channel());
+        let text = text.with_seller_name(seller, granted.channel(), to, &granted.link);
         let template = match granted.channel() {
-            Channel::Kakao => Some(self.templates.fill_kakao_template(Subject::Gift, language, &values)?),
+            Channel::Kakao => {
+                Some(self.templates.fill_kakao_template(Subject::Gift, language, &values, &granted.link)?)
+            }
             _ => None,
         };
         Some(Message {
