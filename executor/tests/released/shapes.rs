@@ -1,4 +1,4 @@
-//! The fields and variants of every exhaustive type that release 0.4.0 exports.
+//! The fields and variants of every exhaustive type that release 0.5.0 exports.
 //!
 //! Callers may construct these structs and match these enums without a wildcard. A new, removed or retyped field or
 //! variant breaks such callers, and it breaks this file too. The non-exhaustive structs at the end may gain
@@ -184,6 +184,10 @@ macro_rules! released_fields {
 }
 
 released_fields!(executor::options::WorkerOptions { run: executor::options::RunOptions });
+released_fields!(executor::providers::message::DeliveryStatus {
+    outcome: executor::providers::message::FindOutcome,
+    is_account_failure: bool,
+});
 released_fields!(executor::providers::message::Search<'static> {
     keys: &'static [String], to: &'static Address, not_before: SystemTime, as_of: tokio::time::Instant,
     listing_delay: Duration,

@@ -161,6 +161,7 @@ released! {
     Client::close_children(&Client, CloseChildrenRequest).await -> Result<CloseChildrenResponse>;
     Client::wait(&Client, WaitRequest, Duration).await -> Result<Trigger>;
     Client::delete_topic(&Client, DeleteTopicRequest).await -> Result<bool>;
+    Client::abort_matching(&Client, TriggerFilter).await -> Result<u64>;
     client::new_id() -> String;
     client::id_for(&ScheduleRequest, String) -> String;
     CoalescingStream::new(TcpStream) -> CoalescingStream;

@@ -97,6 +97,9 @@ released! {
     Delivery::child_counts(&Delivery) -> Option<v1::ChildCounts>;
     Delivery::report(&Delivery, Outcome) -> v1::delivery_outcome::Outcome;
     Delivery::created(&Delivery) -> Option<SystemTime>;
+    Delivery::requested_due(&Delivery) -> Option<SystemTime>;
+    Delivery::seller_name(&Delivery) -> &str;
+    DeliveryStatus::from(FindOutcome) -> DeliveryStatus;
     EndpointConfig::new(&str) -> EndpointConfig;
     Engine::new(Settings) -> Engine;
     Engine::handle(&mut Engine, Duration, Event, &mut Vec<Action>) -> ();
@@ -150,6 +153,7 @@ released! {
     MessageProvider::concurrency(&Smtp) -> usize;
     MessageProvider::send_with_handover(&Smtp, &Message, &(dyn Fn() + Sync)) -> BoxFuture<'_, SendOutcome>;
     MessageProvider::search(&Smtp, Search<'_>) -> BoxFuture<'_, FindOutcome>;
+    MessageProvider::delivery_status(&Smtp, &str) -> BoxFuture<'_, DeliveryStatus>;
     Messengers::new() -> Messengers;
     Messengers::with(Messengers, Smtp, Option<u32>) -> Messengers;
     Messengers::is_empty(&Messengers) -> bool;
