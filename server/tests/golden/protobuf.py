@@ -3,10 +3,10 @@
 Value = int | str | bytes
 
 
-def encode(*values: Value) -> bytes:
-    """Encodes a message whose fields are numbered from 1."""
+def encode(*values: Value, first: int = 1) -> bytes:
+    """Encodes a message whose fields are numbered from `first`."""
     data = b""
-    for number, value in enumerate(values, 1):
+    for number, value in enumerate(values, first):
         if isinstance(value, int):
             data += varint(number << 3) + varint(value)
         else:

@@ -46,7 +46,8 @@ BURST = ("settled-5", "begun-2", "unsettled-2", "prepared-1")
 CAPTURED, DECLINED, NOT_REACHED, UNKNOWN = 1, 2, 3, 4
 REFUNDED, REFUND_REJECTED = 1, 2
 SHIFT = 2
-# The nonce of every BeginSendRequest.
+NOT_SENT = 2
+# The nonce of the BeginSendRequest that begins an attempt.
 NONCE = 4711
 UNFINISHED_SHIFT = {"action": "shift", "by": "30m", "filter": {"topic": "texts"}}
 
@@ -174,12 +175,12 @@ def bulk(**change):
     post("bulk", {"change": change, "token": post("bulk/preview", {"change": change})["token"]})
 
 
-def reserve(gift: str, at: str, sender: str = "lee", phone: str = "010-3333-4444", kind: int = CAPTURED) -> None:
+def reserve(gift: str, at: str, sender: str = "lee", kind: int = CAPTURED, **addresses: str) -> None:
     body = {
         "id": gift,
         "productId": "coffee",
         "sender": {"id": sender, "name": "김보신", "phone": "010-1111-2222"},
-        "recipient": {"name": "이종각", "phone": phone},
+        "recipient": {"name": "이종각"} | (addresses or {"phone": "010-3333-4444"}),
         "message": "축하해",
         "send": {"at": at} if at.endswith("Z") else {"date": at},
         "payment": {"paymentKey": f"key-of-{gift}", "amountWon": 4500},
@@ -187,21 +188,36 @@ def reserve(gift: str, at: str, sender: str = "lee", phone: str = "010-3333-4444
     with_payment("gifts", body, gift, kind, 4500)
 
 
-def begin_send(gift: str) -> bytes:
-    """Begins the first attempt to send a gift, which only gRPC can do. Returns the BeginSendResponse."""
-    message = protobuf.encode(protobuf.encode(namespaces[-1], gift, 1) + protobuf.fixed64(9, NONCE))
+def begin_send(gift: str, nonce: int = NONCE) -> bytes:
+    """Begins or resumes the first attempt to send a gift, which only gRPC can do. Returns the BeginSendResponse."""
+    message = protobuf.encode(protobuf.encode(namespaces[-1], gift, 1) + protobuf.fixed64(9, nonce))
     answer = grpc("bosingak.gift.v1.GiftDeliveryService/BatchBeginSend", message)
     turn = protobuf.field(answer, 1, 1)
     assert turn, (gift, answer)
     return turn
 
 
+def gift_of(delivery: dict[str, Any]) -> str:
+    return protobuf.field(base64.b64decode(delivery["payload"]), 1).decode()
+
+
+def link_token_of(turn: bytes) -> str:
+    return protobuf.field(turn, 6).decode().rsplit("/", 1)[1]
+
+
 def send(delivery: dict[str, Any]) -> str:
     """Sends the gift of a delivery, and returns the token of its link."""
-    gift = protobuf.field(base64.b64decode(delivery["payload"]), 1).decode()
+    gift = gift_of(delivery)
     turn = begin_send(gift)
     report(delivery, result("Sent", gift, 1, protobuf.decode(turn)[2], f"message-of-{gift}", package="gift"))
-    return protobuf.field(turn, 6).decode().rsplit("/", 1)[1]
+    return link_token_of(turn)
+
+
+def accept(token: str) -> str:
+    """Accepts the gift of a link, and returns its code."""
+    link = {"token": token}
+    post("links/accept", link | {"nonce": post("links/open", link)["nonce"]})
+    return post("links/open", link)["code"]
 
 
 def put_coffee(**fields: Any) -> None:
@@ -369,9 +385,7 @@ def gift_support() -> None:
         values[f"{gift}Link"] = send(take("gift.send"))
     call("PUT", "shops/jongno", {"name": "종로점"})
     post("shops/jongno/terminals", {"id": "till-1"})
-    link = {"token": values["redeemedLink"]}
-    post("links/accept", link | {"nonce": post("links/open", link)["nonce"]})
-    post("redeem", {"code": post("links/open", link)["code"], "shop": "종로점"})
+    post("redeem", {"code": accept(values["redeemedLink"]), "shop": "종로점"})
     post("gifts/resent/resend", {"requestId": "resend-1"})
     for gift in ("refunded", "erased"):
         post(f"gifts/{gift}/refund", {"requestId": f"refund-{gift}", "reason": "case 1042"})
@@ -505,7 +519,7 @@ def begin_burst() -> dict[str, Any]:
     deliveries = {}
     for _ in BURST:
         delivery = take("gift.send")
-        deliveries[protobuf.field(base64.b64decode(delivery["payload"]), 1).decode()] = delivery
+        deliveries[gift_of(delivery)] = delivery
     settled, begun, unsettled, _ = BURST
     values["settledLink"] = send(deliveries[settled])
     until(lambda: len(call("GET", f"gifts/{settled}/notifications")["notifications"]) == 2)
@@ -620,6 +634,8 @@ def sale_options() -> None:
     post("sales/pins/orders", {"id": "over-limit", "itemId": "pin", "userId": "kim"}, status=(409,))
     until(lambda: call("GET", "sales/pins")["items"][0]["results"]["refused"])
     order("pins", "last-pin", "pin", "lee")
+    post("sales/pins/orders", {"id": "sold-out", "itemId": "pin", "userId": "han"}, status=(409,))
+    until(lambda: len(call("GET", "sales/pins")["items"][0]["results"]["refused"]) == 2)
     post("sales/pins/orders/passed-on/reissue", {"userId": "park", "reason": "case 1046", "requestId": "reissue-1"})
 
     item = {"id": "day", "show": "day", "stock": 20, "userLimit": 20, "priceWon": 30000, "payWithin": "1h"}
@@ -648,6 +664,113 @@ def uncaptured_payment() -> None:
     advance("1m")
     awaits_capture = True
     work("payment.query", payment_outcome("stage=uncaptured", UNKNOWN, 0, 0, False, awaits_capture))
+
+
+@in_namespace("till")
+def returned_gift() -> None:
+    """Leaves a gift that was redeemed again after a return, and a return that has overtaken its redemption."""
+    put_coffee(topic="gift-events")
+    reserve("returned", "2031-03-03T11:00:00Z")
+    cli("clock", "advance", "--to", "2031-03-03T11:00:00Z")
+    values["returnedCode"] = accept(send(take("gift.send")))
+    gift = {"code": values["returnedCode"]}
+    post("redeem", gift | {"shop": "종로점", "requestId": "receipt-1"})
+    post("vouchers/return", gift | {"useId": "receipt-1"})
+    post("vouchers/return", gift | {"useId": "overtaken"}, status=(409,))
+    post("redeem", gift | {"shop": "종로점", "requestId": "receipt-2"})
+
+
+@in_namespace("mail")
+def emails_in_doubt() -> None:
+    """A second executor resumes four e-mails, and cannot know whether they were sent. One stays in doubt."""
+    names = ("reported-sent", "reported-unsent", "link-used", "in-doubt")
+    put_coffee()
+    for gift in names:
+        reserve(gift, "2031-03-03T12:00:00Z", email=f"{gift}@example.com")
+    cli("clock", "advance", "--to", "2031-03-03T12:00:00Z")
+    tokens = {}
+    for _ in names:
+        delivery = take("gift.send")
+        gift = gift_of(delivery)
+        tokens[gift] = link_token_of(begin_send(gift))
+        begin_send(gift, NONCE + 1)
+        report(delivery, result("SendUnknown", gift, 1, "the relay cannot be queried", package="gift"))
+    for gift, was_sent, state in [("reported-sent", True, "SENT"), ("reported-unsent", False, "SENDING")]:
+        request = protobuf.encode("mail", gift) + protobuf.fixed64(3, NONCE) + protobuf.encode(was_sent, first=4)
+        grpc("bosingak.gift.v1.GiftDeliveryService/ReportMail", request)
+        assert call("GET", f"gifts/{gift}")["state"] == f"GIFT_STATE_{state}"
+    accept(tokens["link-used"])
+
+
+@in_namespace("outage")
+def account_failure() -> None:
+    """A provider accepts a message, and then fails it because of the account. The link waits to be sent again."""
+    gift = "no-balance"
+    put_coffee()
+    reserve(gift, "2031-03-03T13:00:00Z")
+    cli("clock", "advance", "--to", "2031-03-03T13:00:00Z")
+    send(take("gift.send"))
+    advance("5m")
+    is_account_failure = True
+    work("gift.find", result("SendFound", gift, NOT_SENT, f"message-of-{gift}", is_account_failure, package="gift"))
+
+
+@in_namespace("cinema")
+def corrected_date() -> None:
+    """A show has a wrong date for less than an hour. Only the ticket that was sold meanwhile keeps its terms."""
+    item = {"id": "film", "stock": 5, "priceWon": 10000}
+    item["refundSteps"] = [{"daysBefore": 20, "percent": 100}, {"daysBefore": 1, "percent": 50}]
+
+    def set_date(date: str) -> None:
+        call("PUT", "sales/premiere", {**OPEN, "items": [item | {"startsAt": f"{date}T19:00 Asia/Seoul"}]})
+
+    set_date("2031-03-15")
+    pay(order("premiere", "before-mistake", "film", "kim"))
+    set_date("2031-04-15")
+    pay(order("premiere", "during-mistake", "film", "lee"))
+    set_date("2031-03-15")
+
+
+@in_namespace("repairs")
+def repaired_workflows() -> None:
+    """Leaves an ended parent with its child, and a trigger that waits again for a dependency that was restarted."""
+    schedule("total-{ended}", "total", "0s", children={})
+    schedule("count-{ended}", "count", "0s", parent="total-{ended}")
+    post("triggers/total-{ended}/close-children")
+    work("count", {"success": {"outputText": "42"}})
+    work("total")
+
+    build = {"id": "build-{again}", "topic": "build", "when": {"after": "0s"}}
+    ship = {"id": "ship-{again}", "topic": "ship", "when": {"after": "2h"}, "dependsOn": ["build-{again}"]}
+    post("batch/schedule", {"items": [build, ship]})
+    work("build", {"success": {"outputText": "first build"}})
+    restart = {"ifExists": "restart", "requestId": "restart-1"}
+    post("batch/schedule", {"items": [build | restart, ship | restart]})
+    assert call("GET", "triggers/build-{again}")["state"] != "TRIGGER_STATE_COMPLETED"
+
+    schedule("abort-fired", "mistake", "0s")
+    schedule("abort-waiting", "mistake", "5d")
+    bulk(action="abort", filter={"topic": "mistake"})
+    # The backoff is longer than the topic's maximum.
+    schedule("long-backoff", "patient", "0s", retry={"initialBackoff": "1h"})
+    work("patient", {"retry": {"error": "busy"}})
+
+
+@in_namespace("repairs")
+def repaired_keys() -> None:
+    """A dead letter is requeued to its place in its key. That of a strict key is restarted, and then shifted."""
+    fail = {"fail": {"error": "locked"}}
+    for number in (1, 2, 3):
+        schedule(f"copy-{number}-{{disk}}", "copy", "0s", concurrency={"key": "disk", "limit": 1})
+    work("copy", fail)
+    bulk(action="requeue", filter={"topic": "copy"})
+
+    strict = {"key": "bank", "strict": True}
+    for number in (1, 2):
+        schedule(f"book-{number}-{{bank}}", "book", "0s", concurrency=strict)
+    work("book", fail)
+    schedule("book-1-{bank}", "book", "2h", concurrency=strict, ifExists="restart", requestId="restart-1")
+    bulk(action="shift", by="30m", filter={"topic": "book"})
 
 
 def unfinished_work():
@@ -682,6 +805,7 @@ def unfinished_work():
     with in_namespace("support"):
         reserve("unknown", "2031-03-20", phone="010-5555-0005", kind=UNKNOWN)
     post("series/manual/run-now", {"requestId": "run-2"}, namespace="office")
+    schedule("last-attempt", "once", "0s", namespace="repairs", retry={"maxAttempts": 1})
     with in_namespace("theatre"):
         order("musical", "undecided", "backstage", "park")
     with in_namespace("jobs"):
@@ -707,8 +831,12 @@ def record(out: Path) -> None:
             part()
         for part in (shows_and_adjustments, calendars, fired_work, gift_support, unconfirmed_gift, burst):
             part()
+        for part in (returned_gift, emails_in_doubt, account_failure):
+            part()
         cli("clock", "advance", "--to", LAST_HOUR)
         for part in (dependencies, parents, concurrency_keys, retries, campaigns, corrected_gifts, sale_options):
+            part()
+        for part in (corrected_date, repaired_workflows, repaired_keys):
             part()
         cli("clock", "advance", "--to", BEFORE_BURST)
     # Nodes prepare no gifts on a virtual clock.

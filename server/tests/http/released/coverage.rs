@@ -14,7 +14,7 @@ const NOT_RECORDED: &[(&str, &[&str])] = &[
         &["WriteAudit", "FencePartition", "RunStep", "EraseGiftDataStep", "CheckSessions", "EraseGifts"],
     ),
     ("the recorded clusters have no further node", &["AddNode"]),
-    ("no released executor makes this call", &["ReportMail"]),
+    ("no release has this call", &["ReportProviderError"]),
 ];
 
 #[test]

@@ -144,8 +144,6 @@ impl Setup {
             "cluster.replicas=0",
             "canary.interval=0ms",
             "wallet.enabled=true",
-            // The default target of the recorded releases.
-            "late.bound=1s",
             "gift.link_base=https://gift.test/g/",
             "storage.free_space_min=0B",
             "storage.cache=128MiB",
@@ -161,7 +159,9 @@ impl Setup {
             format!("gift.key_file={}", self.root.join("gift.key").display()),
             format!("payload.key_directory={}", self.root.join("payload-keys").display()),
         ];
-        fixed.into_iter().map(str::to_owned).chain(own).collect()
+        // The default target of the releases before 0.5.0.
+        let former_target = self.recording.is_none_or(|number| number < 5).then_some("late.bound=1s");
+        fixed.into_iter().chain(former_target).map(str::to_owned).chain(own).collect()
     }
 
     fn flags(&self) -> impl Iterator<Item = String> {

@@ -12,12 +12,12 @@ use prost::encoding::{WireType, decode_key, decode_varint};
 
 use super::caller::Caller;
 use super::golden_file;
-use super::recordings::RELEASE_4;
+use super::recordings::RELEASE_5;
 use crate::support::{PATIENCE, until, within};
 
 /// Requests whose responses depend on the build or the process: the feature level, log indexes, warnings, the schedule
-/// of scrubs and connected executors. They must be answered, with any content.
-const ANY_RESPONSE: &[&str] = &["l", "a", "watch.keep", "h", "scrub.report", "status.executors"];
+/// of scrubs, connected executors and measured fitness. They must be answered, with any content.
+const ANY_RESPONSE: &[&str] = &["l", "a", "watch.keep", "h", "scrub.report", "status.executors", "f"];
 /// The fields of other responses that depend on the machine or on timing, as paths of field numbers.
 const UNSTABLE_FIELDS: &[(&str, &[&[u32]])] = &[
     // The lag and the term of a replica, the free disk space, and the sizes of the replicas.
@@ -29,15 +29,15 @@ const UNSTABLE_FIELDS: &[(&str, &[&[u32]])] = &[
 const TIMEOUT_FIELD: u32 = 4;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_nodes_of_release_4_get_the_same_responses() {
-    let dir = RELEASE_4.unpacked();
-    let mut caller = Caller::start(RELEASE_4.setup(dir.path())).await;
+async fn the_nodes_of_release_5_get_the_same_responses() {
+    let dir = RELEASE_5.unpacked();
+    let mut caller = Caller::start(RELEASE_5.setup(dir.path())).await;
     // As in `peers.py`, the last gift is settled first, which adds triggers.
     caller.ask("until NEWS_SENT GET /v1/namespaces/burst/gifts/unsettled-2/notifications").await;
     let nodes = caller.nodes;
     let pinned = &nodes.servers[0].node().partitions()[0];
     until(async || pinned.is_leader().then_some(())).await;
-    let text = fs::read_to_string(golden_file(&format!("peers.{}.txt", RELEASE_4.number))).expect("a golden file");
+    let text = fs::read_to_string(golden_file(&format!("peers.{}.txt", RELEASE_5.number))).expect("a golden file");
     let mut wrong = Vec::new();
     for line in text.lines() {
         let words: Vec<&str> = line.split(' ').collect();

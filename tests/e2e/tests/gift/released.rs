@@ -51,31 +51,39 @@ async fn commands_print_what_they_did() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_print_what_release_2_did() {
-    replay_later("commands.2.txt").await;
+    replay_later(2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_print_what_release_3_did() {
-    replay_later("commands.3.txt").await;
+    replay_later(3).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_print_what_release_4_did() {
-    replay_later("commands.4.txt").await;
+    replay_later(4).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_print_what_release_5_did() {
+    replay_later(5).await;
 }
 
 /// Fails if a script that was written for a later release gets another exit code, or less or different output.
-async fn replay_later(file: &str) {
+async fn replay_later(release: u32) {
     let keys = tempfile::tempdir().expect("a directory");
     std::fs::write(keys.path().join("vault.key"), "5e".repeat(32)).expect("written");
-    let settings = vec![
+    let mut settings = vec![
         ("payload.key_directory".into(), keys.path().display().to_string()),
         ("canary.interval".into(), "0ms".into()),
-        // The default target of the recorded releases.
-        ("late.bound".into(), "1s".into()),
     ];
+    if release < 5 {
+        // The default target of these releases.
+        settings.push(("late.bound".into(), "1s".into()));
+    }
+    let file = format!("commands.{release}.txt");
     let options = Options { nodes: 1, executors: 1, settings, ..Options::default() };
-    replay(World::start(options).await.expect("started"), file, &[ANY, ANY_LATER].concat()).await;
+    replay(World::start(options).await.expect("started"), &file, &[ANY, ANY_LATER].concat()).await;
 }
 
 /// Runs the commands of a golden file. `echo 'TEXT' | bosingak …` gives a command its standard input, and
