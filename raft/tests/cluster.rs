@@ -6,7 +6,7 @@ use raft::{Error, Health, Node, PeerCallError, ProposeError, ReadError};
 use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_single_node_is_a_cluster() {
     let mut cluster = Cluster::new(1, 2).await;
     for partition in 0..2 {
@@ -26,7 +26,7 @@ async fn a_single_node_is_a_cluster() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn three_nodes_agree() {
     let cluster = Cluster::new(3, 2).await;
     for n in 0..100 {
@@ -61,7 +61,7 @@ async fn a_busy_application_keeps_no_peer_waiting() {
 }
 
 /// Fails if `Group::submit` returns before it has passed the proposal to the core.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn proposals_enter_the_log_in_the_order_of_submission() {
     let cluster = Cluster::new(3, 1).await;
     let (at, term) = cluster.leader(0).await;
@@ -81,7 +81,7 @@ async fn proposals_enter_the_log_in_the_order_of_submission() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn another_node_leads_when_the_leader_is_gone() {
     let mut cluster = Cluster::new(3, 1).await;
     for n in 0..50 {
@@ -101,7 +101,7 @@ async fn another_node_leads_when_the_leader_is_gone() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn everything_is_there_after_all_were_stopped() {
     let mut cluster = Cluster::new(3, 3).await;
     for n in 0..60 {
@@ -123,7 +123,7 @@ async fn everything_is_there_after_all_were_stopped() {
 }
 
 /// Fails if `GroupInner::enqueue` drops both `with_leader` and the leadership check before it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_proposal_of_a_past_term_is_refused() {
     let cluster = Cluster::new(3, 1).await;
     let (at, term) = cluster.leader(0).await;
@@ -146,7 +146,7 @@ async fn a_proposal_of_a_past_term_is_refused() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn an_entry_too_large_is_refused_with_both_numbers() {
     let cluster = Cluster::new(1, 1).await;
     let (at, term) = cluster.leader(0).await;
@@ -157,7 +157,7 @@ async fn an_entry_too_large_is_refused_with_both_numbers() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_barrier_covers_all_earlier_acknowledged_entries() {
     let cluster = Cluster::new(3, 1).await;
     let (at, _) = cluster.leader(0).await;
@@ -174,7 +174,7 @@ async fn a_barrier_covers_all_earlier_acknowledged_entries() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_leader_alone_has_no_lease_and_serves_nothing() {
     let mut cluster = Cluster::new(3, 1).await;
     let (at, term) = cluster.leader(0).await;
@@ -191,7 +191,7 @@ async fn a_leader_alone_has_no_lease_and_serves_nothing() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_leader_with_longer_timeouts_keeps_to_the_lease_of_its_followers() {
     let mut cluster = Cluster::unfounded(0, 1, false, Default::default()).await;
     let followers_timing = cluster.timing.clone();
@@ -213,7 +213,7 @@ async fn a_leader_with_longer_timeouts_keeps_to_the_lease_of_its_followers() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn an_unknown_entry_halts_its_group_and_no_other() {
     let mut cluster = Cluster::new(1, 2).await;
     cluster.propose(0, "add a 1").await;
@@ -239,7 +239,7 @@ async fn an_unknown_entry_halts_its_group_and_no_other() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_panic_in_apply_halts_and_names_the_entry() {
     let cluster = Cluster::new(1, 1).await;
     let (at, term) = cluster.leader(0).await;
@@ -255,7 +255,7 @@ async fn a_panic_in_apply_halts_and_names_the_entry() {
 }
 
 /// Fails if bootstrap does not ask the peers whether they know this node.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_node_whose_disk_was_lost_does_not_bootstrap_again() {
     let mut cluster = Cluster::new(3, 1).await;
     cluster.propose(0, "add a 1").await;
@@ -280,7 +280,7 @@ async fn a_node_whose_disk_was_lost_does_not_bootstrap_again() {
 }
 
 /// Fails if a node starts with part of its directory missing. With an empty log it could vote twice.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_node_that_lost_a_part_of_its_directory_does_not_start() {
     let mut cluster = Cluster::new(1, 2).await;
     cluster.propose(1, "add a 1").await;
@@ -318,7 +318,7 @@ async fn a_node_that_lost_a_part_of_its_directory_does_not_start() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_repeated_bootstrap_changes_nothing() {
     let mut cluster = Cluster::new(3, 2).await;
     cluster.propose(0, "add a 1").await;
@@ -331,7 +331,7 @@ async fn a_repeated_bootstrap_changes_nothing() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_foreign_directory_is_refused() {
     let mut cluster = Cluster::new(1, 1).await;
     cluster.stop(0).await;
@@ -346,7 +346,7 @@ async fn a_foreign_directory_is_refused() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn the_application_can_call_other_nodes() {
     let cluster = Cluster::new(2, 1).await;
     let ask = |to, what: &'static str| cluster.node(0).call(to, Bytes::from_static(what.as_bytes()), LIMIT);
@@ -360,7 +360,7 @@ async fn the_application_can_call_other_nodes() {
 }
 
 /// Fails if a timer proposes an entry or saves a commit mark.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn an_idle_cluster_writes_nothing() {
     let cluster = Cluster::with(3, 2, false, eager()).await;
     for partition in 0..2 {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::cluster_support::*;
 use raft::GroupChangeError;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn leadership_can_be_handed_over() {
     let cluster = Cluster::new(3, 1).await;
     cluster.propose(0, "add a 1").await;
@@ -29,7 +29,7 @@ async fn leadership_can_be_handed_over() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn leaders_are_spread_and_a_drained_node_leads_nothing() {
     let cluster = Cluster::with(3, 3, true, raft::CheckpointConfig::default()).await;
     let leaders = || {
@@ -55,7 +55,7 @@ async fn leaders_are_spread_and_a_drained_node_leads_nothing() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_stopping_node_hands_over_unless_no_voter_can_take_over() {
     let mut cluster = Cluster::new(3, 2).await;
     let (first, _) = cluster.leader(0).await;
@@ -73,7 +73,7 @@ async fn a_stopping_node_hands_over_unless_no_voter_can_take_over() {
 }
 
 /// Fails if the stores divide the write buffers by the number of partitions, or keep their share when replicas move.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn the_write_buffers_follow_the_local_replicas() {
     let cluster = Cluster::placed(2, &[vec![1], vec![2], vec![2], vec![2]], raft::CheckpointConfig::default()).await;
     let memtable_bytes = || {
@@ -90,7 +90,7 @@ async fn the_write_buffers_follow_the_local_replicas() {
 }
 
 /// Fails if a live majority elects no leader because all of its nodes are drained.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_drained_node_leads_when_no_other_node_can() {
     let mut cluster = Cluster::new(3, 2).await;
     for drained in [0, 1] {
@@ -113,7 +113,7 @@ async fn a_drained_node_leads_when_no_other_node_can() {
 }
 
 /// Fails if a node with a full disk stays the leader, or if no node leads when all disks are full.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_node_without_room_leaves_the_lead_to_others() {
     let cluster = Cluster::new(3, 1).await;
     let (full, _) = cluster.leader(0).await;
@@ -130,7 +130,7 @@ async fn a_node_without_room_leaves_the_lead_to_others() {
 
 /// Fails if `purge::last_purgeable_index` keeps the log for an absent follower, or if a snapshot's rows are not
 /// installed.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_follower_that_was_away_for_too_long_gets_a_snapshot() {
     let mut cluster = Cluster::with(3, 1, false, eager()).await;
     cluster.propose(0, "add a 1").await;
@@ -171,7 +171,7 @@ async fn a_follower_that_was_away_for_too_long_gets_a_snapshot() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_node_is_added_and_another_removed() {
     let mut cluster = Cluster::with(3, 2, false, eager()).await;
     for partition in 0..2 {
@@ -219,7 +219,7 @@ async fn a_node_is_added_and_another_removed() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_removal_that_would_stop_the_group_is_refused() {
     let mut cluster = Cluster::new(3, 1).await;
     let (at, _) = cluster.leader(0).await;
@@ -243,7 +243,7 @@ async fn a_removal_that_would_stop_the_group_is_refused() {
 }
 
 /// Fails if nodes use only the stored addresses after all of them moved, or if the memberships are never updated.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn nodes_that_all_moved_find_each_other() {
     let mut cluster = Cluster::new(3, 2).await;
     cluster.propose(0, "add a 1").await;

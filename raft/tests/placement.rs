@@ -54,7 +54,7 @@ async fn fill(cluster: &Cluster, partition: u32, mebibytes: usize) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_node_without_a_replica_follows_the_leader() {
     let mut cluster = Cluster::placed(4, &[vec![1, 2, 4], vec![1, 2, 3]], CheckpointConfig::default()).await;
     cluster.propose(1, "add a 1").await;
@@ -91,7 +91,7 @@ async fn a_node_without_a_replica_follows_the_leader() {
 }
 
 /// Fails if each group prefers its (p mod n)-th voter: node 2 would lead two partitions, and node 4 none.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn leaders_spread_over_all_nodes_after_a_drain() {
     let voters = [vec![1, 2, 3], vec![1, 2, 4], vec![2, 3], vec![1, 3]];
     let cluster = Cluster::unfounded(4, 4, true, CheckpointConfig::default()).await;
@@ -109,7 +109,7 @@ async fn leaders_spread_over_all_nodes_after_a_drain() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_partition_moves_to_a_new_node_and_back() {
     let voters = [vec![1, 2, 3], vec![1, 2, 3]];
     let mut cluster = Cluster::placed(3, &voters, eager()).await;
@@ -159,7 +159,7 @@ async fn a_partition_moves_to_a_new_node_and_back() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn an_only_voter_hands_its_partition_over() {
     let cluster = Cluster::placed(2, &[vec![1], vec![2]], CheckpointConfig::default()).await;
     cluster.propose(1, "add a 1").await;
@@ -171,7 +171,7 @@ async fn an_only_voter_hands_its_partition_over() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_replaced_voter_deletes_its_replica_when_it_returns() {
     let mut cluster = Cluster::placed(4, &[vec![1, 2, 4], vec![1, 2, 3]], CheckpointConfig::default()).await;
     cluster.propose(1, "add a 1").await;
@@ -196,7 +196,7 @@ async fn a_replaced_voter_deletes_its_replica_when_it_returns() {
 }
 
 /// Fails if the bandwidth limit is ignored: the copy would end, and the first move with it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn an_unfinished_copy_is_not_usable_and_can_be_undone() {
     let mut cluster = Cluster::unfounded(0, 2, false, eager()).await;
     cluster.snapshot_bytes_per_second = 64 << 10;
@@ -253,7 +253,7 @@ async fn copy_under_writes(cluster: &Cluster, mut watch: impl FnMut()) -> Result
 }
 
 /// Fails if the log after the snapshot is purged: the move would repeat its snapshot.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_copy_under_writes_needs_one_snapshot_and_then_releases_the_log() {
     let cluster = short_of_log(1 << 20).await;
     let (leader, mut seen) = (cluster.group(0, 1), Vec::new());
@@ -268,7 +268,7 @@ async fn a_copy_under_writes_needs_one_snapshot_and_then_releases_the_log() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_copy_without_room_fails_with_the_reason_and_leaves_nothing() {
     let cluster = short_of_log(64 << 10).await;
     for (full, reason) in [(0, "writes outran the copy, and node 1"), (1, "the receiver has room for 0 MiB")] {
@@ -282,7 +282,7 @@ async fn a_copy_without_room_fails_with_the_reason_and_leaves_nothing() {
 }
 
 /// Fails if a voter's copy is given up for good, or fails without a trace.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn the_failed_copy_of_a_follower_is_reported_and_starts_again() {
     let mut cluster = Cluster::with(3, 1, false, eager()).await;
     let behind = (cluster.leader(0).await.0 + 1) % 3;
@@ -303,7 +303,7 @@ async fn the_failed_copy_of_a_follower_is_reported_and_starts_again() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_bootstrap_that_could_split_a_partition_is_rejected() {
     let mut cluster = Cluster::unfounded(2, 2, false, CheckpointConfig::default()).await;
     let founders = cluster.members.clone();
@@ -343,7 +343,7 @@ async fn a_bootstrap_that_could_split_a_partition_is_rejected() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn an_interrupted_bootstrap_continues() {
     let mut cluster = Cluster::unfounded(1, 3, false, CheckpointConfig::default()).await;
     let (members, voters) = (cluster.members.clone(), [vec![1], vec![1], vec![1]]);
@@ -363,7 +363,7 @@ async fn an_interrupted_bootstrap_continues() {
 }
 
 /// Fails if the nodes without a replica count as members that may still apply the entry.
-#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_node_without_a_replica_can_skip_an_entry() {
     let cluster = Cluster::placed(3, &[vec![1], vec![2]], CheckpointConfig::default()).await;
     let index = cluster.propose(1, "add a 1").await + 1;

@@ -19,10 +19,10 @@ pub(crate) struct Threads {
 }
 
 impl Threads {
-    /// Starts half as many threads as the caller's runtime has (1 to 8), because openraft's tasks offload slow work.
-    /// That runtime has one for each CPU, unless `TOKIO_WORKER_THREADS` is set.
+    /// Starts a quarter as many threads as the caller's runtime has, from 1 to 4. That runtime has one for each CPU,
+    /// unless `TOKIO_WORKER_THREADS` is set. With more threads, the groups share fewer syncs and packets.
     pub(crate) fn start() -> io::Result<Threads> {
-        let count = Handle::current().metrics().num_workers().div_ceil(2).min(8);
+        let count = Handle::current().metrics().num_workers().div_ceil(4).min(4);
         let runtime =
             Builder::new_multi_thread().worker_threads(count).thread_name(RAFT_THREAD_NAME).enable_all().build()?;
         // Only the blocking threads of this runtime are used. A Raft group runs one apply job at a time, so with one
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn the_number_of_threads_follows_the_runtime_of_the_caller() {
-        for (workers, expected) in [(1, 1), (2, 1), (8, 4), (32, 8)] {
+        for (workers, expected) in [(1, 1), (4, 1), (8, 2), (16, 4), (32, 4)] {
             let caller = super::Builder::new_multi_thread().worker_threads(workers).build().unwrap();
             let _entered = caller.enter();
             assert_eq!(super::Threads::start().unwrap().runtime_handle().metrics().num_workers(), expected);

@@ -1,6 +1,6 @@
 //! A cluster in one process over loopback, and a state machine that is easy to compare.
 //!
-//! A test with eight worker threads gives each node four Raft threads, as a machine with eight cores does.
+//! A test with 16 worker threads gives each node four Raft threads, as a machine with 16 cores does.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -93,8 +93,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         partitions,
         zones: if arguments.nodes >= ZONED_NODES { ZONES.map(String::from).into() } else { Vec::new() },
         settings,
-        // As on eight cores, which gives each node four Raft threads.
-        threads: Some(8),
+        threads: Some(harness::cluster::LARGE_MACHINE_THREADS),
         server: server.into(),
         within: Some(directory.path().to_owned()),
         hosts: hosts(&network, &disks, &clocks, directory.path()),

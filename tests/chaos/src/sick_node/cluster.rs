@@ -46,6 +46,8 @@ impl Cluster {
         for (id, disk) in (1u8..).zip(&ground.disks) {
             let files = folder.join(format!("node-{id}"));
             let delays = DiskDelays::new(&files, disk.mount_point())?;
+            let mut environment = delays.environment();
+            environment.push(("TOKIO_WORKER_THREADS".into(), harness::cluster::LARGE_MACHINE_THREADS.to_string()));
             let program = Program {
                 name: format!("node {id}"),
                 binary: "nsenter".into(),
@@ -57,7 +59,7 @@ impl Cluster {
                     "--config".into(),
                     files.join("bosingakd.toml").into(),
                 ],
-                environment: delays.environment(),
+                environment,
                 log: logs.join(format!("node-{id}.log")),
                 piped: false,
             };

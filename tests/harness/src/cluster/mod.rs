@@ -19,6 +19,9 @@ use crate::proc_stat::{self, Usage};
 use crate::process::{Process, Program};
 use crate::{Error, Result, binary};
 
+/// The worker threads of a node on a large machine. With them, it starts all four of its Raft threads.
+pub const LARGE_MACHINE_THREADS: usize = 16;
+
 /// The timeout for anything that a healthy cluster does at once.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
