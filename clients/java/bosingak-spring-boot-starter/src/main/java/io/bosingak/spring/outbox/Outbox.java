@@ -45,7 +45,14 @@ public final class Outbox {
         return commands.schedule(topic);
     }
 
-    /** Starts a call that changes the due time of a trigger that has not fired. */
+    /**
+     * Starts a call that changes the due time of a trigger that has not fired. If the relay sends it after the old due
+     * time, the job runs at that time only. The relay then logs a warning, and counts the call in {@code
+     * bosingak.outbox.reschedules.late}.
+     *
+     * <p>To move a deadline whose handler checks its own data, call {@link #schedule(String, String)} again instead.
+     * That needs the whole payload and all options, and runs a job again that has ended.
+     */
     public RescheduleBuilder<Command> reschedule(String id) {
         return commands.reschedule(id);
     }

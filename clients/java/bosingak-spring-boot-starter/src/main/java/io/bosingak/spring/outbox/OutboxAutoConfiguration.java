@@ -80,7 +80,7 @@ public final class OutboxAutoConfiguration {
     static class Metrics {
         @Bean
         MeterBinder bosingakOutboxGauges(Relays relays) {
-            return new OutboxGauges(relays);
+            return new OutboxMeters(relays);
         }
     }
 }

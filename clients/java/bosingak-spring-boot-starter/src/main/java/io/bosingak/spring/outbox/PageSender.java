@@ -68,6 +68,7 @@ final class PageSender {
     private final OutboxTable table;
     private final SupersededRows superseded;
     private final RelayLease lease;
+    private final RelayStatus status;
     private final ApplicationEventPublisher events;
     private final CustomizableThreadFactory threads = new CustomizableThreadFactory("bosingak-outbox-call-");
     private volatile String lastFailure = "";
@@ -80,12 +81,14 @@ final class PageSender {
             String target,
             OutboxTable table,
             RelayLease lease,
+            RelayStatus status,
             ApplicationEventPublisher events) {
         this.client = client;
         this.target = target;
         this.table = table;
         superseded = new SupersededRows(table, clock);
         this.lease = lease;
+        this.status = status;
         this.events = events;
         threads.setDaemon(true);
     }
@@ -312,7 +315,7 @@ final class PageSender {
             publish(new OutboxRefusedEvent(seq, result.command(), result.error(), true, target));
             table.park(seq, error);
         } else if (verdict == Verdict.TOO_LATE) {
-            LOG.info("{} from the outbox came too late: {}", result.command(), error);
+            reportLate(result.command(), error);
             publish(new OutboxRefusedEvent(seq, result.command(), result.error(), false, target));
         } else if (verdict == Verdict.TOO_EARLY) {
             LOG.debug("Row {} of bosingak_outbox ({}) waits until its trigger has ended", seq, result.command());
@@ -320,6 +323,21 @@ final class PageSender {
             lastFailure = error;
         }
         return verdict;
+    }
+
+    /** A late cancel is harmless if the handler checks its data. After a late reschedule, that check loses the job. */
+    private void reportLate(Command command, String error) {
+        if (command.kind() == Command.Kind.RESCHEDULE) {
+            status.lateReschedules.increment();
+            LOG.warn(
+                    "{} from the outbox came too late, so nothing runs at the new time: {} (target {})."
+                            + " To move a deadline, call outbox.schedule again",
+                    command,
+                    error,
+                    target);
+        } else {
+            LOG.info("{} from the outbox came too late: {}", command, error);
+        }
     }
 
     private void publish(OutboxRefusedEvent event) {

@@ -70,7 +70,7 @@ final class Relay {
         String host = context.getEnvironment().getProperty("HOSTNAME", String.valueOf(context.getId()));
         lease = new RelayLease(target, properties.lease(), host, status);
         Supplier<Clock> clock = () -> context.getBeanProvider(Clock.class).getIfUnique(Clock::systemUTC);
-        sender = new PageSender(client, clock, target.name(), table, lease, context);
+        sender = new PageSender(client, clock, target.name(), table, lease, status, context);
     }
 
     Database target() {

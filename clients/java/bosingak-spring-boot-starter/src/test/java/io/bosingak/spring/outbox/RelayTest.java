@@ -12,6 +12,7 @@ import io.bosingak.IfExists;
 import io.bosingak.error.NotFoundException;
 import io.bosingak.model.Trigger;
 import io.bosingak.model.Trigger.State;
+import io.micrometer.core.instrument.MeterRegistry;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -25,10 +26,13 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.boot.ApplicationRunner;
+import org.springframework.boot.test.system.CapturedOutput;
+import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.event.EventListener;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -225,7 +229,8 @@ class RelayTest {
     }
 
     @Test
-    void lateCallsAreDeletedAndDamagedRowsAreParked() throws Exception {
+    @ExtendWith(OutputCaptureExtension.class)
+    void lateCallsAreReportedAndDamagedRowsAreParked(CapturedOutput output) throws Exception {
         try (Deployment deployment = new Deployment(DatabaseServer.POSTGRESQL)) {
             Instance instance = deployment.start(FailingListener.class);
             deployment.client.schedule("remind", "fired").at(NOW).send();
@@ -254,6 +259,15 @@ class RelayTest {
                             "RESCHEDULE fired ALREADY_FIRED",
                             "RESCHEDULE absent NOT_FOUND parked",
                             "SCHEDULE body INVALID_FIELD parked");
+            assertThat(output.getOut().lines().filter(line -> line.contains("WARN") && line.contains("too late")))
+                    .singleElement()
+                    .asString()
+                    .contains("fired", "nothing runs at the new time");
+            assertThat(instance.bean(MeterRegistry.class)
+                            .get("bosingak.outbox.reschedules.late")
+                            .functionCounter()
+                            .count())
+                    .isOne();
             String reasons = "SELECT split_part(error, ':', 1) FROM bosingak_outbox ORDER BY seq";
             assertThat(deployment.jdbc.queryForList(reasons, String.class))
                     .containsExactly("NOT_FOUND", "DAMAGED", "INVALID_FIELD");
