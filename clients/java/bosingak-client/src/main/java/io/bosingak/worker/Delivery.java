@@ -201,6 +201,15 @@ public final class Delivery {
     }
 
     /**
+     * Returns whether the job has only one attempt, which the server shows by delivering a last attempt as an offer.
+     *
+     * @hidden
+     */
+    public boolean isOnlyAttempt() {
+        return attempt() == 1 && lease.isOffer;
+    }
+
+    /**
      * Returns whether an inbox has the key, so that a further delivery would skip the handler.
      *
      * @hidden

@@ -40,6 +40,9 @@ public @interface TriggerHandler {
     /** The longest delay, up to "24h". A topic has "1m" by default, which a longer {@link #backoff} raises. */
     String maxBackoff() default "";
 
-    /** Whether to record the trigger in the handler's database transaction, so that its writes commit only once. */
+    /**
+     * Whether to record the trigger in the handler's database transaction, so that its writes commit only once. After a
+     * serialization failure or a deadlock, the method runs again within its attempt, unless the job has only one.
+     */
     boolean deduplicate() default false;
 }

@@ -36,7 +36,10 @@ final class Attempt {
     private final InboxTable table;
     private final ConnectionLimit connections;
 
+    private boolean repeatsConflicts;
     private boolean isInTransaction;
+    private boolean isRolledBack;
+    private boolean isCommitted;
     private boolean hasEnteredHandler;
     private Key key = Key.UNKNOWN;
     private @Nullable SnoozeException snooze;
@@ -47,6 +50,13 @@ final class Attempt {
         this.settings = settings;
         this.table = table;
         this.connections = connections;
+        repeatsConflicts = !delivery.isOnlyAttempt();
+    }
+
+    /** Turns repeats off, for a handler whose changes the inbox's rollback does not undo. */
+    Attempt withoutRepeats() {
+        repeatsConflicts = false;
+        return this;
     }
 
     /** Runs the whole handler in the transaction. */
@@ -67,7 +77,7 @@ final class Attempt {
     /** Runs a handler that calls {@link #transact} and {@link #once} on its way, and decides the outcome. */
     void through(Handler handler) throws Exception {
         try {
-            handler.handle(delivery);
+            handleWithRepeats(handler);
         } catch (Throwable e) {
             if (committedFailure != null) {
                 throw new GiveUpException(
@@ -87,6 +97,24 @@ final class Attempt {
         }
     }
 
+    private void handleWithRepeats(Handler handler) throws Exception {
+        for (int repeats = 0; ; repeats++) {
+            try {
+                handler.handle(delivery);
+                return;
+            } catch (Exception e) {
+                if (!repeatsConflicts
+                        || !isRolledBack
+                        || repeats == Conflicts.REPEATS_MAX
+                        || !Conflicts.isRepeatable(e)) {
+                    throw e;
+                }
+                LOG.debug("{} is rolled back after a conflict, and runs again", delivery, e);
+                Conflicts.pause(repeats);
+            }
+        }
+    }
+
     /** Runs the call in a new transaction. */
     @Nullable
     Object transact(Call call) throws Throwable {
@@ -97,8 +125,9 @@ final class Attempt {
         }
         key = Key.UNKNOWN;
         snooze = null;
+        isRolledBack = false;
         if (hasEnteredHandler) {
-            // Advice repeats the call. An output of the earlier try counts only if it was committed with the key.
+            // The call is repeated. An output of the earlier try counts only if it was committed with the key.
             delivery.setOutput(new byte[0]);
         }
         Runnable release = prepare(connections::acquire);
@@ -144,7 +173,11 @@ final class Attempt {
             if (key == Key.INSERTED) {
                 // An interrupted handler may return with half of its work done, which no retry would complete.
                 delivery.checkLease();
-                table.checkKeyAtCommit(delivery);
+                if (transaction.isRollbackOnly()) {
+                    // The handler has caught a service's error. The commit would fail without showing a conflict.
+                    table.checkKeyBeforeRollback(delivery);
+                }
+                table.checkKeyAtCommit(delivery, () -> isCommitted = true);
             } else if (transaction.isNewTransaction() && (key == Key.DUPLICATE || snooze != null)) {
                 // Advice may have written before the method was skipped.
                 transaction.setRollbackOnly();
@@ -152,6 +185,7 @@ final class Attempt {
         } catch (Throwable e) {
             try {
                 settings.manager().rollback(transaction);
+                isRolledBack = transaction.isNewTransaction();
             } catch (RuntimeException rollback) {
                 e.addSuppressed(rollback);
             }
@@ -160,6 +194,8 @@ final class Attempt {
         try {
             settings.manager().commit(transaction);
         } catch (RuntimeException e) {
+            // Any other failure of a commit leaves its outcome unknown. A callback can also fail after the commit.
+            isRolledBack = !isCommitted && Conflicts.isRepeatable(e);
             throw besides(e, failure);
         }
         if (failure != null) {

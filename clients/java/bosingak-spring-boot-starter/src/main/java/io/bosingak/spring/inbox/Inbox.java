@@ -41,7 +41,8 @@ final class Inbox implements Deduplicator, AutoCloseable {
                 RequiredIsolation isolation = new RequiredIsolation(database, defaults);
                 return (delivery, handler) -> isolation.run(handler, required -> attempt(delivery, required));
             }
-            return (delivery, handler) -> attempt(delivery, defaults).around(handler);
+            return (delivery, handler) ->
+                    attempt(delivery, defaults).withoutRepeats().around(handler);
         }
         if (declared.proxy() == null || declared.proxy().isFrozen()) {
             return (delivery, handler) -> attempt(delivery, settings).around(handler);

@@ -18,6 +18,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -73,7 +74,7 @@ final class InboxTable implements AutoCloseable {
      * Makes the commit store the output, or fail if the key is gone. Call it after the handler, so that it follows all
      * its callbacks.
      */
-    void checkKeyAtCommit(Delivery delivery) {
+    void checkKeyAtCommit(Delivery delivery, Runnable onCommitted) {
         Connection connection = database.join(
                 "the inbox",
                 session -> DataSourceUtils.getConnection(session.jdbc().getDataSource()));
@@ -82,7 +83,7 @@ final class InboxTable implements AutoCloseable {
 
             @Override
             public void beforeCommit(boolean readOnly) {
-                checkKey(delivery);
+                checkKey(() -> database.join("the inbox", session -> isMissing(session, delivery)));
                 storeOutput(delivery);
                 hasPassed = true;
             }
@@ -90,6 +91,9 @@ final class InboxTable implements AutoCloseable {
             /** Spring does not roll back after a callback's TransactionException, and its cleanup would commit. */
             @Override
             public void afterCompletion(int status) {
+                if (status == STATUS_COMMITTED) {
+                    onCommitted.run();
+                }
                 try {
                     if (!hasPassed) {
                         connection.rollback();
@@ -101,16 +105,25 @@ final class InboxTable implements AutoCloseable {
         });
     }
 
+    /** Checks the key in a transaction that is marked for rollback. */
+    void checkKeyBeforeRollback(Delivery delivery) {
+        checkKey(() -> database.inspect(session -> isMissing(session, delivery)));
+    }
+
     /**
      * Throws if the database has rolled the transaction back after an error that the handler caught. The commit would
      * succeed all the same: on PostgreSQL without any change, and on MySQL with only those after a deadlock.
      */
-    private void checkKey(Delivery delivery) {
+    private static void checkKey(BooleanSupplier isMissing) {
         String lost =
                 "the database has ended the handler's transaction; a handler must not catch the error of a statement and go on";
         try {
-            if (database.join("the inbox", session -> isMissing(session, delivery))) {
-                throw new UnexpectedRollbackException(lost);
+            if (isMissing.getAsBoolean()) {
+                // Unlike PostgreSQL's driver, that of MySQL does not repeat the error that the handler has caught.
+                throw new UnexpectedRollbackException(
+                        lost,
+                        new SQLException(
+                                "the inbox's key is gone, as after a deadlock", Conflicts.SERIALIZATION_FAILURE));
             }
         } catch (UncategorizedSQLException e) {
             throw new UnexpectedRollbackException(lost, e);

@@ -119,7 +119,11 @@ public final class Database {
         }
     }
 
-    @SuppressWarnings("try")
+    /** Runs statements in a transaction that the caller has joined before, even if it can no longer commit. */
+    public <T> T inspect(Function<Session, T> statements) {
+        return runWithin(JOINED_SECONDS_MAX, statements);
+    }
+
     private <T> T runJoined(String caller, Function<Session, T> statements) {
         String found;
         if (!TransactionSynchronizationManager.isActualTransactionActive()) {
@@ -135,13 +139,18 @@ public final class Database {
             found = "the current one is marked for rollback";
         } else {
             int seconds = holder.hasTimeout() ? holder.getTimeToLiveInSeconds() : JOINED_SECONDS_MAX;
-            return joined.execute((ConnectionCallback<T>) connection -> {
-                try (NetworkTimeout timeout = NetworkTimeout.set(connection, seconds)) {
-                    return statements.apply(session(joined, connection));
-                }
-            });
+            return runWithin(seconds, statements);
         }
         throw new IllegalTransactionStateException(caller + " needs a transaction that can commit, but " + found);
+    }
+
+    @SuppressWarnings("try")
+    private <T> T runWithin(int seconds, Function<Session, T> statements) {
+        return joined.execute((ConnectionCallback<T>) connection -> {
+            try (NetworkTimeout timeout = NetworkTimeout.set(connection, seconds)) {
+                return statements.apply(session(joined, connection));
+            }
+        });
     }
 
     /**
