@@ -535,7 +535,7 @@ groups:
           severity: warning
         annotations:
           summary: Provider {{ $labels.provider }} fails for {{ $labels.namespace }} in cluster {{ $labels.cluster }}
-          description: It rejects the account or stays down. `bosingak cluster status` shows its error.
+          description: It rejects the account or holds up gifts. `bosingak cluster status` shows its error.
           runbook_url: docs/runbooks/BosingakProviderFails.md
 
       # Gift executors report the metrics of the next two alerts. The counters start at 0, so the first burst counts.

@@ -36,7 +36,7 @@ tests:
           - exp_labels: {cluster: 'c', namespace: 'shop', provider: 'toss', severity: 'warning'}
             exp_annotations:
               summary: 'Provider toss fails for shop in cluster c'
-              description: 'It rejects the account or stays down. `bosingak cluster status` shows its error.'
+              description: 'It rejects the account or holds up gifts. `bosingak cluster status` shows its error.'
               runbook_url: 'docs/runbooks/BosingakProviderFails.md'
       - eval_time: 8m
         alertname: BosingakProviderFails

@@ -52,13 +52,13 @@ pub(super) fn alarms(survey: &Survey) -> impl Iterator<Item = String> {
     codes.into_iter().map(|((namespace, provider), code)| {
         format!(
             "{ALARM_PREFIX}{provider} fails for namespace {namespace}: {code}; check the account's balance, limits \
-             and key (runbook BosingakProviderFails)"
+             and settings (runbook BosingakProviderFails)"
         )
     })
 }
 
 pub fn write_gauge(page: &mut MetricsPage, node: &Node) {
-    let help = "1 while a provider rejects the account or stays down. Labels: namespace, provider.";
+    let help = "1 while a provider rejects the account or holds up gifts. Labels: namespace, provider.";
     page.begin_gauge("bosingak_provider_failing", help);
     for error in node.cluster().warning_reports.provider_errors() {
         page.add_sample(&[("namespace", error.namespace), ("provider", error.provider)], 1.0);

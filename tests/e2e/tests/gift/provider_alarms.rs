@@ -62,6 +62,16 @@ async fn an_empty_balance_and_a_lasting_outage_raise_an_alarm() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_outage_that_leaves_a_gift_in_doubt_raises_an_alarm() -> Result<()> {
+    let (world, _, due) = start().await?;
+    let outage = Switch::new(solapi::NAME, Mode::Fail(Failure::new(503, "ServiceUnavailable")));
+    world.fakes().switches().set(outage).await?;
+    world.clock().advance_to(due).await?;
+    until_alarms(&world, 10, &["provider solapi fails for namespace default: unavailable"]).await?;
+    world.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_alarm_about_a_refund_limit_lasts_until_the_retry() -> Result<()> {
     let (world, midnight, _) = start().await?;
     let limit = Failure::new(403, "EXCEED_CANCEL_LIMIT").retry_after(3_000);

@@ -17,9 +17,12 @@ use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 use crate::providers::address::Address;
 use crate::providers::message::{FindOutcome, SendOutcome};
+use crate::providers::throttling::is_throttling_error;
 
 /// The round from which an outage raises the alarm. The gift has then waited for about 90 s.
 const OUTAGE_ALARM_ROUND: u32 = 4;
+/// The same for a gift that stays in its round, because it may have been sent.
+const OUTAGE_ALARM_TURN: u32 = 5;
 
 /// One attempt to send a gift on one channel.
 pub(super) struct Turn<'a> {
@@ -101,12 +104,14 @@ impl Turn<'_> {
             // may have accepted the earlier call, and a new round would send the message again with another idempotency
             // key.
             SendOutcome::Later { after, error } if is_repeated_call => {
+                self.raise_alarm_if_doubt_lasts(&error);
                 ChannelResult::Finished(report::retry_or_throttle(self.delivery, after, error))
             }
             SendOutcome::Later { after, error } => {
                 ChannelResult::Finished(self.next_round_report(after, is_throttled, error))
             }
             SendOutcome::Unknown { error } if self.provider.deduplicates_key_first_used_at(self.first_turn_at) => {
+                self.raise_alarm_if_doubt_lasts(&error);
                 ChannelResult::Finished(Outcome::retry(error))
             }
             SendOutcome::Unknown { error } => match self.search_once().await {
@@ -128,10 +133,17 @@ impl Turn<'_> {
 
     /// Postpones the delivery, so that the next turn searches for the message again.
     fn snooze_with_unknown_outcome(&self, error: &str) -> ChannelResult {
+        self.raise_alarm_if_doubt_lasts(error);
         // The executor logs a snooze only at the level DEBUG.
         tracing::info!(gift = self.work.gift, provider = self.provider.name(), error, "in doubt; will search again");
         // `None`: the provider has not asked for a delay.
         ChannelResult::Finished(report::snooze_for_provider(self.delivery, None, error))
+    }
+
+    fn raise_alarm_if_doubt_lasts(&self, error: &str) {
+        if self.granted.resumed && self.granted.turn >= OUTAGE_ALARM_TURN && !is_throttling_error(error) {
+            self.alarm.raise(self.delivery, self.provider.account_name(), "unavailable");
+        }
     }
 
     fn reject_channel(&self, code: &str) -> ChannelResult {
