@@ -122,6 +122,9 @@ async fn a_failing_provider_is_a_problem_tonight() {
     client.report_provider_error(error).await.expect("reported");
     let kim = shop.person("operator").await;
     kim.until_shows("tonight", "NotEnoughBalance").await.assert_shows(&["Not ready: 1 problem"], &["Ready All work"]);
+    assert_eq!(findings(&shop, "problems").await, ["default/ FAILING_PROVIDER 0"]);
+    let other_tenant = shop.person("tenant").await;
+    other_tenant.open("tonight").await.assert_shows(&[], &["NotEnoughBalance"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -138,6 +138,7 @@ fn remedy_command(problem: &v1::Finding) -> String {
         FindingKind::Failing | FindingKind::DeadLetter => {
             format!("bosingak -n {namespace} dead-letter list --topic {topic}")
         }
+        FindingKind::FailingProvider => format!("bosingak -n {namespace} gift summary --due today"),
         FindingKind::StuckSeries => format!("bosingak -n {namespace} trigger explain '{}'", problem.trigger_id),
         FindingKind::Blocked => format!("bosingak -n {namespace} trigger list --topic {topic} --blocked"),
         _ => "bosingak cluster late".to_owned(),

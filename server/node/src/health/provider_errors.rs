@@ -11,8 +11,6 @@ use super::report::Survey;
 use crate::metrics::gauges::MetricsPage;
 use crate::node::Node;
 
-/// The beginning of every alarm about a provider.
-pub const ALARM_PREFIX: &str = "provider ";
 /// It spans the five minutes between two delivery checks, or two sends over the quota.
 const RECENT_FOR: Delay = Delay::from_secs(360);
 /// The most errors in a node's health report, which must stay small.
@@ -45,13 +43,16 @@ fn is_retrying(
     matches!(trigger, Ok(Some(trigger)) if trigger.state == TriggerStatus::Retrying)
 }
 
-/// Returns one alarm for each namespace and provider, however many nodes have its errors.
-pub(super) fn alarms(survey: &Survey) -> impl Iterator<Item = String> {
+/// Returns one error for each namespace and provider, however many nodes have one.
+pub fn in_cluster(survey: &Survey) -> impl Iterator<Item = &ReportProviderErrorRequest> {
     let errors = survey.values().flatten().flat_map(|report| &report.provider_errors);
-    let codes: BTreeMap<_, _> = errors.map(|error| ((&error.namespace, &error.provider), &error.code)).collect();
-    codes.into_iter().map(|((namespace, provider), code)| {
+    BTreeMap::from_iter(errors.map(|error| ((&error.namespace, &error.provider), error))).into_values()
+}
+
+pub(super) fn alarms(survey: &Survey) -> impl Iterator<Item = String> {
+    in_cluster(survey).map(|ReportProviderErrorRequest { namespace, provider, code, .. }| {
         format!(
-            "{ALARM_PREFIX}{provider} fails for namespace {namespace}: {code}; check the account's balance, limits \
+            "provider {provider} fails for namespace {namespace}: {code}; check the account's balance, limits \
              and settings (runbook BosingakProviderFails)"
         )
     })

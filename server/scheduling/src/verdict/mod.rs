@@ -42,6 +42,8 @@ use std::time::Duration;
 use node::Node;
 use node::call::CallContext;
 use node::error::Error;
+use node::health::provider_errors;
+use node::health::report::survey_all_nodes;
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::store::Read;
@@ -69,8 +71,30 @@ impl AnyNodeHandler<v1::GetVerdictRequest> for TopicHandler {
         _: v1::GetVerdictRequest,
         call: CallContext,
     ) -> Result<v1::GetVerdictResponse, Error> {
-        calculate_verdict(&self.node, namespace, call).await
+        // Failing providers have their own alert, so the verdict's metrics leave them out.
+        let (verdict, providers) = tokio::join!(
+            calculate_verdict(&self.node, namespace, call),
+            failing_providers(&self.node, namespace, call)
+        );
+        let mut verdict = verdict?;
+        if !providers.is_empty() {
+            verdict.set_readiness(v1::Readiness::NotReady);
+            verdict.problems.splice(..0, providers);
+        }
+        Ok(verdict)
     }
+}
+
+async fn failing_providers(node: &Node, namespace: &str, call: CallContext) -> Vec<v1::Finding> {
+    let survey = survey_all_nodes(node, PARTITION_TIMEOUT.min(call.time_left() / 2)).await;
+    let errors = provider_errors::in_cluster(&survey).filter(|error| namespace == "*" || error.namespace == namespace);
+    let findings = errors.map(|error| v1::Finding {
+        kind: v1::FindingKind::FailingProvider.into(),
+        namespace: error.namespace.clone(),
+        error: format!("{}: {}", error.provider, error.code),
+        ..Default::default()
+    });
+    findings.map(|finding| v1::Finding { text: text::describe_finding(&finding, true), ..finding }).collect()
 }
 
 /// Returns the verdict on one namespace, or on all if `namespace` is `*`.

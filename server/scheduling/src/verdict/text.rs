@@ -37,6 +37,7 @@ pub(super) fn describe_finding(finding: &Finding, is_problem: bool) -> String {
         Kind::StuckSeries => {
             format!("{trigger_id} has not ended for {late_by}, so its series has not run {count} of its occurrences")
         }
+        Kind::FailingProvider => return format!("{namespace}: a provider fails ({error})"),
         Kind::UnknownRecovery => "it has failed work, and no later success is known".to_owned(),
         Kind::Unavailable | Kind::Unspecified => "the dates of some of its series could not be calculated".to_owned(),
     };

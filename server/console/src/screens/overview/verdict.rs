@@ -7,7 +7,6 @@
 
 use input::number::format_with_commas;
 use node::error::Error;
-use node::health::provider_errors::ALARM_PREFIX;
 use proto::admin::v1::StatusResponse;
 use proto::v1::{Finding, FindingKind, GetVerdictResponse, Peak};
 
@@ -25,10 +24,7 @@ pub fn verdict_and_peak_sections(
     verdict: Result<GetVerdictResponse, Error>,
     status: Option<&Result<StatusResponse, Error>>,
 ) -> [Section; 2] {
-    let alarms = status.into_iter().flatten().flat_map(|status| {
-        // Unlike a manual review, a failing provider also stops the coming work.
-        status.alarms.iter().chain(status.review_alarms.iter().filter(|alarm| alarm.starts_with(ALARM_PREFIX)))
-    });
+    let alarms = status.into_iter().flatten().flat_map(|status| &status.alarms);
     let mut problems: Vec<NoticeLine> = alarms.map(|alarm| NoticeLine::new(alarm.clone(), cluster_link(cx))).collect();
     let failed_check = |error: &Error| {
         let why = cx.error_notice(error).title;
@@ -193,6 +189,14 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
                 "{name} has failed {count} of its latest attempts. {error}"
             ),
             topic_link(),
+        ),
+        FindingKind::FailingProvider => (
+            tr!(
+                cx,
+                "{namespace}: 외부 업체 호출이 실패하고 있습니다({error}).",
+                "A provider fails for {namespace} ({error})."
+            ),
+            cluster_link(cx),
         ),
         FindingKind::UnknownRecovery => (
             tr!(
