@@ -69,10 +69,12 @@ pub(super) fn reset_count(cx: &mut Context, series: &mut Series) -> Result<(), D
 }
 
 /// Calls `visit` with the namespace and the record of every active series that keeps skipping, and whose work has
-/// still not ended. Leaves out those whose runs usually take that long.
+/// still not ended. Leaves out those whose runs usually take that long. If that is not known, the limit is
+/// `target_ms` of the namespace and topic.
 pub fn for_each_series_that_keeps_skipping(
     rows: &dyn Read,
     now_ms: u64,
+    target_ms: impl Fn(&str, &str) -> u64,
     mut visit: impl FnMut(&str, Series),
 ) -> Result<(), StoreError> {
     let mut series_ids = Vec::new();
@@ -85,7 +87,9 @@ pub fn for_each_series_that_keeps_skipping(
             continue;
         };
         let start = unfinished_run_start(rows, &namespace, &series.latest_work_trigger_id)?;
-        if start.is_some_and(|start| series.stuck_after_ms().is_none_or(|limit| now_ms > start + limit)) {
+        let limit_ms =
+            series.stuck_after_ms().unwrap_or_else(|| target_ms(&namespace, &series.settings.template.topic));
+        if start.is_some_and(|start| now_ms > start + limit_ms) {
             visit(&namespace, series);
         }
     }

@@ -118,7 +118,7 @@ impl Scheduling {
         Box::pin(async move {
             topics::delivery_metrics::write_metrics(page, node).await;
             topics::metrics::write_metrics(page, node).await;
-            series::write_metrics(page, led_replicas);
+            series::write_metrics(page, led_replicas, node.config().default_lateness_target);
             verdict::write_metrics(page, node).await;
         })
     }

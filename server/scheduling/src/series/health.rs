@@ -2,10 +2,12 @@
 //! trigger of an earlier occurrence has not ended in its usual time.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use domain::series::{self, NotRunReason, TIMER_TOPIC};
 use node::cluster::queries::Query;
 use node::error::Error;
+use node::leadership::targets::lateness_target;
 use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
 
@@ -17,7 +19,7 @@ const SKIPPING_METRIC: &str = "bosingak_series_skipping";
 const WARNINGS_MAX: usize = 5;
 
 /// Writes the metrics of the partitions that this node leads. The counts are stored, so a new leader continues them.
-pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
+pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica], default_target: Duration) {
     page.begin_counter(NOT_RUN_METRIC, "Occurrences of series that did not run. Labels: namespace, partition, reason.");
     for replica in led_replicas {
         for namespace in namespaces_with_series(replica) {
@@ -43,7 +45,15 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
             namespaces_with_series(replica).into_iter().map(|name| (name, 0)).collect();
         let count = |namespace: &str, _| *counts.entry(namespace.to_owned()).or_default() += 1;
         let now_ms = replica.current_time().as_millis();
-        if replica.read_local(|rows| series::for_each_series_that_keeps_skipping(rows, now_ms, count)).is_ok() {
+        let topics = replica.published_state().topics();
+        let target_ms = |namespace: &str, name: &str| {
+            let topic = topics.iter().find(|topic| topic.namespace == namespace && topic.name == name);
+            topic.map_or(0, |topic| lateness_target(name, &topic.settings, default_target).as_millis())
+        };
+        if replica
+            .read_local(|rows| series::for_each_series_that_keeps_skipping(rows, now_ms, target_ms, count))
+            .is_ok()
+        {
             for (namespace, count) in counts {
                 page.add_sample(&[("namespace", namespace), ("partition", replica.number().to_string())], count.into());
             }
@@ -81,7 +91,7 @@ impl Query for RepeatedlySkippingSeriesQuery {
             }
         };
         let now_ms = replica.current_time().as_millis();
-        replica.read_local(|rows| series::for_each_series_that_keeps_skipping(rows, now_ms, warn))?;
+        replica.read_local(|rows| series::for_each_series_that_keeps_skipping(rows, now_ms, |_, _| 0, warn))?;
         Ok(skipping)
     }
 }

@@ -76,7 +76,11 @@ fn a_hung_run_is_a_doubt_at_the_first_skip_and_a_problem_at_the_third() {
                 _ => Readiness::Uncertain,
             };
             assert_eq!(readiness(&world), expected, "night {seed}, after {occurrences} occurrences");
-            assert_eq!(world.skipping_series(), usize::from(skips >= 3), "night {seed}");
+            assert_eq!(
+                world.skipping_series(),
+                usize::from(skips >= 3 && expected != Readiness::Ready),
+                "night {seed}"
+            );
             seen.insert((expected, earlier_runs.len()));
         }
         world.play_until(world.jobs[TOPIC][0].ended + 100);

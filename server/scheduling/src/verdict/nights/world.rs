@@ -236,7 +236,13 @@ impl World {
     pub fn skipping_series(&self) -> usize {
         let mut count = 0;
         for partition in &self.partitions {
-            series::for_each_series_that_keeps_skipping(&partition.store, self.now, |_, _| count += 1).unwrap();
+            series::for_each_series_that_keeps_skipping(
+                &partition.store,
+                self.now,
+                |_, _| DEFAULT_TARGET.as_millis() as u64,
+                |_, _| count += 1,
+            )
+            .unwrap();
         }
         count
     }
