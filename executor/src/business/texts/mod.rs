@@ -19,7 +19,7 @@ use proto::notification::v1::News;
 use crate::providers::address::Address;
 use crate::providers::charset;
 use crate::providers::message::Language;
-use crate::providers::solapi::text::{SMS_BYTES_MAX, euc_kr_length, truncate_to_euc_kr_bytes};
+use crate::providers::solapi::text::{SMS_BYTES_MAX, euc_kr_length, truncate_at_sentence_or_word};
 
 /// The length limit of the seller's name in a title. Inboxes and lock screens show only a title's beginning.
 const TITLE_SELLER_CHARS_MAX: usize = 20;
@@ -135,7 +135,10 @@ impl MessageText {
             Channel::Sms | Channel::Kakao => {
                 let bytes_left = SMS_BYTES_MAX.saturating_sub(self.essential_sms_bytes(to, link) + "[] ".len());
                 let name = charset::to_carrier_charset(name);
-                MessageText { body: prefixed(truncate_to_euc_kr_bytes(&name, bytes_left).trim(), self.body), ..self }
+                MessageText {
+                    body: prefixed(truncate_at_sentence_or_word(&name, bytes_left).trim(), self.body),
+                    ..self
+                }
             }
             _ => MessageText { title: prefixed(&values::ellipsize(name, TITLE_SELLER_CHARS_MAX), self.title), ..self },
         }

@@ -9,13 +9,14 @@ use proto::product::v1::Product;
 
 use crate::providers::charset;
 use crate::providers::message::Language;
+use crate::providers::solapi::text::{euc_kr_length, truncate_to_euc_kr_bytes};
 
 use super::super::recipient;
 
 /// The length limit of a person's name in a text message, which has 90 bytes in all.
-const SHORT_NAME_CHARS: usize = 6;
+const SHORT_NAME_BYTES: usize = 12;
 /// The length limit of a product's name in a text message.
-const SHORT_PRODUCT_CHARS: usize = 8;
+const SHORT_PRODUCT_BYTES: usize = 16;
 /// The names that the cluster stores for an erased sender. Their language may not be the reader's.
 const ERASED_NAMES: [&str; 2] = ["A former user", "탈퇴한 회원"];
 
@@ -106,15 +107,15 @@ impl TextValues {
     /// Returns a copy whose names fit the character set and the length of a text message. If nothing is left of a name,
     /// such as a single emoji, the person has none, and the product gets a generic one.
     pub(super) fn shortened_for_sms(&self, language: Language) -> Self {
-        let fit_name = |name: &str, otherwise: &str, chars_max| match charset::to_carrier_charset(name).trim() {
+        let fit_name = |name: &str, otherwise: &str, bytes_max: usize| match charset::to_carrier_charset(name).trim() {
             "" if !name.is_empty() => otherwise.to_owned(),
-            name if name == otherwise => otherwise.to_owned(),
-            name => ellipsize(name, chars_max),
+            name if name == otherwise || euc_kr_length(name) <= bytes_max => name.to_owned(),
+            name => format!("{}…", truncate_to_euc_kr_bytes(name, bytes_max - euc_kr_length("…")).trim_end()),
         };
         TextValues {
-            sender: fit_name(&self.sender, "", SHORT_NAME_CHARS),
-            recipient: fit_name(&self.recipient, "", SHORT_NAME_CHARS),
-            product: fit_name(&self.product, generic_product_name(language), SHORT_PRODUCT_CHARS),
+            sender: fit_name(&self.sender, "", SHORT_NAME_BYTES),
+            recipient: fit_name(&self.recipient, "", SHORT_NAME_BYTES),
+            product: fit_name(&self.product, generic_product_name(language), SHORT_PRODUCT_BYTES),
             ..self.clone()
         }
     }
@@ -237,9 +238,13 @@ mod tests {
     fn names_are_whole_and_can_be_seen() {
         let decomposed = "\u{1100}\u{1175}\u{11b7}\u{1107}\u{1169}\u{1109}\u{1175}\u{11ab}";
         let family = "보신👨\u{200d}👩\u{200d}👧\u{200d}👦";
-        for (given, long, brief) in
-            [(decomposed, "김보신", "김보신"), (family, family, "보신"), ("\u{3164}\u{200b}\u{2800}", "", "")]
-        {
+        for (given, long, brief) in [
+            (decomposed, "김보신", "김보신"),
+            (family, family, "보신"),
+            ("Alexandra J. Kim", "Alexandra J. Kim", "Alexandra…"),
+            ("가나다라마바사", "가나다라마바사", "가나다라마…"),
+            ("\u{3164}\u{200b}\u{2800}", "", ""),
+        ] {
             let facts = TextValues { sender: person_name(given), ..TextValues::default() };
             assert_eq!((&*facts.sender, &*facts.shortened_for_sms(Language::Korean).sender), (long, brief));
         }

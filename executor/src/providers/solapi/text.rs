@@ -27,7 +27,7 @@ pub(crate) fn truncate_to_euc_kr_bytes(text: &str, bytes_max: usize) -> &str {
 }
 
 /// Returns the longest prefix that fits and ends after a sentence, or else after a word, or else after a character.
-pub(super) fn truncate_at_sentence_or_word(text: &str, bytes_max: usize) -> &str {
+pub(crate) fn truncate_at_sentence_or_word(text: &str, bytes_max: usize) -> &str {
     let end_max = truncate_to_euc_kr_bytes(text, bytes_max).len();
     if end_max == text.len() {
         return text;
