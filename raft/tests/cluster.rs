@@ -191,8 +191,8 @@ async fn a_leader_alone_has_no_lease_and_serves_nothing() {
     cluster.down().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
-async fn a_leader_with_longer_timeouts_keeps_to_the_lease_of_its_followers() {
+/// Starts two nodes. The first one leads, and has election timeouts of about a minute.
+async fn patient_leader_and_follower() -> Cluster {
     let mut cluster = Cluster::unfounded(0, 1, false, Default::default()).await;
     let followers_timing = cluster.timing.clone();
     cluster.timing.election_min *= 60;
@@ -203,6 +203,29 @@ async fn a_leader_with_longer_timeouts_keeps_to_the_lease_of_its_followers() {
     cluster.timing = followers_timing;
     let follower = cluster.open_next().await;
     cluster.node(0).add_node(follower).await.unwrap();
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
+async fn a_follower_whose_disk_hangs_does_not_count_for_a_majority() {
+    let mut cluster = patient_leader_and_follower().await;
+    let group = cluster.group(0, 0);
+    let term = group.watch_leadership().borrow().term;
+    cluster.stop(1).await;
+    until("the lease to end", || (!group.has_valid_leader_lease()).then_some(())).await;
+    cluster.sync_delay = cluster.timing.election_max * 4;
+    cluster.start(1).await;
+    until("a lease", || group.has_valid_leader_lease().then_some(())).await;
+
+    let write = group.submit(term, Bytes::from_static(b"add a 1")).await.unwrap();
+    until("silence", || group.time_since_quorum_ack().filter(|age| *age > cluster.timing.election_max)).await;
+    write.outcome().await.unwrap();
+    cluster.down().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
+async fn a_leader_with_longer_timeouts_keeps_to_the_lease_of_its_followers() {
+    let mut cluster = patient_leader_and_follower().await;
     let group = cluster.group(0, 0);
     until("a lease", || group.has_valid_leader_lease().then_some(())).await;
 

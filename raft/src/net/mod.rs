@@ -91,6 +91,9 @@ pub(crate) trait LocalNode: Send + Sync + 'static {
     /// Returns the bandwidth limit for a snapshot to the replica `to`, if it has one.
     fn snapshot_bandwidth_limiter(&self, partition: u32, to: u64) -> Option<&BandwidthLimiter>;
 
+    /// Returns whether a write to the log takes so long that this node is of no use to a majority.
+    fn is_disk_hung(&self) -> bool;
+
     /// Returns how much more disk space this node may use.
     fn spare_disk_bytes(&self) -> u64;
 

@@ -373,6 +373,10 @@ async fn handle_control_request<H: LocalNode>(
             let replica = replica()?;
             replica.lag.record_heartbeat(&request);
             replica.leader_contact.record_message(request.vote.leader_id.term, node);
+            // openraft would accept the heartbeat, and its leader would report a majority that commits nothing.
+            if host.is_disk_hung() {
+                return Err("the disk hangs".into());
+            }
             *permit = replica.try_acquire_control_permit()?;
             let response = replica.core_shutdown_gate.run_unless_closed(replica.raft.append_entries(request)).await;
             let response = response.map_err(|e| e.to_string())?;

@@ -416,6 +416,10 @@ impl LocalNode for NodeInner {
         &self.config.cluster
     }
 
+    fn is_disk_hung(&self) -> bool {
+        self.log_write_latency() > self.config.timing.election_max * 2
+    }
+
     fn own_member(&self) -> &Member {
         &self.config.member
     }

@@ -103,6 +103,7 @@ pub struct Cluster {
     pub founder_wait: Duration,
     /// The timing of the nodes that are opened from now on.
     pub timing: Timing,
+    pub sync_delay: Duration,
 }
 
 async fn free_port() -> (TcpListener, u16) {
@@ -168,6 +169,7 @@ impl Cluster {
             checkpoints,
             snapshot_bytes_per_second: 0,
             founder_wait: Duration::ZERO,
+            sync_delay: Duration::ZERO,
             timing: Timing {
                 heartbeat: Duration::from_millis(100),
                 election_min: Duration::from_millis(800),
@@ -204,6 +206,7 @@ impl Cluster {
         config.wait_before_bootstrap = self.founder_wait;
         config.snapshot_bytes_per_second = self.snapshot_bytes_per_second;
         config.checkpoints = self.checkpoints.clone();
+        config.simulated_sync_delay = self.sync_delay;
         config.timing = self.timing.clone();
         config.log.segment_bytes = 1 << 20;
         config.store.memory_bytes = 16 << 20;
