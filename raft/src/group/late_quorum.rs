@@ -5,6 +5,8 @@
 //! old requests. So the age of an acknowledgement does not show that the majority is lost. Only waiting in vain for the
 //! next one does.
 
+use std::time::Duration;
+
 use openraft::type_config::alias::{InstantOf, WatchReceiverOf};
 use openraft::{Instant as _, RaftMetrics};
 use openraft_rt::WatchReceiver;
@@ -31,9 +33,12 @@ impl LateQuorum {
         mut metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
         timing: &Timing,
     ) {
-        let Some(ack) = outdated_ack(&metrics.borrow_watched(), timing) else { return };
+        // The leader lease is shorter than openraft's limit, which leaves time for the write to reach the core.
+        let Some(ack) = ack_older_than(&metrics.borrow_watched(), timing.leader_lease()) else { return };
+        // On a slow link, the next acknowledgement can be that old when it arrives. It only has to be within the limit.
+        let age_max = timing.follower_lease() * 7 / 8;
         let acknowledged = async {
-            while metrics.changed().await.is_ok() && outdated_ack(&metrics.borrow_watched(), timing).is_some() {}
+            while metrics.changed().await.is_ok() && ack_older_than(&metrics.borrow_watched(), age_max).is_some() {}
         };
         // After the deadline, openraft decides whether it accepts the write.
         let _ = timeout_at(self.deadline(ack, timing), acknowledged).await;
@@ -46,18 +51,16 @@ impl LateQuorum {
     }
 }
 
-/// Returns the majority's newest acknowledgement, if it is so old that openraft may reject the next write. The leader
-/// lease is shorter than openraft's limit, which leaves time for the write to reach the core.
-fn outdated_ack(metrics: &RaftMetrics<TypeConfig>, timing: &Timing) -> Option<InstantOf<TypeConfig>> {
+/// Returns the majority's newest acknowledgement, if it is at least that old.
+fn ack_older_than(metrics: &RaftMetrics<TypeConfig>, age: Duration) -> Option<InstantOf<TypeConfig>> {
     let ack = metrics.last_quorum_acked?.into_inner();
     // A single voter needs no acknowledgement, but may have one from when there were others.
-    (ack.elapsed() >= timing.leader_lease() && metrics.membership_config.voter_ids().count() > 1).then_some(ack)
+    (ack.elapsed() >= age && metrics.membership_config.voter_ids().count() > 1).then_some(ack)
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-    use std::time::Duration;
 
     use openraft::type_config::TypeConfigExt;
     use openraft::{Membership, StoredMembership};
@@ -98,6 +101,18 @@ mod tests {
         assert_eq!(waited_ms(&quorum, leader(3, 400).await, 50).await, 50, "openraft is about to reject writes");
         assert_eq!(waited_ms(&quorum, leader(3, 600).await, 700).await, 700, "the majority is late");
         assert_eq!(waited_ms(&quorum, leader(1, 600).await, 50).await, 0, "the leader is the only voter");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_acknowledgement_from_a_slow_link_ends_the_wait() {
+        let late = leader(3, 100).await;
+        let next = leader(3, 350).await;
+        let (sender, receiver) = TypeConfig::watch_channel(late);
+        let began = Instant::now();
+        let quorum = LateQuorum::default();
+        let timing = Timing::default();
+        tokio::join!(biased; quorum.wait(receiver, &timing), async { sender.send(next).unwrap() });
+        assert_eq!(began.elapsed(), Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]

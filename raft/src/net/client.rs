@@ -22,7 +22,7 @@ use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 
 use super::link::{OnReply, PeerConnection, PeerLink, PeerLinks, PendingReply, Unreachable};
 use super::snapshot::SendError;
-use super::{APPEND_TIMEOUT, LocalNode, TrafficLane};
+use super::{LocalNode, REPLY_TIMEOUT, TrafficLane};
 use crate::replica::adapter::{SnapshotData, SnapshotWithMeta};
 use crate::replica::copies::ReplicasFillingFromSnapshot;
 use crate::replica::gate::CoreShutdownGate;
@@ -80,11 +80,6 @@ impl RaftNetworkFactory<TypeConfig> for ClientFactory {
     async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> ReplicaClient {
         self.client(target, node, TrafficLane::Control)
     }
-
-    async fn new_snapshot_client(&mut self, target: u64, node: &Member) -> ReplicaClient {
-        // A snapshot transfer opens its own connection.
-        self.client(target, node, TrafficLane::Control)
-    }
 }
 
 /// Sends requests to one replica.
@@ -101,8 +96,10 @@ pub(crate) struct ReplicaClient {
     control_link: Arc<PeerLink>,
 }
 
-fn unreachable_error(e: Unreachable) -> RPCError<TypeConfig> {
-    RPCError::Unreachable(RaftUnreachable::from_string(e.0))
+impl From<Unreachable> for RPCError<TypeConfig> {
+    fn from(error: Unreachable) -> Self {
+        RPCError::Unreachable(RaftUnreachable::from_string(error.0))
+    }
 }
 
 fn network_error(what: impl ToString) -> RPCError<TypeConfig> {
@@ -193,59 +190,45 @@ impl ReplicaClient {
         // than the follower's.
         let ack_recorder = self.ack_recorder(request.vote.leader_id.term);
         let frame = self.frame(session, Body::Append(request.into()));
-        let timeout =
-            Timeout { action: RPCTypes::AppendEntries, id: frame.from, target: frame.to, timeout: APPEND_TIMEOUT };
-        let response =
+        let sent =
             self.check_may_append().and_then(|()| connection.send_request_with_callback(Some(ack_recorder), frame));
+        self.await_reply(RPCTypes::AppendEntries, sent).map(move |reply| match reply? {
+            Body::Appended(reply) => reply.into_result(prev, last).map_err(network_error),
+            _ => Err(network_error("unexpected reply type")),
+        })
+    }
+
+    async fn control_request(&mut self, body: Body, kind: RPCTypes) -> Result<Body, RPCError<TypeConfig>> {
+        self.refresh_address();
+        let sent =
+            self.control_link.get_or_connect().and_then(|connection| connection.send_request(self.frame(0, body)));
+        self.await_reply(kind, sent).await
+    }
+
+    /// Waits for the body of a reply. It ignores openraft's short deadlines, because a late reply still counts.
+    ///
+    /// First records the reply's sender on disk, so that this node can later tell a replica that has lost its disk from
+    /// a new one.
+    fn await_reply(
+        &self,
+        action: RPCTypes,
+        sent: Result<PendingReply, Unreachable>,
+    ) -> impl Future<Output = Result<Body, RPCError<TypeConfig>>> + use<> {
+        let timeout =
+            Timeout { action, id: self.factory.own_replica_id, target: self.target_replica_id, timeout: REPLY_TIMEOUT };
         let local_node = self.factory.local_node.clone();
         async move {
-            let frame = await_reply(timeout, response.map_err(unreachable_error)?).await?;
-            match reply_body(&*local_node, frame)? {
-                Body::Appended(reply) => reply.into_result(prev, last).map_err(network_error),
-                _ => Err(network_error("unexpected reply type")),
+            let reply = tokio::time::timeout(REPLY_TIMEOUT, sent?.wait()).await;
+            let frame = reply.map_err(|_| timeout)??;
+            match frame.body {
+                Some(Body::Refusal(refusal)) => Err(Unreachable(refusal.reason).into()),
+                Some(body) => {
+                    local_node.record_sender_durably(frame.from).map_err(network_error)?;
+                    Ok(body)
+                }
+                None => Err(network_error("empty reply")),
             }
         }
-    }
-
-    async fn control_request(
-        &mut self,
-        body: Body,
-        kind: RPCTypes,
-        option: &RPCOption,
-    ) -> Result<Body, RPCError<TypeConfig>> {
-        self.refresh_address();
-        let response = self
-            .control_link
-            .get_or_connect()
-            .and_then(|connection| connection.send_request(self.frame(0, body)))
-            .map_err(unreachable_error)?;
-        let timeout = Timeout {
-            action: kind,
-            id: self.factory.own_replica_id,
-            target: self.target_replica_id,
-            timeout: option.hard_ttl(),
-        };
-        let frame = await_reply(timeout, response).await?;
-        reply_body(&*self.factory.local_node, frame)
-    }
-}
-
-/// Waits for a reply, or fails with `timeout` after its duration.
-async fn await_reply(timeout: Timeout<TypeConfig>, response: PendingReply) -> Result<Frame, RPCError<TypeConfig>> {
-    let frame = tokio::time::timeout(timeout.timeout, response.wait()).await;
-    frame.map_err(|_| RPCError::Timeout(timeout))?.map_err(unreachable_error)
-}
-
-/// Returns the body of a reply. First records its sender on disk, so that this node can later tell a replica that has
-/// lost its disk from a new one.
-fn reply_body(local_node: &dyn LocalNode, frame: Frame) -> Result<Body, RPCError<TypeConfig>> {
-    match frame.body {
-        Some(Body::Refusal(refusal)) => Err(unreachable_error(Unreachable(refusal.reason))),
-        Some(body) => {
-            local_node.record_sender_durably(frame.from).map_err(network_error)?;
-            Ok(body)
-        }
-        None => Err(network_error("empty reply")),
     }
 }
 
@@ -270,12 +253,12 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
-        let connection = self.control_link.get_or_connect().map_err(unreachable_error)?;
+        let connection = self.control_link.get_or_connect()?;
         let heartbeat_interval = option.hard_ttl();
         let send = || self.send_append(&connection, 0, request.clone());
         let result = repeat_until_answered::<TokioRuntime, _>(heartbeat_interval, send).await;
         // openraft would pass a reply to its stopped core, and log an error.
-        self.check_not_stopping().map_err(unreachable_error)?;
+        self.check_not_stopping()?;
         result
     }
 
@@ -298,7 +281,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
             static SESSIONS: AtomicU64 = AtomicU64::new(1);
             let session_id = SESSIONS.fetch_add(1, Ordering::Relaxed);
             let session = SessionGuard {
-                connection: self.append_link.get_or_connect().map_err(unreachable_error)?,
+                connection: self.append_link.get_or_connect()?,
                 end_frame: self.frame(session_id, Body::End(EndSession {})),
             };
             let responses = delay_commit_index_until_beat(input, self.append_link.commit_beat.clone())
@@ -312,9 +295,9 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.control_request(Body::Vote(request.into()), RPCTypes::Vote, &option).await? {
+        match self.control_request(Body::Vote(request.into()), RPCTypes::Vote).await? {
             Body::BallotReply(reply) => reply.try_into().map_err(network_error),
             _ => Err(network_error("unexpected reply type")),
         }
@@ -323,9 +306,9 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.control_request(Body::PreVote(request.into()), RPCTypes::Vote, &option).await? {
+        match self.control_request(Body::PreVote(request.into()), RPCTypes::Vote).await? {
             Body::BallotReply(reply) => reply.try_into().map_err(network_error),
             _ => Err(network_error("unexpected reply type")),
         }
@@ -379,9 +362,9 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.control_request(Body::Transfer(request.clone().into()), RPCTypes::TransferLeader, &option).await? {
+        match self.control_request(Body::Transfer(request.clone().into()), RPCTypes::TransferLeader).await? {
             Body::TransferReply(reply) => Ok(reply.into_result(&request)),
             _ => Err(network_error("unexpected reply type")),
         }

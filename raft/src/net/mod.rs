@@ -35,8 +35,8 @@ use crate::wire;
 /// Size limit of a message in either direction. The log limits appends to a few MiB, but a single entry may be larger.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-/// Timeout of the reply to an append. It is long enough for a stalled disk. Keep-alive detects a dead connection.
-pub(crate) const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout of the reply to a Raft message. It is long enough for a stalled disk. Keep-alive detects a dead connection.
+pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The kind of traffic on a long-lived connection. A snapshot opens a connection per transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -26,8 +26,8 @@ use raft_tuning::leadership::{Ack, FollowerAcks, TypeConfigWithClock, repeat_unt
 
 /// The maximum number of appends in flight in one session.
 const PIPELINE: usize = 32;
-/// The timeout for the response to an append.
-const APPEND_DEADLINE: Duration = Duration::from_secs(5);
+/// The timeout for the response to a Raft message.
+const REPLY_DEADLINE: Duration = Duration::from_secs(5);
 /// The timeout for the response to the announcement of a snapshot.
 const IDLE: Duration = Duration::from_secs(30);
 /// The timeout for sending and installing a snapshot.
@@ -126,9 +126,9 @@ impl Client {
             Ok(self.port.converse(self.appends, node_of(self.target), frame, Some(on_reply)))
         };
         let timeout =
-            Timeout { action: RPCTypes::AppendEntries, id: self.me, target: self.target, timeout: APPEND_DEADLINE };
+            Timeout { action: RPCTypes::AppendEntries, id: self.me, target: self.target, timeout: REPLY_DEADLINE };
         async move {
-            let answer = Runtime::timeout(APPEND_DEADLINE, answer.map_err(unreachable)?).await;
+            let answer = Runtime::timeout(REPLY_DEADLINE, answer.map_err(unreachable)?).await;
             match accept(answer.map_err(|_| RPCError::Timeout(timeout))?).map_err(unreachable)? {
                 Body::Appended(answer, _) => Ok(answer),
                 _ => Err(odd("an answer to something else")),
@@ -238,10 +238,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.port.ask(Effect::Voted(request.vote.leader_id.term, request.vote.leader_id.voted_for));
-        match self.ask(Lane::Control, Body::Vote(request), RPCTypes::Vote, option.hard_ttl()).await? {
+        match self.ask(Lane::Control, Body::Vote(request), RPCTypes::Vote, REPLY_DEADLINE).await? {
             Body::Ballot(reply) => Ok(reply),
             _ => Err(odd("an answer to something else")),
         }
@@ -250,10 +250,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.port.ask(Effect::Met(Met::PreVote));
-        match self.ask(Lane::Control, Body::PreVote(request), RPCTypes::Vote, option.hard_ttl()).await? {
+        match self.ask(Lane::Control, Body::PreVote(request), RPCTypes::Vote, REPLY_DEADLINE).await? {
             Body::Ballot(reply) => Ok(reply),
             _ => Err(odd("an answer to something else")),
         }
@@ -291,10 +291,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let body = Body::Transfer(request);
-        match self.ask(Lane::Control, body, RPCTypes::TransferLeader, option.hard_ttl()).await? {
+        match self.ask(Lane::Control, body, RPCTypes::TransferLeader, REPLY_DEADLINE).await? {
             Body::Transferred(reply) => Ok(reply),
             _ => Err(odd("an answer to something else")),
         }
