@@ -62,7 +62,7 @@ pub(crate) async fn transfer_leadership(group: &GroupInner, to: u64) -> Result<(
     let has_succeeded = tokio::time::timeout(transfer_timeout, target_leads).await.is_ok_and(|outcome| outcome.is_ok());
     metrics::count_leadership_transfer(group.partition, has_succeeded);
     if !has_succeeded {
-        // openraft cannot cancel a transfer. The old leader accepts no writes and sends no heartbeats until the other
+        // A transfer is never cancelled. The old leader accepts no writes and sends no heartbeats until the other
         // replicas elect a leader, which takes one election timeout.
         return Err(GroupChangeError::TimedOut(format!(
             "node {to} did not become the leader within {transfer_timeout:?}"

@@ -41,7 +41,9 @@ fn map_write_error<T>(
         }
         RaftError::APIError(
             ClientWriteError::PreconditionFailed(_)
-            | ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)),
+            | ClientWriteError::ChangeMembershipError(
+                ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
+            ),
         ) => GroupChangeError::Busy,
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
             GroupChangeError::TimedOut("the leader changed during the operation".into())
