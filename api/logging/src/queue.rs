@@ -12,8 +12,10 @@ use tracing_appender::non_blocking::{NonBlocking, NonBlockingBuilder};
 
 /// The capacity of the queue, which allocates 32 bytes for each line in advance.
 const LINES_MAX: usize = 20_000;
-/// The longest wait at exit. It is short, because a node that has a fatal error keeps running meanwhile.
-const EXIT_FLUSH_MS: u32 = 500;
+/// The longest wait at a normal exit, in which a slow reader can catch up.
+const EXIT_FLUSH_MS: u32 = 5_000;
+/// The longest wait at a forced exit. It is short, because a node that has a fatal error keeps running meanwhile.
+const FORCED_EXIT_FLUSH_MS: u32 = 500;
 /// A panic may abort the process, so it flushes too. It waits only briefly, because most panics are caught.
 const PANIC_FLUSH_MS: u32 = 100;
 
@@ -42,14 +44,14 @@ impl Write for Stderr {
     }
 }
 
-/// Calls [`flush`] when `main` returns or panics.
+/// Flushes the queue when `main` returns or panics.
 #[derive(Debug)]
 #[must_use]
 pub struct FlushOnDrop;
 
 impl Drop for FlushOnDrop {
     fn drop(&mut self) {
-        flush();
+        flush_within(EXIT_FLUSH_MS);
     }
 }
 
@@ -76,9 +78,9 @@ pub fn dropped_lines() -> usize {
     QUEUE.get().map_or(0, |queue| queue.error_counter().dropped_lines())
 }
 
-/// Waits for a limited time until the queue is empty.
+/// Waits briefly until the queue is empty.
 pub fn flush() {
-    flush_within(EXIT_FLUSH_MS);
+    flush_within(FORCED_EXIT_FLUSH_MS);
 }
 
 /// Counts sleeps instead of reading the clock, so that a stall of the machine does not use up the time.
