@@ -159,8 +159,8 @@ impl ReplicaClient {
         }
     }
 
-    /// Returns a callback that records the follower's acknowledgement of a request sent now. A reply counts for the lease
-    /// even if nothing waits for it any more.
+    /// Returns a callback that records the follower's acknowledgement of a request sent now. A reply counts for the
+    /// lease even if nothing waits for it any more.
     fn ack_recorder(&self, term: u64) -> OnReply {
         use appended::Result::{Conflict, Partial, Success};
         let local_node = self.factory.local_node.clone();

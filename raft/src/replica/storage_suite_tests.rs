@@ -80,7 +80,7 @@ impl StoreBuilder<TypeConfig, GroupLog, WithTransfer, (Log, TempDir)> for Stores
     async fn build(&self) -> Result<((Log, TempDir), GroupLog, WithTransfer), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
         let config = LogConfig { segment_bytes: 64 << 10, cache_bytes: self.cache_bytes, ..LogConfig::default() };
-        let log = Log::open(&dir.path().join("log"), config, Box::new(FileIo)).unwrap();
+        let log = Log::open(dir.path().join("log"), config, Box::new(FileIo)).unwrap();
         let group_log = log.group(7);
 
         let group_dir = GroupDir::new(dir.path().join("group"));

@@ -39,11 +39,13 @@ fn map_write_error<T>(
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
             GroupChangeError::NotLeader { leader: forward.leader_node.map(Leader::from) }
         }
+        // A new leader has not committed an entry yet. The caller retries, as during an election.
+        RaftError::APIError(ClientWriteError::ChangeMembershipError(ChangeMembershipError::UncommittedLeaderLog(
+            _,
+        ))) => GroupChangeError::NotLeader { leader: None },
         RaftError::APIError(
             ClientWriteError::PreconditionFailed(_)
-            | ClientWriteError::ChangeMembershipError(
-                ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
-            ),
+            | ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)),
         ) => GroupChangeError::Busy,
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
             GroupChangeError::TimedOut("the leader changed during the operation".into())
