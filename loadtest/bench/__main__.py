@@ -29,6 +29,7 @@ import java_table
 import pollers
 import postgres
 import rows
+import services
 import table
 from folder import Folder
 from rows import Report, Row
@@ -117,6 +118,8 @@ def measure(row: Row, given: argparse.Namespace, programs: Path, data: Path, log
         return clients.measure(row, programs, data, log)
     if row is rows.KEY or row in rows.LIGHT_LOADS:
         return pollers.measure(row, programs, data, log)
+    if row in rows.SERVICES:
+        return services.measure(rows.SERVICES[row], programs, data, log)
     if not row.command:
         return measure_java(row, generator, programs, data, log)
     if row.command.startswith("etcd") and not shutil.which("etcd"):

@@ -113,6 +113,20 @@ def light(row: Row, load: rows.LightLoad) -> dict[str, Figure]:
     return {f"{row.name}-{key}": replace(it, work=f"{setup}: {it.work}") for key, it in figures.items()}
 
 
+def services(row: Row, load: rows.Services) -> dict[str, Figure]:
+    figures = {
+        "idle": Figure("the idle nodes", row, itemgetter("idle_cores"), CORES),
+        "busy": Figure("the nodes at 100 jobs/s", row, itemgetter("busy_cores"), CORES),
+        "p99": Figure("lateness, p99", row, itemgetter("lateness_p99_ms"), MILLISECONDS),
+        "max": Figure("lateness, maximum", row, itemgetter("lateness_max_ms"), MILLISECONDS),
+        "missing": Figure("missing jobs", row, itemgetter("missing_jobs"), COUNT),
+    }
+    setup = f"{load.services:,} x {load.workers_each} {'streaming' if load.streams else 'polling'} workers"
+    if load.kills_node:
+        setup += ", a node killed"
+    return {f"{row.name}-{key}": replace(it, work=f"{setup}: {it.work}") for key, it in figures.items()}
+
+
 def midnight(work: str, read: Callable[[Report], float], unit: Unit) -> Figure:
     return Figure(f"midnight with the default executor: {work}", rows.MIDNIGHT, read, unit)
 
@@ -135,6 +149,7 @@ FIGURES = {
     "burst-polled": burst("the burst, polled over HTTP", rows.BURST_POLLED),
     "key": Figure("the jobs of one concurrency key", rows.KEY),
     **{name: figure for row, load in rows.LIGHT_LOADS.items() for name, figure in light(row, load).items()},
+    **{name: figure for row, load in rows.SERVICES.items() for name, figure in services(row, load).items()},
     "python-worker": Figure("the Python worker", rows.PYTHON, itemgetter("worked_per_s")),
     "dramatiq-worker": Figure("Dramatiq's worker", rows.DRAMATIQ, itemgetter("worked_per_s")),
     "python-many": Figure("Python's `schedule_many`", rows.PYTHON, itemgetter("scheduled_per_s")),
@@ -189,10 +204,15 @@ FLOORS = (
             ("python-many", "dramatiq-loop", 5),
             ("typescript-worker", "bullmq-worker", 3),
             ("light-300-busy", "light-3-busy", 1.3),
+            ("services-300-idle", "services-1-idle", 2),
+            ("services-300-busy", "services-1-busy", 1.5),
+            ("services-300-p99", "services-1-p99", 3),
             ("many-each", "few-each", 1.3),
         )
     ),
     *(Floor(FIGURES[figure], None, 0) for figure in ("few-searches", "many-searches")),
+    *(Floor(FIGURES[f"{row.name}-missing"], None, 0) for row in rows.SERVICES),
+    *(Floor(FIGURES[f"{row.name}-max"], None, 10_000) for row, load in rows.SERVICES.items() if load.kills_node),
     Floor(FIGURES["midnight-p99"], None, 500),
     Floor(FIGURES["midnight-sent"], None, 60),
     Floor(FIGURES["midnight-notified"], None, 30),

@@ -27,6 +27,12 @@ RUN_SECONDS_MAX = 60
 OUTCOME_FIELDS = ("id", "generation", "attempt", "token", "partition")
 
 
+async def read_head(reader: asyncio.StreamReader) -> tuple[str, dict[str, str]]:
+    """Returns the first line and the headers of an HTTP message, in lower case."""
+    first, *lines = (await reader.readuntil(b"\r\n\r\n")).decode().lower().rstrip("\r\n").splitlines()
+    return first, dict(line.split(": ", 1) for line in lines)
+
+
 @asynccontextmanager
 async def connect(address: str) -> AsyncIterator[Callable[[str, Json], Awaitable[Json]]]:
     """Yields a function that posts to a path of the default namespace, over one connection."""
@@ -38,8 +44,7 @@ async def connect(address: str) -> AsyncIterator[Callable[[str, Json], Awaitable
             f"POST /v1/namespaces/default/{path} HTTP/1.1\r\nhost: {address}\r\n"
             f"content-type: application/json\r\ncontent-length: {len(body)}\r\n\r\n{body}".encode()
         )
-        status, *lines = (await reader.readuntil(b"\r\n\r\n")).decode().lower().strip().splitlines()
-        headers = dict(line.split(": ", 1) for line in lines)
+        status, headers = await read_head(reader)
         response: Json = json.loads(await reader.readexactly(int(headers["content-length"])))
         if status.split()[1] != "200":
             raise RuntimeError(f"{path}: {status}: {response}")
@@ -49,6 +54,17 @@ async def connect(address: str) -> AsyncIterator[Callable[[str, Json], Awaitable
         yield post
     finally:
         writer.close()
+
+
+async def schedule_batch(cluster: nodes.Cluster, items: list[Json]) -> None:
+    async with connect(cluster.clients[0]) as post:
+        response = await post("batch/schedule", {"items": items})
+    if errors := [result["error"] for result in response["results"] if "error" in result]:
+        raise RuntimeError(f"{len(errors)} jobs were rejected: {errors[0]}")
+
+
+def success(delivery: Json) -> Json:
+    return {field: value for field, value in delivery.items() if field in OUTCOME_FIELDS} | {"success": {}}
 
 
 class Jobs:
@@ -74,10 +90,7 @@ class Jobs:
             self.waiting[item["id"]] = datetime.fromisoformat(at).timestamp()
             items.append(item)
         self.unfinished += len(items)
-        async with connect(self.cluster.clients[0]) as post:
-            response = await post("batch/schedule", {"items": items})
-        if errors := [result["error"] for result in response["results"] if "error" in result]:
-            raise RuntimeError(f"{len(errors)} jobs were rejected: {errors[0]}")
+        await schedule_batch(self.cluster, items)
 
     @asynccontextmanager
     async def workers(self, count: int) -> AsyncIterator[None]:
@@ -105,7 +118,7 @@ class Jobs:
         if due is None or now < due:
             raise RuntimeError(f"{delivery['id']} was delivered {'twice' if due is None else 'early'}")
         self.lateness_ms.append(1e3 * (now - due))
-        return {field: value for field, value in delivery.items() if field in OUTCOME_FIELDS} | {"success": {}}
+        return success(delivery)
 
     def record_results(self, results: list[Json]) -> None:
         if rejected := [result for result in results if not result["verdict"].endswith("ACCEPTED")]:

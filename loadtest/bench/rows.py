@@ -13,7 +13,7 @@ class Row:
     """One run on servers of its own."""
 
     name: str
-    # The arguments of bosingak-loadtest. Without them, postgres.py, clients.py, pollers.py or java.py runs the row.
+    # The arguments of bosingak-loadtest. Without them, a module of this folder runs the row.
     command: str = ""
     has_baseline: bool = False
     # Whether it runs with the slower disk and network of delays.py.
@@ -32,6 +32,16 @@ class LightLoad:
     topics: int
     partitions: int = 16
     measures_idle: bool = False
+
+
+@dataclass(frozen=True)
+class Services:
+    """Services that each have their own topic and workers."""
+
+    services: int
+    workers_each: int
+    streams: bool = False
+    kills_node: bool = False
 
 
 @dataclass(frozen=True)
@@ -82,6 +92,12 @@ LIGHT_LOADS = {
     LIGHT_30: LightLoad(workers=30, topics=30, measures_idle=True),
     LIGHT_64_PARTITIONS: LightLoad(workers=30, topics=30, partitions=64, measures_idle=True),
 }
+SERVICES = {
+    Row("services-1", has_baseline=True): Services(1, workers_each=900),
+    Row("services-300", has_baseline=True): Services(300, workers_each=3),
+    Row("services-1000-kill"): Services(1_000, workers_each=3, kills_node=True),
+    Row("services-300-streams-kill"): Services(300, workers_each=1, streams=True, kills_node=True),
+}
 PYTHON = Row("python")
 DRAMATIQ = Row("dramatiq")
 TYPESCRIPT = Row("typescript")
@@ -103,6 +119,7 @@ COMPARED = {
     "batches": (BATCH, ETCD_BATCH, STREAM),
     "bursts": (BURST, POSTGRES, BURST_POLLED, KEY),
     "light": tuple(LIGHT_LOADS),
+    "services": tuple(SERVICES),
     "clients": (PYTHON, DRAMATIQ, TYPESCRIPT, BULLMQ, JAVA_20, JAVA_100, RUST),
     "gifts": (FEW_GIFTS, MANY_GIFTS),
     "midnight": (MIDNIGHT,),

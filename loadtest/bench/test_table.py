@@ -92,6 +92,12 @@ class Page(unittest.TestCase):
         self.assertIn("÷ 3 workers, 16 partitions: the nodes at 100 jobs/s | at most 1.3 | 1.50 | **no** |", page)
         self.assertIn("the nodes at 100 jobs/s ÷ the baseline | at most 1.1 | 0.25 | yes |", page)
 
+    def test_many_services_are_compared_with_one_and_may_miss_no_job(self) -> None:
+        one = {"idle_cores": 0.1, "busy_cores": 0.5, "lateness_p99_ms": 5, "lateness_max_ms": 9, "missing_jobs": 0}
+        page = table.page({"services-1": [one], "services-300": [one | {"idle_cores": 0.3, "missing_jobs": 1}]}, [])
+        self.assertIn("÷ 1 x 900 polling workers: the idle nodes | at most 2 | 3.00 | **no** |", page)
+        self.assertIn("| 300 x 3 polling workers: missing jobs | at most 0 | 1 | **no** |", page)
+
     def test_delayed_syncs_do_not_describe_the_machine(self) -> None:
         syncs = {"calls-16": 0.2, "calls-delayed": 2.2, "etcd-delayed": 2.2}
         reports: Reports = {name: [{"file_system": "ext4", "sync_p50_ms": ms}] for name, ms in syncs.items()}
