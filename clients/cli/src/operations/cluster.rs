@@ -439,18 +439,8 @@ async fn list_late(context: &mut Context, request: ListLateRequest) -> Result<u8
         // `None`: the list has no next page.
         context.out.write_json_list("triggers", json::to_values(&response.triggers)?, None)?;
     } else {
-        let mut table = Table::new(&[
-            "DUE",
-            "DELAY MS",
-            "CAUSE",
-            "DETAIL",
-            "NAMESPACE",
-            "TOPIC",
-            "ID",
-            "PARTITION",
-            "NODE",
-            "LATE",
-        ]);
+        let mut table =
+            Table::new(&["DUE", "LATE MS", "CAUSE", "DETAIL", "NAMESPACE", "TOPIC", "ID", "PARTITION", "NODE"]);
         for trigger in &response.triggers {
             let late = trigger.late.as_ref().map_or(0, |late| late.seconds * 1_000 + i64::from(late.nanos / 1_000_000));
             table.add_row([
@@ -463,7 +453,6 @@ async fn list_late(context: &mut Context, request: ListLateRequest) -> Result<u8
                 trigger.id.clone(),
                 trigger.partition.to_string(),
                 trigger.node.to_string(),
-                if trigger.within_target { "no" } else { "yes" }.to_owned(),
             ]);
         }
         context.out.write_table(&table)?;

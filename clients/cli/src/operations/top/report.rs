@@ -109,7 +109,7 @@ pub fn print_text(snapshot: &ClusterSnapshot, out: &mut Output) -> Result<(), Fa
     }
     let format_duration = |value: Option<Duration>| value.map_or_else(|| "-".to_owned(), duration::format);
     let rate = |rate: Option<f64>| rate.map_or_else(|| "-".to_owned(), |rate| format!("{rate:.1}"));
-    let mut sums = Table::new(&["PENDING", "OVERDUE", "OLDEST", "DEAD", "FIRED/S", "DONE/S", "DELAY P50", "DELAY P99"]);
+    let mut sums = Table::new(&["PENDING", "OVERDUE", "OLDEST", "DEAD", "FIRED/S", "DONE/S", "LATE P50", "LATE P99"]);
     let has_current_counts = snapshot.has_current_counts();
     let all_leaders_responded = snapshot.all_leaders_responded();
     sums.add_row([
