@@ -13,7 +13,7 @@ HANG_UP = object()
 
 _COUNTER = itertools.count(1)
 _UNKNOWN_TO_OLD = {"pollId", "lostPollIds", "notStarted", "omitReceipts", "release", "snooze", "atLeast", "cause"}
-_UNKNOWN_TO_OLD |= {"acceptsOffers", "handlers"}
+_UNKNOWN_TO_OLD |= {"acceptsOffers", "handlers", "reportsOccupancy"}
 
 
 def delivery(id, *, epoch=1, **more):

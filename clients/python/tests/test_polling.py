@@ -122,51 +122,6 @@ class Offers(unittest.TestCase):
             with Jobs(node.client()):
                 self.assertIn("pollId", until(lambda: node.polls)[0])
 
-    @mock.patch("bosingak._suspects._WAIT_MAX_S", 0)
-    def test_the_worker_drains_for_a_suspect_that_has_waited_too_long(self):
-        suspect = delivery("suspect", offer=True, runAlone=True)
-        with Node([delivery("other"), suspect], [delivery("quick")]) as node, Jobs(node.client()) as jobs:
-            await_renewals(node)
-            jobs.finish.set()
-            until(lambda: jobs.started == ["other", "suspect", "quick"])
-
-    def test_a_slow_suspect_leaves_the_next_one_to_other_workers(self):
-        with Node([delivery(id, offer=True, runAlone=True) for id in "ab"]) as node, Jobs(node.client()):
-            self.assertEqual(until(node.kinds), {"b": "release"})
-
-
-class RunAlone(unittest.TestCase):
-    def test_it_waits_for_other_jobs_and_its_run_time_does_not_count(self):
-        suspects = [delivery(id, runAlone=True) for id in ("quick-1", "quick-2")]
-        with Node([*suspects, delivery("other")]) as node, Jobs(node.client()) as jobs:
-            until(lambda: node.outcomes)
-            await_renewals(node)
-            self.assertEqual((jobs.started, len(node.polls), node.kinds()), (["other"], 1, {"quick-2": "release"}))
-            jobs.finish.set()
-            until(lambda: node.kinds().get("quick-1") == "success")
-        waiting = {lease["id"] for one in node.extensions if one.get("notStarted") for lease in one["leases"]}
-        self.assertEqual(waiting, {"quick-1"})
-
-    def test_a_stop_releases_it_while_it_waits(self):
-        with Node([delivery("other"), delivery("alone", runAlone=True)]) as node, Jobs(node.client()) as jobs:
-            until(lambda: node.extensions)
-            jobs.worker.stop()
-            until(lambda: node.outcomes)
-        self.assertEqual((jobs.started, node.kinds()), (["other"], {"other": "success", "alone": "release"}))
-
-    def test_it_does_not_start_after_an_abort(self):
-        with Node([delivery("other"), delivery("alone", runAlone=True)], [delivery("quick")]) as node:
-            node.lost.add("alone")
-            with Jobs(node.client()) as jobs:
-                until(lambda: "quick" in node.outcomes)
-        self.assertEqual(jobs.started, ["other", "quick"])
-
-    @mock.patch("bosingak._suspects._HANG_S", 0.2)
-    def test_jobs_that_hang_do_not_block_the_worker(self):
-        responses = [delivery("other"), delivery("alone", runAlone=True)], [delivery("quick")]
-        with Node(*responses) as node, Jobs(node.client()):
-            until(lambda: "quick" in node.outcomes)
-
 
 class Redeliveries(unittest.TestCase):
     def test_one_waits_for_the_running_handler_and_delays_no_other_job(self):
@@ -194,7 +149,7 @@ class Redeliveries(unittest.TestCase):
                 jobs.worker.stop()
                 self.assertEqual((until(node.kinds), jobs.started), ({"a": kind}, ["a"]))
 
-    @mock.patch("bosingak._suspects._HANG_S", 0)
+    @mock.patch("bosingak._isolation._HANG_S", 0)
     def test_one_that_runs_alone_also_waits_for_a_handler_that_has_run_for_long(self):
         with Node([delivery("a")], [delivery("a", runAlone=True)]) as node, Jobs(node.client()) as jobs:
             until(lambda: any(one.get("notStarted") for one in node.extensions))

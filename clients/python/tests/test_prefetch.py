@@ -163,13 +163,6 @@ class Waiting(unittest.TestCase):
         self.assertEqual((jobs.started, set(node.outcomes)), (["a", "quick"], {"a", "quick"}))
 
     @patient
-    def test_a_job_that_runs_alone_waits_for_the_queue(self):
-        jobs_of_poll = [delivery("a"), delivery("alone", runAlone=True), delivery("b")]
-        with Node(jobs_of_poll) as node, Jobs(node.client(), concurrency=1) as jobs:
-            jobs.finish.set()
-            until(lambda: jobs.started == ["a", "b", "alone"])
-
-    @patient
     def test_the_wait_does_not_count_towards_the_maximum_run_time(self):
         def handle(job):
             if job.id == "a":

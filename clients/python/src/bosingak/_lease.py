@@ -28,8 +28,6 @@ class Lease:
         # A crash uses no attempt of an offer until the worker has claimed it, which it does with the next renewal.
         self.is_offer = False
         self.is_claiming = False
-        # If the job runs alone, it may wait until the worker is idle. Otherwise the worker drains for it at once.
-        self.may_wait = False
         # The job has started late, and the server still counts the wait towards its maximum run time.
         self.needs_restart = False
         # The end of the topic's maximum run time.

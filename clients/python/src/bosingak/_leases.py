@@ -85,7 +85,8 @@ class Leases:
         return len(self._held) - len(self._outcomes)
 
     def __iter__(self) -> Iterator[Lease]:
-        return iter(self._held)
+        # A copy, because other workers call this without the lock.
+        return iter(self._held.copy())
 
     def __contains__(self, lease: Lease) -> bool:
         return lease in self._held

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import secrets
+import threading
 import time
 
 from ._errors import BosingakError, InvalidError, UnavailableError, is_rejection
@@ -14,6 +15,8 @@ from ._work import Delivery
 
 # A poll is never interrupted, because its deliveries would be lost. So an idle worker needs this long to stop.
 _WAIT_S = 1.0
+# No job starts during a report of idleness. One node gets at most half of this time.
+_OCCUPANCY_TIMEOUT_S = 3.0
 # The protocol sets both limits.
 _LOST_POLLS_MAX, _LOST_POLL_S = 16, 60.0
 # A field that a server has rejected is tried again after this time, because it may have been upgraded.
@@ -23,13 +26,14 @@ _SEARCH_EVERY_S = 5.0
 
 
 class Poller:
-    """The polls of one worker. Only one thread uses it."""
+    """The polls of one worker. One thread asks for work, and another may report the occupancy."""
 
     def __init__(self, transport: Transport, executor: str, topics: list[str], handlers: int) -> None:
         self._transport, self._executor, self._topics = transport, executor, topics
         self._handlers = handlers
         # The id of each poll whose response never arrived, and the time of the failure.
         self._lost: list[tuple[int, float]] = []
+        self._lost_lock = threading.Lock()
         self._omitted_until: dict[str, float] = {}
         # The highest cluster epoch so far, the epoch of the last work from each node, and the logged rejections.
         self._epoch = 0
@@ -37,46 +41,49 @@ class Poller:
         self._logged: set[tuple[int, int]] = set()
         self._search_from = 0.0
 
-    def poll(self, count: int) -> list[Delivery]:
-        """Returns up to `count` deliveries, or none after a short wait."""
+    def poll(self, count: int, *, waits: bool, occupancy: str | None = None) -> tuple[list[Delivery], str | None]:
+        """Returns up to `count` deliveries, and the server's demand for an idle worker."""
         # Not `random`: applications seed it, and then all their workers would use the same ids.
         poll_id = 1 + secrets.randbits(63)
         try:
-            node, answer = self._request(count, poll_id)
+            node, answer = self._request(count, poll_id, _WAIT_S if waits else 0, occupancy)
             deliveries = [Delivery._read(one) for one in answer["deliveries"]]
         except Exception as error:
             if error.outcome_unknown if isinstance(error, UnavailableError) else not is_rejection(error):
-                self._remember_lost(poll_id)
+                with self._lost_lock:
+                    self._remember_lost(poll_id)
             raise
         if not deliveries:
             self._search(node)
-            return []
+            return [], answer.get("idleDemand")
         epoch = self._node_epochs[node] = max(delivery.token.epoch for delivery in deliveries)
         if epoch < self._epoch:
             self._reject(node, epoch, deliveries)
-            return []
+            return [], None
         self._epoch = epoch
-        return deliveries
+        return deliveries, answer.get("idleDemand")
 
-    def _request(self, count: int, poll_id: int) -> tuple[int, Json]:
-        body = {"executor": self._executor, "topics": self._topics, "max": count, "wait": f"{_WAIT_S}s"}
+    def _request(self, count: int, poll_id: int, wait: float, occupancy: str | None) -> tuple[int, Json]:
+        body = {"executor": self._executor, "topics": self._topics, "max": count, "wait": f"{wait}s"}
+        timeout = self._transport.timeout
+        if occupancy:
+            body |= {"reportsOccupancy": True, "occupancy": occupancy}
+            timeout = _OCCUPANCY_TIMEOUT_S
         now = time.monotonic()
-        self._lost = [(id, failed) for id, failed in self._lost if now < failed + _LOST_POLL_S]
-        # A server rejects the fields of later releases: these are from 0.3.0 and 0.5.0.
+        with self._lost_lock:
+            self._lost = [(id, failed) for id, failed in self._lost if now < failed + _LOST_POLL_S]
+        # A server rejects the fields of later releases: these are from 0.3.0, 0.5.0 and 0.6.0.
         newer = {"pollId": str(poll_id), "lostPollIds": [str(id) for id, _ in self._lost], "acceptsOffers": True}
-        newer["handlers"] = self._handlers
+        newer |= {"handlers": self._handlers, "reportsOccupancy": True}
         while True:
             newer = {name: value for name, value in newer.items() if now >= self._omitted_until.get(name, 0)}
             try:
-                return self._send(body | newer)
+                # A poll is not idempotent.
+                return self._transport.post_once("work/poll", json.dumps(body | newer).encode(), timeout, wait)
             except InvalidError as error:
                 if not (unknown := error.fields.keys() & newer.keys()):
                     raise
                 self._omitted_until |= dict.fromkeys(unknown, now + _PROBE_EVERY_S)
-
-    def _send(self, body: Json) -> tuple[int, Json]:
-        # A poll is not idempotent.
-        return self._transport.post_once("work/poll", json.dumps(body).encode(), self._transport.timeout, _WAIT_S)
 
     def _remember_lost(self, poll_id: int) -> None:
         if len(self._lost) == _LOST_POLLS_MAX:

@@ -4,12 +4,12 @@ import collections
 import time
 from collections.abc import Callable
 
+from ._isolation import Isolation
 from ._lease import Lease
 from ._leases import PAUSE_S, Leases
 from ._models import Json
 from ._outcomes import RELEASE
 from ._prefetch import Prefetch
-from ._suspects import Suspects
 from ._work import Delivery
 
 # Jobs are released when one of them has waited this long, so that other workers can take them.
@@ -23,9 +23,9 @@ _POLL_MAX = 1000
 class Queue:
     """Passes jobs to `start` in the order of their arrival, and releases those that cannot start soon.
 
-    Every unfinished lease outside the queue and the suspects takes one of the `concurrency` places. An offer has its
-    place from its claim until it is reported. The worker holds at most `prefetch` further leases. Half of them may wait
-    here, which leaves room for those whose reports are in flight.
+    Every unfinished lease outside the queue takes one of the `concurrency` places. An offer has its place from its
+    claim until it is reported. The worker holds at most `prefetch` further leases. Half of them may wait here, which
+    leaves room for those whose reports are in flight.
     """
 
     def __init__(
@@ -41,7 +41,7 @@ class Queue:
         # The lock of the leases also guards the fields below.
         self._prefetch = Prefetch(concurrency, (prefetch + 1) // 2)
         self._waiting: collections.deque[Delivery] = collections.deque()
-        self._suspects = Suspects(leases)
+        self.isolation = Isolation(leases, concurrency)
         # The offers that have a place, before and after their handlers run.
         self._claiming: list[Delivery] = []
         self._reporting: list[Lease] = []
@@ -63,20 +63,20 @@ class Queue:
             for delivery in deliveries:
                 delivery._lease.since = now
                 self._leases.hold(delivery._lease)
-                if delivery.run_alone:
-                    self._suspects.add(delivery)
-                else:
-                    self._waiting.append(delivery)
+            if deliveries:
+                self._waiting += self.isolation.admit(deliveries)
             if asked:
+                self.isolation.polled()
                 self._prefetch.polled(asked, deliveries)
                 # These jobs would overtake those that were released during their poll.
                 if self._released:
                     self._release()
             self._reporting = [lease for lease in self._reporting if lease in self._leases and not lease.is_overdue()]
-            if self._is_stopping():
-                self._suspects.release()
-            if suspect := self._suspects.take(now):
-                self._waiting.appendleft(suspect)
+            alone = self.isolation.advance(self._is_stopping())
+            if self._waiting and self.isolation.excludes_others():
+                self._release()
+            if alone:
+                self._waiting.appendleft(alone)
             starting = self._take_claimed() + self._take(now)
         self._start_all(starting)
 
@@ -111,25 +111,24 @@ class Queue:
         self._prefetch.throttle()
 
     def _room(self) -> int:
+        if self.isolation.holds_poll_back():
+            return 0
         # Each poll has a fixed cost, so it should not replace only a few jobs.
         if len(self._waiting) > self._prefetch.count // 2:
             return 0
         if self._leases.holds_any(self._released) and time.monotonic() < self._released_at + _RELEASE_WAIT_S:
             return 0
-        if self._suspects.running or self._suspects.need_drain(time.monotonic()):
-            return 0
         wanted = self._concurrency + self._prefetch.count - self._leases.unfinished
-        room = min(wanted, self._held_max - self._leases.held) + len(self._suspects)
-        return max(min(room, _POLL_MAX), 0)
+        return max(min(wanted, self._held_max - self._leases.held, _POLL_MAX), 0)
 
     def _take(self, now: float) -> list[Delivery]:
         """Returns the next jobs that have a place, and marks them as started."""
         if self._waiting and (self._is_stopping() or now >= self._waiting[0]._lease.since + _WAIT_MAX_S):
             self._release()
         starting = []
-        places = self._concurrency + len(self._suspects) - len(self._reporting)
+        places = self._concurrency - len(self._reporting)
         while self._waiting and self._leases.unfinished - len(self._waiting) < places:
-            if self._suspects.running not in (None, self._waiting[0]._lease):
+            if self.isolation.is_paused() and self._waiting[0]._can_release and not self._waiting[0].run_alone:
                 break
             delivery = self._waiting.popleft()
             if delivery._lease.lost.is_set():

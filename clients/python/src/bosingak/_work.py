@@ -77,7 +77,7 @@ class Delivery(Work):
         created: The time at which the id was first scheduled; None from servers before 0.3.0. A new or restored
             cluster can reuse an idempotency key, so store this with it.
         traceparent: The W3C trace context of the call that scheduled the trigger, or empty.
-        run_alone: It may have crashed a worker, so this one runs it while no other job runs.
+        run_alone: It may have crashed a worker, so it runs while no other job runs in the process.
         max_run_time: The topic's limit for one attempt in seconds, if it has one.
     """
 
@@ -135,7 +135,6 @@ class Delivery(Work):
         name = {part: answer[part] for part in ("id", "generation", "attempt", "token")}
         lease = Lease(name, answer["partition"], seconds(answer["lease"]), time.monotonic())
         lease.is_offer = answer.get("offer", False)
-        lease.may_wait = lease.is_offer and not answer.get("drain")
         return cls(
             **cls._fields(answer),
             attempt=answer["attempt"],

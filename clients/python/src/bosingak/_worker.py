@@ -40,6 +40,8 @@ _DRAIN_GRACE_S, _EXIT_GRACE_S = 3.0, 0.5
 _DRAIN_REPORTS_S, _EXIT_REPORTS_S = 5.0, 4.0
 # Such an exit waits at most this long for the worker, which leaves it time to log the reports that are lost.
 _EXIT_S = 5.0
+# A node that hangs must not stop the work again and again, so reports of the occupancy pause after a failure.
+_OCCUPANCY_PAUSE_S = 10.0
 
 # The workers that have started and not ended, and the id of the process that runs each.
 _running: dict["Worker", int] = {}
@@ -80,6 +82,8 @@ class Worker:
         self._interceptors = client._interceptors
         self._handlers: dict[str, Callable[[Delivery], object]] = {}
         self._thread: threading.Thread | None = None
+        self._occupancy_thread: threading.Thread | None = None
+        self._occupancy_from = 0.0
         self._error: Exception | None = None
         self._stopped_at: float | None = None
         self._exit_at = self._give_up_at = math.inf
@@ -229,6 +233,7 @@ class Worker:
             self._leases.close()
             self._runner.close()
         finally:
+            self._queue.isolation.close()
             del _running[self]
             self._ended.set()
 
@@ -237,6 +242,8 @@ class Worker:
             self._take_work()
         except Exception as error:
             self._fail(error)
+        if self._occupancy_thread:
+            self._occupancy_thread.join()
 
     def _fail(self, error: Exception) -> None:
         log.error("the worker stops: %s", error)
@@ -253,7 +260,7 @@ class Worker:
             if not room or self._is_stopping():
                 continue
             try:
-                deliveries = self._poller.poll(room)
+                deliveries, demand = self._poller.poll(room, waits=not self._queue.isolation.is_poll_owed())
             except Exception as error:
                 # Settings that have worked are not wrong. A proxy without a node behind it may send its own page.
                 if is_rejection(error) or not (has_connected or is_transient(error)):
@@ -266,10 +273,31 @@ class Worker:
             if not is_reached:
                 log.info("the worker has reached the cluster again")
             is_reached = has_connected = True
-            if time.monotonic() < self._give_up_at:
-                self._admit(deliveries, room)
+            self._admit(deliveries, room)
+            is_reporting = self._occupancy_thread and self._occupancy_thread.is_alive()
+            if demand and not is_reporting and time.monotonic() >= self._occupancy_from:
+                self._occupancy_thread = spawn(self._report_occupancy, "occupancy")
+
+    def _report_occupancy(self) -> None:
+        """Reports until no job waits to run alone."""
+        isolation = self._queue.isolation
+        try:
+            while not self._is_stopping():
+                if occupancy := self._leases.wait_for(lambda _: isolation.begin_report()):
+                    deliveries, demand = self._poller.poll(1, waits=False, occupancy=occupancy)
+                    self._admit(deliveries, 0)
+                    isolation.end_report(demand)
+                    self._queue.advance()
+                    if not demand:
+                        break
+        except Exception as error:
+            log.debug("the occupancy was not reported: %s", error)
+            self._occupancy_from = time.monotonic() + _OCCUPANCY_PAUSE_S
+        isolation.end_report(None)
 
     def _admit(self, deliveries: list[Delivery], asked: int) -> None:
+        if time.monotonic() >= self._give_up_at:
+            return
         superseding = self._leases.supersede([delivery._lease for delivery in deliveries])
         self._queue.add([delivery for delivery in deliveries if delivery._lease not in superseding], asked=asked)
         for delivery in deliveries:
