@@ -121,27 +121,6 @@ test('one job runs alone at a time, and a job that has run for ten minutes no lo
   await until(() => started[2]);
 });
 
-test('the worker drains for an offered suspect after five minutes', async (t) => {
-  const skip = clock(t);
-  const { handler, started, release } = holding(t);
-  const { node } = await working(t, handler);
-  node.give('suspect', { runAlone: true, offer: true });
-  node.give('export');
-  await until(() => started[0]);
-  // The time passes during a poll, so that no other one is in flight.
-  node.on.poll = () => {
-    delete node.on.poll;
-    skip(300_000);
-    node.give('late');
-    return { deliveries: [] };
-  };
-  await until(() => !node.on.poll);
-  await node.rounds('extend');
-  release();
-  await node.outcome('late');
-  assert.deepEqual(started.map(({ id }) => id), ['export', 'suspect', 'late']);
-});
-
 test('an offer starts only after its claim, and keeps its place until it is reported', async (t) => {
   const started = [];
   const reports = holding(t);
@@ -154,12 +133,18 @@ test('an offer starts only after its claim, and keeps its place until it is repo
   assert.deepEqual(started, ['first']);
 });
 
-test('a server before 0.5.0 is polled without offers', async (t) => {
-  const { node } = await working(t, () => {});
-  const rejection = problem(400, 'INVALID_FIELD', { errors: [{ field: 'acceptsOffers', expected: 'no such field' }] });
-  node.on.poll = (body) => ('acceptsOffers' in body ? rejection : undefined);
-  node.give('a');
-  await node.outcome('a');
+test('an older server is polled without the fields that it rejects', async (t) => {
+  const newer = ['acceptsOffers', 'handlers', 'reportsOccupancy'];
+  for (const known of [[], ['acceptsOffers', 'handlers']]) {
+    const { node } = await working(t, () => {});
+    node.on.poll = (body) => {
+      const field = newer.find((name) => name in body && !known.includes(name));
+      return field && problem(400, 'INVALID_FIELD', { errors: [{ field, expected: 'no such field' }] });
+    };
+    node.give('a');
+    await node.outcome('a');
+    assert.deepEqual(newer.filter((name) => name in node.bodies('poll').at(-1)), known);
+  }
 });
 
 test('a long outage keeps the first and the last lost polls, for a minute', async (t) => {

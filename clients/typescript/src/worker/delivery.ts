@@ -32,7 +32,7 @@ export class Delivery<Payload = unknown, Output = unknown> {
   readonly shardKey!: string;
   /** The W3C trace context of the call that scheduled the trigger, or empty. */
   readonly traceparent!: string;
-  /** It may have crashed a worker, so this one runs it while no other job runs. */
+  /** It may have crashed a worker, so it runs while no other job runs in the process. */
   readonly runAlone!: boolean;
   /** The topic's limit for one attempt. */
   readonly maxRunTime?: Duration;

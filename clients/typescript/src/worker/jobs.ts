@@ -2,10 +2,10 @@
 
 import type { Logger } from '../checks.js';
 import { performance } from '../time.js';
+import { excludesOthers, isPaused, type Isolation } from './isolation.js';
 import { Lease, type Polled } from './lease.js';
 import { outcomeOf } from './outcomes.js';
 import { Prefetch } from './prefetch.js';
-import { Suspects } from './suspects.js';
 
 /** Jobs are released when one of them has waited this long, so that other workers can take them. */
 const WAIT_MAX_MS = 250;
@@ -35,7 +35,6 @@ export class Jobs {
   /** The jobs that wait for an earlier handler of their trigger. */
   readonly #deferred = new Set<Lease>();
   readonly #prefetch = new Prefetch();
-  readonly #suspects = new Suspects((lease) => this.#release(lease));
   /** An offer has its place from its claim until it is reported. These have one before and after their handlers run. */
   readonly #claiming = new Set<Lease>();
   readonly #reporting = new Set<Lease>();
@@ -47,6 +46,7 @@ export class Jobs {
   constructor(
     readonly settings: { concurrency: number; prefetch: number; handle: (lease: Lease) => Promise<void> },
     readonly leases: { held: Set<Lease>; claims: Lease[] },
+    readonly isolation: Isolation,
     readonly log: Logger,
     readonly changed: () => void,
   ) {}
@@ -54,18 +54,18 @@ export class Jobs {
   /** Returns the number of jobs that a poll should ask for now, or 0. */
   room(): number {
     const [{ held }, { concurrency, prefetch }] = [this.leases, this.settings];
-    if (this.#suspects.running || this.#suspects.needDrain(performance.now())) return 0;
+    if (this.isolation.holdsPollBack()) return 0;
     // Each poll has a fixed cost, so it should not replace only a few jobs.
     if (this.#queue.length > this.#prefetch.count / 2) return 0;
     if (performance.now() < this.#releasedAt + RELEASE_WAIT_MS && this.#released.some((one) => held.has(one))) return 0;
     this.#released = [];
     const unfinished = this.running.size + this.#claiming.size + this.#deferred.size + this.#queue.length;
-    const heldMax = concurrency + prefetch + this.#suspects.waiting.length;
+    const heldMax = concurrency + prefetch;
     return Math.max(Math.min(concurrency + this.#prefetch.count - unfinished, heldMax - held.size, POLL_MAX), 0);
   }
 
-  /** Takes the deliveries of a poll that has asked for `asked`. */
-  admit(deliveries: readonly Polled[], asked: number): void {
+  /** Takes the deliveries of a poll that has asked for `asked`, or of a report of the occupancy. */
+  admit(deliveries: readonly Polled[], asked?: number): void {
     const ids = new Set(deliveries.map(({ id }) => id));
     // V8 links a collection's outgrown tables, so a long-lived one keeps ended jobs alive until a full collection.
     [this.leases.held, this.running] = [new Set(this.leases.held), new Map(this.running)];
@@ -73,9 +73,12 @@ export class Jobs {
     for (const polled of deliveries) {
       const lease = new Lease(polled);
       this.leases.held.add(lease);
-      if (polled.runAlone) this.#suspects.add(lease);
+      if (this.isolation.admit(lease)) continue;
+      if (polled.runAlone) this.#release(lease);
       else this.#queue.push(lease);
     }
+    if (!asked) return;
+    this.isolation.polled();
     const chars = deliveries.reduce((sum, it) => sum + (it.payload + JSON.stringify(it.dependencies)).length, 0);
     this.#prefetch.polled(asked, deliveries.length, chars, Math.ceil(this.settings.prefetch / 2));
     // These jobs would overtake those that were released during their poll.
@@ -96,9 +99,9 @@ export class Jobs {
       if (isUnwanted) this.#release(lease);
       else this.#start(lease);
     }
-    if (this.isStopping) this.#suspects.releaseAll();
-    const suspect = this.#suspects.take(performance.now(), this.leases.held);
-    if (suspect) this.#queue.unshift(suspect);
+    const alone = this.isolation.advance(this.isStopping);
+    if (excludesOthers()) this.#releaseQueue();
+    if (alone) this.#queue.unshift(alone);
     this.#advanceQueue();
   }
 
@@ -135,7 +138,7 @@ export class Jobs {
 
   #hasPlace(lease: Lease): boolean {
     const taken = this.running.size + this.#claiming.size + this.#reporting.size;
-    return taken < this.settings.concurrency && (this.#suspects.running ?? lease) === lease;
+    return taken < this.settings.concurrency && (lease.polled.runAlone || !isPaused());
   }
 
   #claim(offer: Lease): void {

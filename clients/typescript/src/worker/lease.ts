@@ -21,7 +21,6 @@ export interface Polled extends LeaseName, Record<'topic' | 'payload' | 'due' | 
   runAlone: boolean;
   /** A crash uses no attempt of an offer until the worker has claimed it. */
   offer?: boolean;
-  drain?: boolean;
 }
 
 /** The right to work on one delivery, from its arrival until its outcome is reported. */

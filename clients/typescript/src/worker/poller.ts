@@ -15,10 +15,15 @@ const LOST_POLLS_MAX = 16;
 const LOST_POLL_MS = 60_000;
 const SEARCH_EVERY_MS = 5000;
 const LOG_EVERY_MS = 60_000;
-/** Servers before 0.5.0 reject `acceptsOffers` and `handlers`. They are tried again after this time, because of upgrades. */
+/** A field that a server has rejected is tried again after this time, because it may have been upgraded. */
 const PROBE_EVERY_MS = 60_000;
+/** No job starts during a report of idleness. One node gets at most half of this time. */
+const OCCUPANCY_TIMEOUT_MS = 3000;
+/** Servers before 0.5.0 reject all of these, and 0.5.0 rejects the last. */
+const NEWER_FIELDS = ['acceptsOffers', 'handlers', 'reportsOccupancy'];
 
 type Subscription = { executor: string; topics: string[]; handlers: number };
+type Answer = { deliveries: Polled[]; idleDemand?: string };
 
 export class Poller {
   /** The polls whose responses never arrived. */
@@ -27,7 +32,7 @@ export class Poller {
   #failures = 0;
   #logFrom = 0;
   #wasAnswered = false;
-  #acceptOffersFrom = 0;
+  readonly #omittedUntil = new Map<string, number>();
   /** The highest cluster epoch so far, and the epoch of the last work from each node since then. */
   #epoch = 0n;
   #nodeEpochs = new Map<URL, bigint>();
@@ -35,40 +40,53 @@ export class Poller {
 
   constructor(readonly calls: Calls, readonly worker: Subscription, readonly closed: AbortSignal) {}
 
-  /** Returns up to `max` deliveries, or none after a short wait. It throws only if polls are rejected. */
-  async poll(max: number): Promise<Polled[]> {
-    const [{ transport, log }, pollId] = [this.calls, String(randomInt(1, 2 ** 48))];
-    this.#lost = this.#lost.filter(({ failed }) => performance.now() < failed + LOST_POLL_MS);
-    const lostPollIds = this.#lost.map(({ id }) => id);
-    const acceptsOffers = performance.now() >= this.#acceptOffersFrom || undefined;
-    const handlers = acceptsOffers && this.worker.handlers;
-    const body = { ...this.worker, max, wait: seconds(WAIT_MS), pollId, lostPollIds, acceptsOffers, handlers };
-    // Each poll tries every node only once, so that an outage is logged at once and delays no stop.
-    const limits = { timeoutMs: transport.timeoutMs, waitMs: WAIT_MS, isOnce: true, isOneRound: true };
-    const request = { method: 'POST', path: 'work/poll', body, signal: this.closed, ...limits };
+  /** Returns up to `max` deliveries. It throws only if polls are rejected. */
+  async poll(max: number, waits: boolean): Promise<Answer> {
     try {
-      const { node, answer } = await transport.exchange<{ deliveries?: Polled[] }>(request);
-      if (!answer.deliveries) throw new ConfigurationError(`${node.origin} is not a node`);
-      if (this.#failures > 0) log.warn('the worker has reached the cluster again');
-      [this.#failures, this.#logFrom, this.#wasAnswered] = [0, 0, true];
-      return await this.#accept(node, answer.deliveries);
+      return await this.#request({ max }, this.calls.transport.timeoutMs, waits ? WAIT_MS : 0);
     } catch (error) {
-      if (!this.closed.aborted) await this.#failed(pollId, error as BosingakError);
-      return [];
+      if (!this.closed.aborted) await this.#failed(error as BosingakError);
+      return { deliveries: [] };
     }
   }
 
-  async #failed(id: string, error: BosingakError): Promise<void> {
-    if (isRejection(error) && ('acceptsOffers' in error.fields || 'handlers' in error.fields)) {
-      this.#acceptOffersFrom = performance.now() + PROBE_EVERY_MS;
-      return;
+  /** Reports the occupancy. It throws after any failure. */
+  report(occupancy: string): Promise<Answer> {
+    return this.#request({ max: 1, reportsOccupancy: true, occupancy }, OCCUPANCY_TIMEOUT_MS, 0);
+  }
+
+  async #request(fields: object, timeoutMs: number, waitMs: number): Promise<Answer> {
+    const pollId = String(randomInt(1, 2 ** 48));
+    this.#lost = this.#lost.filter(({ failed }) => performance.now() < failed + LOST_POLL_MS);
+    const lostPollIds = this.#lost.map(({ id }) => id);
+    const worker: Record<string, unknown> = { ...this.worker, acceptsOffers: true, reportsOccupancy: true };
+    for (const [field, until] of this.#omittedUntil) if (performance.now() < until) worker[field] = undefined;
+    const body = { ...worker, ...fields, wait: seconds(waitMs), pollId, lostPollIds };
+    // Each poll tries every node only once, so that an outage is logged at once and delays no stop.
+    const limits = { timeoutMs, waitMs, isOnce: true, isOneRound: true };
+    const request = { method: 'POST', path: 'work/poll', body, signal: this.closed, ...limits };
+    try {
+      const { node, answer } = await this.calls.transport.exchange<Partial<Answer>>(request);
+      if (!answer.deliveries) throw new ConfigurationError(`${node.origin} is not a node`);
+      if (this.#failures > 0) this.calls.log.warn('the worker has reached the cluster again');
+      [this.#failures, this.#logFrom, this.#wasAnswered] = [0, 0, true];
+      return { ...answer, deliveries: await this.#accept(node, answer.deliveries) };
+    } catch (error) {
+      const isLost = error instanceof UnavailableError ? error.outcomeUnknown : !isRejection(error);
+      if (isLost) this.#lost.push({ id: pollId, failed: performance.now() });
+      // The first polls of an outage are the most likely ones to have reached a node, so they stay.
+      if (this.#lost.length > LOST_POLLS_MAX) this.#lost.splice(LOST_POLLS_MAX / 2, 1);
+      throw error;
     }
+  }
+
+  async #failed(error: BosingakError): Promise<void> {
+    const now = performance.now();
+    const unknown = NEWER_FIELDS.filter((field) => isRejection(error) && field in error.fields);
+    for (const field of unknown) this.#omittedUntil.set(field, now + PROBE_EVERY_MS);
+    if (unknown.length > 0) return;
     // A proxy may answer with a page of its own while its nodes are down.
     if (isRejection(error) || !(this.#wasAnswered || isTransient(error))) throw error;
-    const now = performance.now();
-    if (!(error instanceof UnavailableError) || error.outcomeUnknown) this.#lost.push({ id, failed: now });
-    // The first polls of an outage are the most likely ones to have reached a node, so they stay.
-    if (this.#lost.length > LOST_POLLS_MAX) this.#lost.splice(LOST_POLLS_MAX / 2, 1);
     if (now >= this.#logFrom) {
       this.#logFrom = now + LOG_EVERY_MS;
       this.calls.log.warn(`polls ${this.#failures ? 'still ' : ''}fail, and the worker keeps trying: ${error.message}`);

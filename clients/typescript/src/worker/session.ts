@@ -1,7 +1,8 @@
-/** A worker from its start to its end. It has at most one poll, one report and one round of renewals in flight. */
+/** A worker from its start to its end. It has at most one call of each kind, or one round of renewals, in flight. */
 
 import type { Calls } from '../calls.js';
 import { clearInterval, performance, setImmediate, setInterval } from '../time.js';
+import { Isolation } from './isolation.js';
 import { GRACE_MS, Jobs } from './jobs.js';
 import { Leases } from './leases.js';
 import { Poller } from './poller.js';
@@ -10,6 +11,8 @@ import { Poller } from './poller.js';
 const TICK_MS = 250;
 /** The worker stops with an error when it has this many more abandoned handlers than its concurrency. */
 const ABANDONED_EXTRA_MAX = 100;
+/** A node that hangs must not stop the work again and again, so reports of the occupancy pause after a failure. */
+const OCCUPANCY_PAUSE_MS = 10_000;
 
 export type Settings = Jobs['settings'] & { name: string; topics: string[]; drainTimeoutMs: number };
 
@@ -19,6 +22,7 @@ export class Session {
   readonly #closed = new AbortController();
   readonly #ticks = setInterval(() => this.#tick(), TICK_MS);
   readonly #inFlight = new Set<string>();
+  readonly #isolation: Isolation;
   readonly #jobs: Jobs;
   readonly #leases: Leases;
   readonly #poller: Poller;
@@ -29,13 +33,17 @@ export class Session {
   #giveUpAt = Infinity;
   #tickedAt = performance.now();
   #isStepDue = false;
+  /** Set while jobs wait to run alone. */
+  #demand: string | undefined;
+  #occupancyFrom = 0;
 
   constructor(readonly calls: Calls, readonly settings: Settings) {
     const { signal } = this.#closed;
     this.#leases = new Leases(calls, settings.name, signal);
     const subscription = { executor: settings.name, topics: settings.topics, handlers: settings.concurrency };
     this.#poller = new Poller(calls, subscription, signal);
-    this.#jobs = new Jobs(settings, this.#leases, calls.log, () => this.#changed());
+    this.#isolation = new Isolation(this.#leases, settings.concurrency, () => this.#changed());
+    this.#jobs = new Jobs(settings, this.#leases, this.#isolation, calls.log, () => this.#changed());
     this.ended = new Promise((resolve) => (signal.onabort = () => resolve(this.#error)));
     this.#changed();
   }
@@ -43,6 +51,7 @@ export class Session {
   /** Starts no more jobs. After `drainMs` it signals the handlers, and after `graceMs` more it abandons them. */
   stop(drainMs = this.settings.drainTimeoutMs, graceMs = GRACE_MS, reportsMs = this.calls.transport.timeoutMs): void {
     this.#jobs.isStopping = true;
+    this.#isolation.endReport();
     this.#interruptAt = Math.min(this.#interruptAt, performance.now() + drainMs);
     this.#abandonAt = Math.min(this.#abandonAt, this.#interruptAt + graceMs);
     // The end can come a tick late.
@@ -61,14 +70,18 @@ export class Session {
     this.#isStepDue = false;
     this.#launch('claim', () => this.#leases.claim());
     this.#launch('report', () => this.#leases.report());
-    if (!this.#jobs.isStopping) return this.#launch('poll', () => this.#poll());
+    if (!this.#jobs.isStopping) {
+      this.#launch('poll', () => this.#poll());
+      return this.#launch('occupancy', () => this.#reportOccupancy());
+    }
     const [{ held }, now] = [this.#leases, performance.now()];
-    const isIdle = this.#jobs.running.size === 0 && !this.#inFlight.has('poll');
+    const isIdle = this.#jobs.running.size === 0 && !this.#inFlight.has('poll') && !this.#inFlight.has('occupancy');
     if (isIdle) this.#giveUpAt = Math.min(this.#giveUpAt, now + this.calls.transport.timeoutMs);
     if (now < this.#giveUpAt && !(isIdle && held.size === 0)) return;
     const ids = [...held].map(({ name }) => name.id).join(', ');
     if (ids) this.calls.log.warn(`${held.size} outcomes were not reported, so their work comes again: ${ids}`);
     clearInterval(this.#ticks);
+    this.#isolation.close();
     this.#closed.abort();
   }
 
@@ -89,7 +102,22 @@ export class Session {
     if (abandoned >= this.settings.concurrency + ABANDONED_EXTRA_MAX) {
       return Promise.reject(new Error(`${abandoned} handlers hang after losing their leases; restart the process`));
     }
-    return room > 0 ? this.#poller.poll(room).then((deliveries) => this.#jobs.admit(deliveries, room)) : undefined;
+    if (room === 0) return undefined;
+    return this.#poller.poll(room, !this.#isolation.isPollOwed()).then(({ deliveries, idleDemand }) => {
+      if (performance.now() >= this.#occupancyFrom) this.#demand ??= idleDemand;
+      this.#jobs.admit(deliveries, room);
+    });
+  }
+
+  #reportOccupancy(): Promise<void> | undefined {
+    const occupancy = this.#demand && this.#isolation.beginReport();
+    if (!occupancy) return undefined;
+    return this.#poller.report(occupancy).catch(() => undefined).then((answer) => {
+      if (answer) this.#jobs.admit(answer.deliveries);
+      else this.#occupancyFrom = performance.now() + OCCUPANCY_PAUSE_MS;
+      this.#demand = this.#jobs.isStopping ? undefined : answer?.idleDemand;
+      this.#isolation.endReport(this.#demand);
+    });
   }
 
   #tick(): void {
