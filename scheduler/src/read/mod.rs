@@ -6,7 +6,7 @@
 //!
 //! `view` reads one trigger. `list` and `by_time` return pages, and `total` counts the matches of a filter. `waits`
 //! finds the triggers that have been blocked the longest, and `leased` those that executors report to hold. `sparse`
-//! reads many small key ranges.
+//! reads many small key ranges, and `preloaded` the counters of many topics.
 
 mod by_time;
 mod campaigns;
@@ -19,6 +19,7 @@ mod links;
 mod list;
 mod local_time;
 mod namespace;
+mod preloaded;
 mod scan;
 pub(crate) mod sparse;
 mod total;
@@ -56,6 +57,7 @@ pub use links::Obstacles;
 pub use list::{Cursor, DeadLetterFilter, ListQuery, Page, list};
 pub use local_time::{LocalTimeTrigger, local_time_triggers};
 pub use namespace::{namespace, namespace_whose_pause_applies, namespaces};
+pub use preloaded::PreloadedCounters;
 pub use total::{Total, count_matches, visit_matches};
 pub use view::{TriggerView, get_if_retained_at, get_trigger, has_fingerprint, original_fingerprint_and_reply};
 pub use waits::{first_blocked, oldest_unclosed_parents};

@@ -36,6 +36,7 @@ fn sum_topics(
     topics: &[Topic],
     not_due: Option<&BTreeMap<LaneId, u64>>,
 ) -> Result<TopicCounts, StoreError> {
+    let rows = &read::PreloadedCounters::new(rows, topics.len())?;
     let mut sum = TopicCounts::default();
     for topic in topics.iter().filter(|topic| !canary::is_canary_topic(topic)) {
         // In a lane that a pause or a rate holds back, only the rows show which due triggers have fired.

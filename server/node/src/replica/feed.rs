@@ -4,6 +4,7 @@
 //! The wheel counts distant triggers in coarse slots. When such a slot comes near, it is **split** into finer ones.
 //! That needs a count of its rows, which `recount` makes on another thread.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use leader::due_times::{AppliedEntry, DueCounts, DueTracker, NextEntry, SplitTask};
@@ -41,7 +42,7 @@ pub struct PublishedState {
     partition: u32,
     state: Mutex<LockedState>,
     progress: watch::Sender<ApplyProgress>,
-    /// Notified when the list of topics is replaced.
+    /// Notified when the list of topics may have a new name.
     topics_changed: watch::Sender<()>,
     business_record_watchers: RecordWatchers,
     trigger_watchers: RecordWatchers,
@@ -138,19 +139,25 @@ impl PublishedState {
         let mut state = self.lock();
         state.is_applying = false;
         let mut released_lanes = Vec::new();
-        // A `Topic` includes the marks of its lanes. `LaneOrTopicChanged` reports a change of those, or of its settings
-        // or share.
-        let changes_topics = topics.len_including_deleted() != state.topics.len()
-            || applied
-                .iter()
-                .any(|entry| entry.effects.iter().any(|effect| matches!(effect, Effect::LaneOrTopicChanged { .. })));
-        if changes_topics {
-            let topics: Vec<Topic> = topics.iter().cloned().collect();
-            released_lanes = newly_released_lanes(&state.topics, &topics, previous_watermark);
-            state.topics = Arc::new(topics);
-            self.topics_changed.send_replace(());
+        let changed_ids = changed_topic_ids(applied, state.topics.len(), topics);
+        let changes_topics = !changed_ids.is_empty();
+        for topic in changed_ids.into_iter().filter_map(|id| topics.topic(id)) {
+            // This copies the list only while a reader holds it.
+            let published = Arc::make_mut(&mut state.topics);
+            let old = published.get_mut(topic.id.0 as usize);
+            if old.as_ref().is_none_or(|old| old.namespace != topic.namespace || old.name != topic.name) {
+                self.namespaces.add_topic(topic);
+                self.topics_changed.send_replace(());
+            }
+            match old {
+                Some(old) => {
+                    released_lanes.extend(newly_released_lanes(old, topic, previous_watermark));
+                    old.clone_from(topic);
+                }
+                None => published.push(topic.clone()),
+            }
         }
-        self.namespaces.apply_entries(applied, &state.topics);
+        self.namespaces.apply_entries(applied);
         self.notify_watchers(applied);
         let entries: Vec<AppliedEntry> = applied.drain(..).map(|entry| state.record_entry(entry)).collect();
         for (lane, after) in released_lanes {
@@ -197,7 +204,7 @@ impl PublishedState {
             watermark: machine.watermark(),
             feature_level: machine.feature_level(),
         };
-        let topics = Arc::new(machine.topics().iter().cloned().collect());
+        let topics: Arc<Vec<Topic>> = Arc::new(machine.topics().iter().cloned().collect());
         self.namespaces.load(&StoreReadAdapter(store), &topics)?;
         let mut state = self.lock();
         state.due_tracker.rebuild_from_rows(&StoreReadAdapter(store))?;
@@ -295,7 +302,7 @@ impl PublishedState {
         self.lock().topics.clone()
     }
 
-    /// Subscribes to changes of [`PublishedState::topics`].
+    /// Subscribes to new names in [`PublishedState::topics`].
     pub(crate) fn watch_topics(&self) -> watch::Receiver<()> {
         self.topics_changed.subscribe()
     }
@@ -369,17 +376,24 @@ impl LockedState {
     }
 }
 
+/// Returns the topics that are new, or whose settings, share or lane marks have changed.
+fn changed_topic_ids(applied: &[ApplyOutput], published_count: usize, topics: &Topics) -> BTreeSet<TopicId> {
+    let changed = applied.iter().flat_map(|entry| &entry.effects).filter_map(|effect| match effect {
+        Effect::LaneOrTopicChanged { lane } => Some(lane.topic()),
+        _ => None,
+    });
+    changed.chain(topics.iter().skip(published_count).map(|topic| topic.id)).collect()
+}
+
 /// Returns the lanes in which a resume or a rate limit has let overdue triggers fire, each with the position up to
 /// which it had fired before.
-fn newly_released_lanes(old_topics: &[Topic], new_topics: &[Topic], watermark: Timestamp) -> Vec<(LaneId, Position)> {
+fn newly_released_lanes(old: &Topic, new: &Topic, watermark: Timestamp) -> Vec<(LaneId, Position)> {
     let mut released = Vec::new();
     // If a topic's id was reused, the new topic has no triggers that were held back.
-    for (old, new) in old_topics.iter().zip(new_topics) {
-        for class in [Class::High, Class::Normal, Class::Low] {
-            let fired_before = old.lane_marks[class as usize].fired_up_to(watermark);
-            if new.lane_marks[class as usize].fired_up_to(watermark) > fired_before {
-                released.push((new.lane(class), fired_before));
-            }
+    for class in [Class::High, Class::Normal, Class::Low] {
+        let fired_before = old.lane_marks[class as usize].fired_up_to(watermark);
+        if new.lane_marks[class as usize].fired_up_to(watermark) > fired_before {
+            released.push((new.lane(class), fired_before));
         }
     }
     released

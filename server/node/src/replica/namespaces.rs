@@ -28,7 +28,8 @@ pub struct NamespaceView {
 struct TriggerCounts {
     /// False before a replica has been opened, and after it has been removed.
     is_loaded: bool,
-    topics: Arc<Vec<Topic>>,
+    /// Indexed by topic id.
+    namespace_by_topic: Vec<String>,
     /// Indexed by topic id. An id is reused only while its count is 0.
     by_topic: Vec<u64>,
     /// A cache of sums, cleared on every change.
@@ -61,7 +62,8 @@ impl NamespaceView {
         if let Some(sum) = counts.by_namespace.get(namespace) {
             return Some(*sum);
         }
-        let in_namespace = counts.topics.iter().zip(&counts.by_topic).filter(|(topic, _)| topic.namespace == namespace);
+        let in_namespace =
+            counts.namespace_by_topic.iter().zip(&counts.by_topic).filter(|(name, _)| *name == namespace);
         let sum = in_namespace.map(|(_, count)| count).sum();
         counts.by_namespace.insert(namespace.to_owned(), sum);
         Some(sum)
@@ -74,7 +76,7 @@ impl NamespaceView {
     }
 
     /// Reloads the settings and counts from the rows.
-    pub(crate) fn load(&self, rows: &dyn Read, topics: &Arc<Vec<Topic>>) -> Result<(), StoreError> {
+    pub(crate) fn load(&self, rows: &dyn Read, topics: &[Topic]) -> Result<(), StoreError> {
         let mut by_topic = vec![0; topics.len()];
         for (topic, count) in topics.iter().zip(&mut by_topic) {
             for class in Class::ALL.into_iter().filter(|class| *class != Class::Dead) {
@@ -87,16 +89,29 @@ impl NamespaceView {
             stamped.map(|row| (row.namespace.clone(), row.to_pause_command())).collect();
         let stored = stored.into_iter();
         *self.settings.lock() = stored.filter_map(|row| Some((row.namespace, Arc::new(row.settings?)))).collect();
-        *self.counts.lock() =
-            TriggerCounts { is_loaded: true, topics: topics.clone(), by_topic, by_namespace: BTreeMap::new() };
+        *self.counts.lock() = TriggerCounts {
+            is_loaded: true,
+            namespace_by_topic: topics.iter().map(|topic| topic.namespace.clone()).collect(),
+            by_topic,
+            by_namespace: BTreeMap::new(),
+        };
         Ok(())
     }
 
-    /// Updates the view with applied entries. `topics` is the list after the last of them.
-    pub fn apply_entries(&self, applied: &[ApplyOutput], topics: &Arc<Vec<Topic>>) {
+    /// Adds a topic, which has either the next id or that of a deleted topic.
+    pub(super) fn add_topic(&self, topic: &Topic) {
         let mut counts = self.counts.lock();
-        counts.topics = topics.clone();
-        counts.by_topic.resize(topics.len(), 0);
+        if let Some(namespace) = counts.namespace_by_topic.get_mut(topic.id.0 as usize) {
+            namespace.clone_from(&topic.namespace);
+        } else {
+            counts.namespace_by_topic.push(topic.namespace.clone());
+            counts.by_topic.push(0);
+        }
+    }
+
+    /// Updates the view with applied entries, whose new topics must have been added.
+    pub fn apply_entries(&self, applied: &[ApplyOutput]) {
+        let mut counts = self.counts.lock();
         counts.by_namespace.clear();
         for effect in applied.iter().flat_map(|entry| &entry.effects) {
             match effect {

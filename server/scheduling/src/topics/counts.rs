@@ -49,7 +49,10 @@ pub(super) async fn topics_with_trigger_counts(
         let soon = due_soon_by_topic.get(&topic.id).copied().unwrap_or(0);
         Ok((topic.clone(), TriggerCounts { due_within_12_hours: soon, ..count_topic(rows, topic, &not_due_by_lane)? }))
     };
-    replica.read_snapshot(&snapshot, |rows| wanted.map(|topic| count(rows, topic)).collect())
+    replica.read_snapshot(&snapshot, |rows| {
+        let rows = read::PreloadedCounters::new(rows, wanted.clone().count())?;
+        wanted.map(|topic| count(&rows, topic)).collect()
+    })
 }
 
 fn count_topic(

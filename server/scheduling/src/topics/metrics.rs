@@ -37,19 +37,18 @@ pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
         counted_topics.extend(response.into_iter().flatten().flatten().map(|(topic, counts)| (replica, topic, counts)));
     }
     let named = largest_topics(&counted_topics);
-    let topic_labels = |topic: &Topic| match named.contains(&(&*topic.namespace, &*topic.name)) {
-        true => vec![("namespace", topic.namespace.clone()), ("topic", topic.name.clone())],
-        false => vec![("namespace", "other".to_owned()), ("topic", "other".to_owned())],
-    };
+    let topic_labels = |topic: &Topic| name_labels(reported_name(&named, topic));
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for (replica, topic, counts) in &counted_topics {
+        groups.entry((reported_name(&named, topic), replica.number())).or_default().push((topic, counts));
+    }
     let write = |page: &mut MetricsPage, state: Option<&str>, value: fn(&Topic, &TriggerCounts) -> u64| {
-        let mut sums = BTreeMap::new();
-        for (replica, topic, counts) in &counted_topics {
-            let mut labels = topic_labels(topic);
-            labels.push(("partition", replica.number().to_string()));
+        for ((name, partition), topics) in &groups {
+            let mut labels = name_labels(*name);
+            labels.push(("partition", partition.to_string()));
             labels.extend(state.map(|state| ("state", state.to_owned())));
-            *sums.entry(labels).or_insert(0) += value(topic, counts);
+            page.add_sample(&labels, topics.iter().map(|(topic, counts)| value(topic, counts)).sum::<u64>() as f64);
         }
-        sums.into_iter().for_each(|(labels, sum)| page.add_sample(&labels, sum as f64));
     };
     page.begin_gauge(
         "bosingak_topic_due_triggers",
@@ -74,6 +73,14 @@ pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
 
     write_pause_ages(page, node, &counted_topics, topic_labels);
     write_blocked(page, &counted_topics, topic_labels);
+}
+
+fn reported_name<'a>(named: &BTreeSet<TopicName<'a>>, topic: &'a Topic) -> TopicName<'a> {
+    named.get(&(&*topic.namespace, &*topic.name)).copied().unwrap_or(("other", "other"))
+}
+
+fn name_labels((namespace, topic): TopicName<'_>) -> Labels {
+    vec![("namespace", namespace.to_owned()), ("topic", topic.to_owned())]
 }
 
 fn write_pause_ages(

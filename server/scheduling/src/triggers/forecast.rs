@@ -159,9 +159,7 @@ impl Query for PartitionForecastQuery {
             if let Some(canary_topic) = canary_topic.filter(|_| topic.is_none()) {
                 part.remove_topic(canary_topic.id);
             }
-            forecast.add(&part, |id| {
-                topics.iter().find(|topic| topic.id == id).map_or_else(String::new, |topic| topic.name.clone())
-            });
+            forecast.add(&part, |id| topics.get(id.0 as usize).map_or_else(String::new, |topic| topic.name.clone()));
         }
         // The wheel of a replica that was removed meanwhile is empty.
         replica.check_open()?;

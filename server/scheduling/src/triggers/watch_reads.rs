@@ -293,7 +293,7 @@ impl<'a> SelectionReader<'a> {
         released: &BTreeMap<LaneId, Position>,
     ) -> Result<Vec<String>, StoreError> {
         let mut ids = Vec::new();
-        for topic in read::topics(rows)? {
+        for topic in self.replica.published_state().topics().iter() {
             let wanted = topic.namespace == self.query.namespace
                 && self.query.topic.as_ref().is_none_or(|name| *name == topic.name);
             if !wanted {
