@@ -174,7 +174,8 @@ impl Query for PartitionCampaignsQuery {
                 v1::CampaignTopic {
                     name: (*name).into(),
                     paused: *paused,
-                    has_executor: topics_with_executor.contains(&(namespace, *name)),
+                    has_executor: topics_with_executor.contains(&(namespace, *name))
+                        || dispatch_state.unlisted_workers.may_serve(namespace, name),
                 }
             });
             let after = (&*self.after_topic, &*self.after_name);

@@ -1,5 +1,6 @@
 //! Collects the executors of all partitions from their leaders, for the status.
 
+use std::collections::HashSet;
 use std::collections::hash_map::{Entry, HashMap};
 
 use node::Node;
@@ -9,30 +10,53 @@ use node::error::Error;
 use node::health::report;
 use node::leadership::{canary, dispatch};
 use node::partition::{Partition, Replica, backlog};
+use prost::Message;
 use proto::admin::v1::ExecutorStatus;
 use scheduling::executors::process;
+
+/// Every partition knows every polling worker. Beyond this number, only partition 0 lists those that hold no work.
+const REPEATED_POLLERS_MAX: usize = 1_024;
+/// The size at which further partitions are left out. Clients accept responses of 80 MiB.
+const LIST_BYTES_MAX: usize = 64 << 20;
+
+#[derive(Default)]
+pub(super) struct ExecutorList {
+    pub executors: Vec<ExecutorStatus>,
+    /// The partitions whose leaders have reported all their executors in time.
+    pub complete_partitions: Vec<u32>,
+    pub has_unlisted: bool,
+}
 
 /// Lets the other nodes ask for the executors of the partitions that this node leads.
 pub(crate) fn register_queries(node: &Node) {
     node.queries().register::<ExecutorsQuery>();
 }
 
-/// Returns the executors, and the partitions whose leaders have reported theirs in time.
-pub(super) async fn collect_from_leaders(node: &Node) -> (Vec<ExecutorStatus>, Vec<u32>) {
+pub(super) async fn collect_from_leaders(node: &Node) -> ExecutorList {
     let responses =
         futures::future::join_all(node.partitions().iter().map(|partition| query_leader(node, partition))).await;
-    let partitions =
-        (0..).zip(&responses).filter(|(_, response)| response.is_some()).map(|(number, _)| number).collect();
-    (responses.into_iter().flatten().flatten().collect(), partitions)
+    let mut list = ExecutorList::default();
+    let mut bytes = 0;
+    for (number, response) in (0..).zip(responses) {
+        let Some(response) = response else { continue };
+        bytes += response.encoded_len();
+        if bytes > LIST_BYTES_MAX {
+            break;
+        }
+        list.executors.extend(response.executors);
+        list.complete_partitions.extend((!response.has_unlisted).then_some(number));
+        list.has_unlisted |= response.has_unlisted;
+    }
+    list
 }
 
-async fn query_leader(node: &Node, partition: &Partition) -> Option<Vec<ExecutorStatus>> {
+async fn query_leader(node: &Node, partition: &Partition) -> Option<ExecutorsResponse> {
     if !partition.has_confirmed_leader() {
         return None;
     }
     let response =
         node.query_partition(partition, &ExecutorsQuery {}, CallContext::with_timeout(report::SHORT_SURVEY_TIMEOUT));
-    Some(tokio::time::timeout(report::SHORT_SURVEY_TIMEOUT, response).await.ok()?.ok()?.executors)
+    tokio::time::timeout(report::SHORT_SURVEY_TIMEOUT, response).await.ok()?.ok()
 }
 
 #[derive(prost::Message)]
@@ -42,6 +66,8 @@ struct ExecutorsQuery {}
 struct ExecutorsResponse {
     #[prost(message, repeated, tag = "1")]
     executors: Vec<ExecutorStatus>,
+    #[prost(bool, tag = "2")]
+    has_unlisted: bool,
 }
 
 impl Query for ExecutorsQuery {
@@ -51,18 +77,25 @@ impl Query for ExecutorsQuery {
 
     async fn run(&self, replica: &Replica) -> Result<ExecutorsResponse, Error> {
         let dispatcher_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader_error())?;
-        let sessions = dispatcher_state
-            .dispatcher_snapshot
-            .sessions
-            .iter()
-            .filter(|session| !canary::is_built_in_session(session));
+        let mut sessions = dispatcher_state.dispatcher_snapshot.sessions;
+        let poller_count = sessions.iter().filter(|session| dispatch::is_poller(session)).count();
+        if replica.number() != 0 && poller_count > REPEATED_POLLERS_MAX {
+            sessions.retain(|session| !dispatch::is_poller(session) || session.in_flight > 0);
+        }
+        let topics = replica.published_state().topics();
+        let topic_names: HashSet<_> = topics.iter().map(|topic| (&*topic.namespace, &*topic.name)).collect();
         let mut executors = Vec::<ExecutorStatus>::new();
         let mut index_by_process = HashMap::<_, usize>::new();
-        for session in sessions {
+        for session in sessions.iter().filter(|session| !canary::is_built_in_session(session)) {
+            let mut existing_topics = session.existing_topics.clone();
+            if dispatch::is_poller(session) {
+                existing_topics.clone_from(&session.subscribed_topics);
+                existing_topics.retain(|topic| topic_names.contains(&(&*session.namespace, &**topic)));
+            }
             let pool = ExecutorStatus {
                 executor: process::name_without_pool_suffix(&session.executor, &session.subscribed_topics).to_owned(),
                 partition: replica.number(),
-                topics: session.existing_topics.iter().map(|topic| topic.to_string()).collect(),
+                topics: existing_topics.iter().map(|topic| topic.to_string()).collect(),
                 subscribed: session.subscribed_topics.iter().map(|topic| topic.to_string()).collect(),
                 in_flight: session.in_flight,
                 credit: session.credit,
@@ -78,7 +111,7 @@ impl Query for ExecutorsQuery {
                 }
             }
         }
-        Ok(ExecutorsResponse { executors })
+        Ok(ExecutorsResponse { executors, has_unlisted: dispatcher_state.unlisted_workers.may_exist() })
     }
 }
 

@@ -349,6 +349,7 @@ mod tests {
                     DispatchStatus {
                         dispatcher_snapshot: status,
                         recently_polled_topics: Vec::new(),
+                        unlisted_workers: Default::default(),
                         lateness,
                         lateness_targets: targets,
                         applied_index: 1,

@@ -1,5 +1,7 @@
 //! The verdict on a cluster whose partitions are on two nodes: in the API, the console and the metrics.
 
+use node::leadership::dispatch::{DispatchEvent, PollerActivity, PollerName};
+use proto::admin::v1::StatusRequest;
 use serde_json::{Value, json};
 
 use super::shop::Shop;
@@ -73,6 +75,58 @@ async fn each_problem_is_named_for_its_own_topic_with_its_remedy() {
     let samples: Vec<_> = metrics.lines().filter(|line| line.starts_with("bosingak_verdict")).collect();
     assert!(samples.len() == 4 && samples[0].ends_with(" 3"), "{samples:?}");
     assert!(metrics.contains(r#"namespace="mall",topic="sms",kind="no_executor"} 1"#), "{samples:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_whose_worker_cannot_be_listed_has_unknown_executors() {
+    let shop = Shop::start().await;
+    let kim = shop.person("operator").await;
+    for topic in ["excess", "unserved"] {
+        shop.schedule(topic, 1, json!({ "topic": topic, "when": { "at": MIDNIGHT } })).await;
+    }
+    let all_that_fit: Vec<_> = (0..64).map(|number| format!("topic-{number}")).collect();
+    let topics = [all_that_fit, vec!["excess".to_owned()]].concat();
+    // A poll counts for ten seconds of real time, so it is repeated between the checks.
+    let poll = async || report_polls(&shop, ["worker".to_owned()], &topics).await;
+
+    poll().await;
+    assert_eq!(findings(&shop, "doubts").await, ["default/excess UNKNOWN_EXECUTORS 1"]);
+    assert_eq!(findings(&shop, "problems").await, ["default/unserved NO_EXECUTOR 1"]);
+    poll().await;
+    assert_eq!(shop.api("GET topics/excess/activity", Value::Null).await["partial"], true);
+    let status = shop.api("GET /v1/cluster", Value::Null).await;
+    assert_eq!(status["hasUnlistedExecutors"], true);
+    assert_eq!(status["executorPartitions"], json!([]));
+    poll().await;
+    kim.until_shows("topic?topic=excess", "State Unknown").await.assert_shows(&["are unknown"], &["No executor"]);
+    let metrics = shop.world.one.metrics().await;
+    let is_unknown = |line: &&str| line.starts_with("bosingak_executor_connected{") && line.ends_with(" NaN");
+    assert_eq!(metrics.lines().filter(is_unknown).count(), shop.world.one.partitions().len(), "one for each leader");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_lists_each_idle_worker_of_a_large_fleet_once() {
+    const WORKERS: usize = 1_100;
+    let shop = Shop::start().await;
+    until(async || {
+        report_polls(&shop, (0..WORKERS).map(|number| format!("worker-{number}")), &["mail".to_owned()]).await;
+        let status = shop.world.one.admin().status(StatusRequest {}).await.ok()?.into_inner();
+        let listed = status.executors.iter().chain(&status.remote_executors).filter(|executor| executor.polls);
+        (status.executor_partitions.len() == status.partitions.len() && listed.count() == WORKERS).then_some(())
+    })
+    .await;
+}
+
+/// Reports a poll of each worker to the leaders of all partitions.
+async fn report_polls(shop: &Shop, workers: impl IntoIterator<Item = String>, topics: &[String]) {
+    let poll = PollerActivity::Poll(topics.iter().map(|topic| topic.as_str().into()).collect());
+    for worker in workers {
+        let name = PollerName { namespace: "default".into(), executor: worker.into() };
+        for partition in shop.world.one.partitions() {
+            let dispatcher = until(async || partition.dispatcher()).await;
+            dispatcher.send(partition.number(), DispatchEvent::PollerSeen(name.clone(), poll.clone())).await.unwrap();
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

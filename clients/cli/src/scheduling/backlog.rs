@@ -200,7 +200,12 @@ fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Findi
             add(format!("{waiting} due, {}", pause::describe(pause)), pause::resume_command(pause, namespace, topic))
         }
         _ if has_problem(FindingKind::NoExecutor) || has_problem(FindingKind::Late) => {}
-        (None, _) if *waiting > 0 && backlog.executors == 0 && backlog.outstanding == 0 => {
+        (None, _)
+            if *waiting > 0
+                && backlog.executors == 0
+                && !backlog.has_unlisted_executors()
+                && backlog.outstanding == 0 =>
+        {
             add(format!("{waiting} due, and no executor is connected"), start_executor_command(namespace, topic))
         }
         (None, Some(lateness)) => add(

@@ -79,7 +79,7 @@ pub fn partitions_missing_from_executor_list(status: &StatusResponse) -> Vec<u32
     // `executor_partitions` has the partitions whose leaders have reported their executors.
     let is_listed = |partition: &PartitionStatus| match status.executor_partitions.as_slice() {
         // Releases before 0.4.0 list the executors of the partitions that the node leads.
-        [] => partition.leader == status.node,
+        [] if !status.has_unlisted_executors() => partition.leader == status.node,
         listed => listed.contains(&partition.partition),
     };
     status.partitions.iter().filter(|partition| !is_listed(partition)).map(|partition| partition.partition).collect()

@@ -4,6 +4,7 @@
 use domain::sale::{self, Sale};
 use domain::triggers::PAYMENT_CONFIRM_TOPIC;
 use node::Node;
+use node::leadership::dispatch::DispatchStatus;
 use node::metrics::gauges::MetricsPage;
 use node::partition::{Partition, backlog};
 use scheduler::store::{Read, StoreError};
@@ -32,12 +33,10 @@ pub async fn write_open_and_upcoming_metrics(page: &mut MetricsPage, node: &Node
             .read_local(|rows| open_or_upcoming_sales(rows, node.current_time(), sales_left))
             .unwrap_or_default();
         sales_left -= sales.len();
-        let executor_namespaces = if sales.is_empty() { None } else { payment_executor_namespaces(&replica).await };
+        let status = if sales.is_empty() { None } else { backlog::dispatch_status(&replica).await };
         for (namespace, sale, has_price) in sales {
-            let count = executor_namespaces
-                .as_ref()
-                .filter(|_| has_price)
-                .map(|namespaces| namespaces.iter().filter(|served| **served == namespace).count());
+            let count =
+                status.as_ref().filter(|_| has_price).and_then(|status| payment_executor_count(status, &namespace));
             let labels = [("namespace", namespace), ("sale", sale)];
             page.add_sample(&labels, f64::from(u8::from(replica.has_confirmed_leader())));
             executor_counts.extend(count.map(|count| (labels, count)));
@@ -67,10 +66,10 @@ fn open_or_upcoming_sales(
     sale::find_in_all_namespaces(rows, is_open_or_opens_soon, max)?.into_iter().map(with_price).collect()
 }
 
-/// Returns the namespace of each executor that confirms payments, or `None` if this node does not lead the partition.
-async fn payment_executor_namespaces(partition: &Partition) -> Option<Vec<String>> {
-    let sessions = backlog::dispatch_status(partition).await?.dispatcher_snapshot.sessions.into_iter();
+/// Returns the number of executors that confirm a namespace's payments, or `None` if it is unknown.
+fn payment_executor_count(status: &DispatchStatus, namespace: &str) -> Option<usize> {
+    let sessions = status.dispatcher_snapshot.sessions.iter().filter(|session| *session.namespace == *namespace);
     let confirming =
         sessions.filter(|session| session.subscribed_topics.iter().any(|topic| **topic == *PAYMENT_CONFIRM_TOPIC));
-    Some(confirming.map(|session| session.namespace.to_string()).collect())
+    (!status.unlisted_workers.may_serve(namespace, PAYMENT_CONFIRM_TOPIC)).then(|| confirming.count())
 }

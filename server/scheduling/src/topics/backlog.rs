@@ -1,6 +1,6 @@
 //! ListBacklog: collects the due and unfinished work of each topic from the leaders of all partitions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use domain::gift::{self, SendWork, State};
@@ -13,7 +13,7 @@ use node::{Node, wire};
 use prost::Message;
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
-use scheduler::dispatcher::{SessionStatus, WaitCause};
+use scheduler::dispatcher::WaitCause;
 use scheduler::lane::{Class, Position};
 use scheduler::read::{self, Cursor, ListQuery};
 use scheduler::record::{EVERY_NAMESPACE, Topic};
@@ -101,9 +101,19 @@ impl TopicHandler {
         };
         let counted = counts::topics_with_trigger_counts(partition, is_wanted).await?;
         let dispatch_state = backlog::dispatch_status(partition).await.ok_or_else(|| partition.not_leader_error())?;
-        let topics = counted.iter().map(|(topic, counts)| topic_backlog(partition, &dispatch_state, topic, counts));
+        let mut executor_counts = HashMap::<(&str, &str), u32>::new();
+        // A session is an executor's connection to this leader. A draining one has asked for no more deliveries.
+        for session in dispatch_state.dispatcher_snapshot.sessions.iter().filter(|session| !session.draining) {
+            for topic in &session.subscribed_topics {
+                *executor_counts.entry((&*session.namespace, &**topic)).or_default() += 1;
+            }
+        }
+        let read_backlog = |rows: &dyn Read, (topic, counts): &(Topic, TriggerCounts)| {
+            let executors = executor_counts.get(&(&*topic.namespace, &*topic.name)).copied().unwrap_or(0);
+            topic_backlog(partition, rows, &dispatch_state, topic, counts, executors)
+        };
         Ok(v1::ListBacklogResponse {
-            topics: topics.collect::<Result<_, _>>()?,
+            topics: partition.read_local(|rows| counted.iter().map(|topic| read_backlog(rows, topic)).collect())?,
             as_of: Some(wire::timestamp_to_proto(partition.current_time())),
             unconfirmed: Vec::from_iter(
                 (!has_failover_grace_ended(&self.node, &dispatch_state)).then_some(partition.number()),
@@ -114,43 +124,45 @@ impl TopicHandler {
 
 fn topic_backlog(
     partition: &Replica,
+    rows: &dyn Read,
     dispatch_state: &DispatchStatus,
     topic: &Topic,
     counts: &TriggerCounts,
-) -> Result<v1::TopicBacklog, Error> {
+    executors: u32,
+) -> Result<v1::TopicBacklog, StoreError> {
     let now = partition.current_time();
-    let lanes = || dispatch_state.dispatcher_snapshot.lanes.iter().filter(|lane| lane.lane.topic() == topic.id);
-    // A session is an executor's connection to this leader. A draining one has asked for no more deliveries.
-    let serves = |session: &&SessionStatus| {
-        *session.namespace == topic.namespace
-            && !session.draining
-            && session.subscribed_topics.iter().any(|name| **name == topic.name)
-    };
+    let lanes = || dispatch_state.lanes_of(topic.id);
     // The triggers that executors hold.
     let outstanding = lanes().map(|lane| lane.unfinished_delivery_count as u64).sum();
+    let due = counts.first_attempts_due + counts.retries_due;
     // The time by which the oldest waiting trigger exceeds the topic's lateness target.
-    let past_target = lanes().map(|lane| backlog::lateness_beyond_target(partition, dispatch_state, lane, now)).max();
-    partition.read_local(|rows| {
-        let send_errors = gift_send_errors(rows, topic, now)?;
-        Ok(v1::TopicBacklog {
-            namespace: topic.namespace.clone(),
-            topic: topic.name.clone(),
-            waiting: (counts.first_attempts_due + counts.retries_due).saturating_sub(outstanding),
-            outstanding,
-            retrying: counts.retrying,
-            dead_lettered: counts.dead_lettered,
-            executors: dispatch_state.dispatcher_snapshot.sessions.iter().filter(serves).count() as u32,
-            // The pause has taken effect: the dispatcher holds the topic's work back.
-            stopped: topic.is_paused() && lanes().any(|lane| lane.wait_cause == Some(WaitCause::Paused)),
-            pause: pause::read_effective_pause(rows, topic)?,
-            past_target: past_target.filter(|excess| *excess > Delay::ZERO).map(wire::delay_to_proto),
-            // The number of gifts that no provider has accepted.
-            refused: send_errors.len() as u64,
-            last_error: match send_errors.into_iter().next() {
-                None if counts.retrying > 0 => error_of_first_retry(rows, topic)?,
-                error => error.unwrap_or_default(),
-            },
-        })
+    let past_target = lanes()
+        .filter(|_| due > 0)
+        .map(|lane| backlog::lateness_beyond_target(partition, dispatch_state, lane, now))
+        .max();
+    let send_errors = gift_send_errors(rows, topic, now)?;
+    Ok(v1::TopicBacklog {
+        namespace: topic.namespace.clone(),
+        topic: topic.name.clone(),
+        waiting: due.saturating_sub(outstanding),
+        outstanding,
+        retrying: counts.retrying,
+        dead_lettered: counts.dead_lettered,
+        executors,
+        has_unlisted_executors: dispatch_state
+            .unlisted_workers
+            .may_serve(&topic.namespace, &topic.name)
+            .then_some(true),
+        // The pause has taken effect: the dispatcher holds the topic's work back.
+        stopped: topic.is_paused() && lanes().any(|lane| lane.wait_cause == Some(WaitCause::Paused)),
+        pause: pause::read_effective_pause(rows, topic)?,
+        past_target: past_target.filter(|excess| *excess > Delay::ZERO).map(wire::delay_to_proto),
+        // The number of gifts that no provider has accepted.
+        refused: send_errors.len() as u64,
+        last_error: match send_errors.into_iter().next() {
+            None if counts.retrying > 0 => error_of_first_retry(rows, topic)?,
+            error => error.unwrap_or_default(),
+        },
     })
 }
 
@@ -177,6 +189,7 @@ fn add_backlog(sum: &mut v1::TopicBacklog, part: &v1::TopicBacklog) {
     sum.dead_lettered += part.dead_lettered;
     sum.refused += part.refused;
     sum.executors = sum.executors.min(part.executors);
+    sum.has_unlisted_executors = sum.has_unlisted_executors.or(part.has_unlisted_executors);
     sum.stopped &= part.stopped;
     sum.pause = sum.pause.take().or_else(|| part.pause.clone());
     sum.past_target =

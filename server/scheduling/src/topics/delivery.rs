@@ -26,6 +26,7 @@ const UNSERVED_LOOKAHEAD: Delay = Delay::from_secs(3_600);
 #[derive(Debug, Default)]
 pub(super) struct PartitionDeliveryCounts {
     pub executor_count: usize,
+    pub has_unlisted_executors: bool,
     /// Deliveries that the executors still allow.
     pub credit: u64,
     /// The number of triggers in flight, and the ages of the oldest overdue and waiting triggers.
@@ -77,6 +78,7 @@ impl PartitionDeliveryCounts {
             .collect();
         let mut delivery = PartitionDeliveryCounts {
             executor_count: streams.len() + pollers.len(),
+            has_unlisted_executors: dispatch_state.unlisted_workers.may_exist(),
             credit: executors().map(|session| u64::from(session.credit)).sum(),
             backlog: Backlog::of_partition(partition, status, now),
             ..PartitionDeliveryCounts::default()
@@ -92,8 +94,10 @@ impl PartitionDeliveryCounts {
             if lane.wait_cause == Some(WaitCause::NoExecutor) {
                 counts.due_without_executor += due.saturating_sub(lane.unfinished_delivery_count as u64);
             }
-            let past_target = backlog::lateness_beyond_target(partition, &dispatch_state, lane, now);
-            counts.past_target_ms = counts.past_target_ms.max(past_target.as_millis());
+            if due > 0 {
+                let past_target = backlog::lateness_beyond_target(partition, &dispatch_state, lane, now);
+                counts.past_target_ms = counts.past_target_ms.max(past_target.as_millis());
+            }
         }
         let served = topics_with_executor(&dispatch_state);
         for topic in
@@ -101,6 +105,7 @@ impl PartitionDeliveryCounts {
         {
             if let Some(count) = work_by_topic.get(&topic.id)
                 && !served.contains(&(&*topic.namespace, &*topic.name))
+                && !dispatch_state.unlisted_workers.may_serve(&topic.namespace, &topic.name)
             {
                 delivery.topic_counts_mut(topic).unserved_within_hour = *count;
             }

@@ -51,7 +51,9 @@ pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
             page.add_sample(&[("partition", partition.to_string())], value(delivery));
         }
     };
-    gauge(m::EXECUTORS, "Connected executors. Labels: partition.", |counts| counts.executor_count as f64);
+    gauge(m::EXECUTORS, "Connected executors. Labels: partition.", |counts| {
+        if counts.has_unlisted_executors { f64::NAN } else { counts.executor_count as f64 }
+    });
     gauge(m::IN_FLIGHT, "Deliveries that executors hold under a lease. Labels: partition.", |counts| {
         counts.backlog.in_flight as f64
     });

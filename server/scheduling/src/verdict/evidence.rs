@@ -3,7 +3,7 @@
 //! does not grow with the number of triggers.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
 
 use node::cluster::queries::Query;
@@ -89,10 +89,10 @@ pub(super) struct TopicEvidence {
     pub blocked: u64,
     #[prost(uint64, tag = "14")]
     pub longest_blocked_ms: u64,
-    /// Also true for a worker between two polls.
+    /// Also true for a worker between two polls, and if the executors are unknown.
     #[prost(bool, tag = "15")]
     pub has_executor: bool,
-    /// The connected executors, each with the number of deliveries that it accepts at once.
+    /// The number of deliveries that each executor accepts at once, unless it is 0.
     #[prost(btree_map = "string, uint32", tag = "16")]
     pub credit_by_executor: BTreeMap<String, u32>,
     /// The number of jobs that each executor runs at once. Field 17 is retired.
@@ -109,6 +109,8 @@ pub(super) struct TopicEvidence {
     /// The time at which one of `dead_or_retrying` last failed.
     #[prost(uint64, optional, tag = "22")]
     pub latest_failure_ms: Option<u64>,
+    #[prost(bool, tag = "23")]
+    pub has_unlisted_executors: bool,
 }
 
 /// A *cell*: the number of triggers that are due from `from` up to and including `to`, in Unix milliseconds.
@@ -197,6 +199,7 @@ impl EvidenceQuery {
         let topics = topics
             .iter()
             .filter(|topic| is_wanted_namespace(&topic.namespace) && !topic.deleted && !is_internal(topic));
+        let rows = &read::PreloadedCounters::new(rows, topics.clone().count())?;
         let mut stored = Vec::new();
         for topic in topics {
             stored.push((topic, read_topic_evidence(rows, topic, wheel_counts, dispatch_state, now)?));
@@ -240,7 +243,9 @@ impl EvidenceQuery {
                 &topic_evidence.settings,
                 read::namespace_whose_pause_applies(rows, namespace, name)?,
             );
-            topic_evidence.has_executor = served.contains(&(namespace.as_str(), name.as_str()));
+            topic_evidence.has_unlisted_executors = dispatch_state.unlisted_workers.may_serve(namespace, name);
+            topic_evidence.has_executor =
+                topic_evidence.has_unlisted_executors || served.contains(&(namespace.as_str(), name.as_str()));
             topic_evidence.namespace = namespace.clone();
             topic_evidence.name = name.clone();
         }
@@ -250,11 +255,15 @@ impl EvidenceQuery {
 
 /// Adds the credit and the handlers of each executor to the topics that it subscribes to.
 fn add_executors(evidence: &mut BTreeMap<NamespacedTopic, TopicEvidence>, dispatch_state: &DispatchStatus) {
+    let mut by_name: HashMap<_, _> =
+        evidence.iter_mut().map(|((namespace, name), topic)| ((&**namespace, &**name), topic)).collect();
     for session in dispatch_state.dispatcher_snapshot.sessions.iter().filter(|session| !session.draining) {
+        let credit = session.credit + session.in_flight;
         for (topic, handlers) in session.subscribed_topics.iter().zip(&session.handler_count_per_topic) {
-            if let Some(topic_evidence) = evidence.get_mut(&(session.namespace.to_string(), topic.to_string())) {
-                *topic_evidence.credit_by_executor.entry(session.executor.to_string()).or_default() +=
-                    session.credit + session.in_flight;
+            if let Some(topic_evidence) = by_name.get_mut(&(&*session.namespace, &**topic)) {
+                if credit > 0 {
+                    *topic_evidence.credit_by_executor.entry(session.executor.to_string()).or_default() += credit;
+                }
                 topic_evidence.handlers_by_executor.insert(session.executor.to_string(), *handlers);
             }
         }
@@ -287,7 +296,7 @@ fn read_topic_evidence(
                 + wheel_counts.blocked_slots.get(&topic.id).into_iter().flatten().map(|(.., count)| count).sum::<u64>();
         } else if unfinished > 0 && class.is_deliverable() {
             evidence.lane_class_bits |= 1 << class as u32;
-            let status = dispatch_state.dispatcher_snapshot.lanes.iter().find(|status| status.lane == lane);
+            let status = dispatch_state.lanes_of(topic.id).find(|status| status.lane == lane);
             let in_flight = status.map_or(0, |status| status.unfinished_delivery_count as u64);
             evidence.running += in_flight;
             // Without a status, the dispatcher has finished this work since the snapshot.

@@ -72,6 +72,8 @@ pub(super) struct TopicLoad {
     pub partitions_without_executor: usize,
     /// The connected executors, each with the number of jobs that it runs at once.
     pub handlers_by_executor: BTreeMap<String, u32>,
+    /// It may have further executors, which the leaders cannot list.
+    pub has_unlisted_executors: bool,
     /// The number of deliveries that the executors accept at once, in the partitions with work.
     pub credit: u64,
     pub recent_activity: RecentActivity,
@@ -159,6 +161,7 @@ fn sum_topic(parts: Vec<TopicEvidence>) -> (TopicLoad, Vec<SeriesGroup>) {
             }
         }
         load.handlers_by_executor.append(&mut part.handlers_by_executor);
+        load.has_unlisted_executors |= part.has_unlisted_executors;
         load.pause = load.pause.or(part.pause);
         load.cells.append(&mut part.cells);
         load.running += part.running;

@@ -17,6 +17,7 @@
 //! hours for the speed, so that last night counts, and 15 minutes for failures.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashMap};
 
 use domain::series::SKIPS_BEFORE_WARNING;
 use node::wire;
@@ -138,9 +139,9 @@ impl<'a> TopicModel<'a> {
         let handlers = load.handlers_by_executor.values().sum::<u32>().max(1);
         // The speed was measured with a certain number of handlers. With fewer it is scaled down, and with more it is
         // no longer a maximum.
-        let measured_maximum = recent
-            .speed
-            .filter(|speed| speed.is_top_speed && handlers <= speed.handler_count && !cluster.is_activity_incomplete);
+        let is_incomplete = cluster.is_activity_incomplete || load.has_unlisted_executors;
+        let measured_maximum =
+            recent.speed.filter(|speed| speed.is_top_speed && handlers <= speed.handler_count && !is_incomplete);
         let expected_rate = recent.speed.zip(run_ms).map(|(speed, run_ms)| {
             let measured =
                 speed.attempts_per_second * f64::from(handlers) / f64::from(speed.handler_count.max(handlers));
@@ -233,7 +234,10 @@ impl<'a> TopicModel<'a> {
             load.handlers_by_executor.is_empty() && load.running == 0 && load.lateness_target_ms < POLL_PAUSE_MS;
         let is_connecting =
             self.stop_reason() != Some(Kind::NoExecutor) && !self.cluster.partitions_with_unknown_load.is_empty();
-        if expected_triggers > 0 && (load.partitions_without_executor > 0 || is_between_polls) && !is_connecting {
+        if expected_triggers > 0 && load.has_unlisted_executors {
+            findings.push((false, about_all_work(Kind::UnknownExecutors)));
+        } else if expected_triggers > 0 && (load.partitions_without_executor > 0 || is_between_polls) && !is_connecting
+        {
             findings.push((has_certain_work && load.partitions_with_executor == 0, about_all_work(Kind::NoExecutor)));
         }
         if let Some(finding) = self.certain_delay() {
@@ -437,7 +441,9 @@ impl<'a> TopicModel<'a> {
             latest - earliest + group.iter().filter(|other| other.name != self.name).map(delay_ms).sum::<f64>();
         let allowed_ms = FINISH_UNCERTAINTY_ALLOWED_MS
             .max((earliest - start.max(self.cluster.now) as f64) * (MEASUREMENT_MARGIN - 1.0));
-        let is_incomplete = !self.cluster.partitions_with_unknown_load.is_empty() || self.load.has_uncounted_series;
+        let is_incomplete = !self.cluster.partitions_with_unknown_load.is_empty()
+            || self.load.has_uncounted_series
+            || self.load.has_unlisted_executors;
         let stop_or_incomplete_reason = self.stop_reason().or(is_incomplete.then_some(Kind::Unavailable));
         let unknown_finish_reason =
             stop_or_incomplete_reason.or((uncertainty_ms > allowed_ms).then_some(Kind::UnknownSpeed));
@@ -461,22 +467,22 @@ impl<'a> TopicModel<'a> {
 fn executor_groups<'a>(topics: &'a [TopicModel<'a>]) -> Vec<Vec<&'a TopicModel<'a>>> {
     let is_idle =
         |topic: &&TopicModel<'_>| topic.stop_reason().is_some() || topic.trigger_count + topic.load.running == 0;
-    let mut groups = Vec::<Vec<_>>::new();
-    for topic in topics.iter().filter(|topic| !is_idle(topic)) {
-        let shares_executor = |other: &&TopicModel<'_>| {
-            other.name.0 == topic.name.0
-                && other
-                    .load
-                    .handlers_by_executor
-                    .keys()
-                    .any(|executor| topic.load.handlers_by_executor.contains_key(executor))
-        };
-        let joined =
-            groups.extract_if(.., |group| group.iter().any(shares_executor)).flatten().chain([topic]).collect();
+    // The groups hold indexes into `topics`.
+    let mut groups = Vec::<Vec<usize>>::new();
+    let mut last_topic_by_executor = HashMap::new();
+    for (index, topic) in topics.iter().enumerate().filter(|(_, topic)| !is_idle(topic)) {
+        let executors = topic.load.handlers_by_executor.keys();
+        let sharing: BTreeSet<usize> =
+            executors.filter_map(|executor| last_topic_by_executor.insert((&topic.name.0, executor), index)).collect();
+        let joined = groups
+            .extract_if(.., |group| group.iter().any(|other| sharing.contains(other)))
+            .flatten()
+            .chain([index])
+            .collect();
         groups.push(joined);
     }
-    groups.extend(topics.iter().filter(is_idle).map(|topic| vec![topic]));
-    groups
+    let busy = groups.iter().map(|group| group.iter().map(|index| &topics[*index]).collect());
+    busy.chain(topics.iter().filter(is_idle).map(|topic| vec![topic])).collect()
 }
 
 /// Returns, for each topic of a group, the work that its executors may delay.
@@ -646,6 +652,15 @@ mod tests {
         assert_eq!(readiness(1, 1), Readiness::NotReady);
         assert_eq!(readiness(0, 2), Readiness::Ready);
         assert_eq!(readiness(0, 0), Readiness::NotReady, "dropping the dead letters repairs nothing");
+    }
+
+    #[test]
+    fn the_speed_of_the_listed_executors_proves_no_problem_if_there_are_more() {
+        let too_slow = load("w", Some((1.0, true)), [(60_000, 9_000)]);
+        let verdict = verdict([("mail", TopicLoad { has_unlisted_executors: true, ..too_slow })]);
+        assert_eq!(verdict.problems, []);
+        assert_eq!(verdict.doubts.iter().map(Finding::kind).collect::<Vec<_>>(), [Kind::UnknownExecutors]);
+        assert_eq!(verdict.peaks[0].finish, None);
     }
 
     #[test]

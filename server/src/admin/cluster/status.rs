@@ -55,7 +55,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             let partitions = self.local_status().await;
             return Ok(v1::StatusResponse { node: own_id, partitions, ..Default::default() });
         }
-        let ((partitions, survey), (executors, partitions_that_reported_executors), unscrubbed_nodes, ()) = tokio::join!(
+        let ((partitions, survey), executor_list, unscrubbed_nodes, ()) = tokio::join!(
             self.status_with_survey(call),
             executors::collect_from_leaders(&self.node),
             scrub::query_nodes_with_erased_data(&self.node),
@@ -66,7 +66,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
         }
         let is_led_here =
             |executor: &v1::ExecutorStatus| self.node.partitions()[executor.partition as usize].is_leader();
-        let (executors, remote_executors) = executors.into_iter().partition(is_led_here);
+        let (executors, remote_executors) = executor_list.executors.into_iter().partition(is_led_here);
         let unreachable = report::unreachable_members(&self.node, &survey);
         let nodes = self.node.raft().members().into_iter().map(|member| v1::NodeStatus {
             node: member.node,
@@ -110,7 +110,8 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             review_alarms: manual_review::alarms(&survey),
             executors,
             remote_executors,
-            executor_partitions: partitions_that_reported_executors,
+            executor_partitions: executor_list.complete_partitions,
+            has_unlisted_executors: executor_list.has_unlisted.then_some(true),
             // 0 means that every node has every partition.
             replicas: self.node.cluster().layout.replicas_per_partition().unwrap_or(0),
             // The replicas that are being filled from a snapshot.

@@ -1,6 +1,7 @@
 //! `bosingak sale top`: a live view of one sale. Rates come from the difference between two polls.
 
 use std::collections::BTreeMap;
+use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use client::Client;
@@ -36,7 +37,8 @@ pub struct TopOptions {
 struct SaleLeader {
     partition: u32,
     leader: u64,
-    payment_executors: usize,
+    /// `None` if it is unknown.
+    payment_executors: Option<usize>,
 }
 
 /// The space that is available for the view.
@@ -127,14 +129,15 @@ async fn find_leader(client: &Client, namespace: &str, sale: &str) -> Option<Sal
         node if node.node == status.node => status,
         node => client.cluster_status_of(&node.endpoint).await.ok()?,
     };
-    let connected = status.executors.iter().filter(|entry| entry.partition == partition);
-    Some(SaleLeader {
-        partition,
-        leader,
-        payment_executors: connected
-            .filter(|entry| entry.subscribed.iter().any(|topic| topic == "payment.confirm"))
-            .count(),
-    })
+    // A polling worker serves every partition, but may be listed for only some.
+    let listed = status.executors.iter().chain(&status.remote_executors);
+    let confirming: HashSet<_> = listed
+        .filter(|entry| entry.polls || entry.partition == partition)
+        .filter(|entry| entry.subscribed.iter().any(|topic| topic == "payment.confirm"))
+        .map(|entry| &entry.executor)
+        .collect();
+    let payment_executors = (!status.has_unlisted_executors()).then_some(confirming.len());
+    Some(SaleLeader { partition, leader, payment_executors })
 }
 
 fn sum_results(sale: &Sale, count: impl Fn(&Results) -> u64) -> u64 {
@@ -180,7 +183,8 @@ fn sale_screen(before: &Sale, sale: &Sale, seconds: f64, sale_leader: Option<Sal
     // `paying` counts the pending orders whose payment has begun.
     let paying = sum_results(sale, |results| results.paying).saturating_sub(unknown_payments);
     let sale_leader = sale_leader.map(|SaleLeader { partition, leader, payment_executors: executors }| {
-        format!("node {leader} leads partition {partition}; {} of payment.confirm", plural(executors, "executor"))
+        let executors = executors.map_or_else(|| "unknown executors".to_owned(), |count| plural(count, "executor"));
+        format!("node {leader} leads partition {partition}; {executors} of payment.confirm")
     });
     let approval =
         sale.items.iter().any(|item| !item.approval_topic.is_empty()).then(|| {

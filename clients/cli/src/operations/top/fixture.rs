@@ -36,6 +36,7 @@ pub fn status(node: u64) -> StatusResponse {
         not_member: false,
         remote_executors: Vec::new(),
         executor_partitions: Vec::new(),
+        has_unlisted_executors: None,
         warnings: Vec::new(),
         copies: Vec::new(),
         alarms: Vec::new(),

@@ -213,7 +213,7 @@ fn topic_obstacles(backlog: &TopicBacklog, limits: &TopicLimits, is_due: bool) -
             .push((format!("{topic} is {}", pause::describe(pause)), pause::resume_command(pause, namespace, topic)));
     }
     // The nodes run the internal topics themselves.
-    if backlog.executors == 0 && !topic.starts_with("bosingak.") {
+    if backlog.executors == 0 && !backlog.has_unlisted_executors() && !topic.starts_with("bosingak.") {
         findings.push((format!("no executor is connected for {topic}"), start_executor_command(namespace, topic)));
     }
     if is_due && findings.is_empty() {

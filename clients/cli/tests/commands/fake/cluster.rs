@@ -50,6 +50,7 @@ impl ClusterService for Fake {
             not_member: false,
             remote_executors: Vec::new(),
             executor_partitions: Vec::new(),
+            has_unlisted_executors: None,
             warnings: Vec::new(),
             alarms: vec!["node 3 is unreachable".into()],
             copies: vec![ReplicaCopy {

@@ -136,6 +136,7 @@ fn executors_note(cx: &Cx, status: &StatusResponse) -> String {
         .map(|partition| partition.to_string())
         .collect();
     match missing.join(", ") {
+        _ if status.has_unlisted_executors() => cx.t("일부 폴링 워커 제외", "Without some polling workers").to_owned(),
         missing if missing.is_empty() => cx.t("모든 파티션 기준", "In all partitions").to_owned(),
         missing => {
             tr!(cx, "응답하지 않은 파티션 {missing} 제외", "Without the partitions that did not respond: {missing}")

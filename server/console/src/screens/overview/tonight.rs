@@ -182,7 +182,10 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse, problem
             CountKind::Waiting.cell(cx, name, backlog.waiting),
             CountKind::Retrying.cell(cx, name, backlog.retrying),
             CountKind::DeadLetters.cell(cx, name, backlog.dead_lettered),
-            counts::linked_count_cell(cx, backlog.executors.into(), Tone::Plain, executors),
+            match backlog.has_unlisted_executors() {
+                true => Cell::Number(Tone::Muted, cx.t("알 수 없음", "unknown").into()),
+                false => counts::linked_count_cell(cx, backlog.executors.into(), Tone::Plain, executors),
+            },
             rate.map_or_else(|| Cell::Number(Tone::Muted, cx.t("무제한", "none").into()), Cell::number),
             Cell::text(input::text::truncate_to_code_points(&backlog.last_error, 120)),
             Cell::row_action_buttons(

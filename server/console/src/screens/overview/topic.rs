@@ -59,9 +59,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
             recent_work_blocks(cx, name, activity)
         })
         .note(&since),
-        activity_section("executors", cx.t("실행기", "Executors"), &|activity| {
-            vec![executor_table(cx, &activity.executors)]
-        }),
+        activity_section("executors", cx.t("실행기", "Executors"), &|activity| vec![executor_table(cx, activity)]),
         cx.section_or_error(cx.t("설정", "Settings"), settings).refresh_id("settings"),
     ];
     // `back` names the screen to which a form returns.
@@ -101,7 +99,7 @@ fn unknown_topic_page(
     };
     let mut sections = vec![Section::new("", vec![notice.into()]).without_border().refresh_id("now")];
     if let Some(activity) = activity.filter(|activity| !activity.executors.is_empty()) {
-        let table = executor_table(cx, &activity.executors);
+        let table = executor_table(cx, &activity);
         sections.push(Section::new(cx.t("실행기", "Executors"), vec![table]).refresh_id("executors"));
     }
     Page::new(title, sections)
@@ -120,6 +118,7 @@ pub fn state_badge(cx: &Cx, topic: &Topic, backlog: &TopicBacklog, problems: &[F
         None if problem.map(Finding::kind) == Some(FindingKind::Late) => cx.badge(Tone::Bad, "지연", "Late"),
         None if problem.is_some() => cx.badge(Tone::Bad, "준비되지 않음", "Not ready"),
         None if has_executor(backlog) => cx.badge(Tone::Good, "가동 중", "Active"),
+        None if backlog.has_unlisted_executors() => cx.badge(Tone::Muted, "알 수 없음", "Unknown"),
         None => cx.badge(Tone::Muted, "유휴", "Idle"),
     }
 }
@@ -131,7 +130,9 @@ fn has_executor(backlog: &TopicBacklog) -> bool {
 
 fn lacks_executor(topic: &Topic, backlog: &TopicBacklog) -> bool {
     let counts = topic.counts.unwrap_or_default();
-    !has_executor(backlog) && (counts.scheduled > counts.blocked || backlog.waiting + backlog.retrying > 0)
+    !has_executor(backlog)
+        && !backlog.has_unlisted_executors()
+        && (counts.scheduled > counts.blocked || backlog.waiting + backlog.retrying > 0)
 }
 
 fn status_blocks(
@@ -146,8 +147,8 @@ fn status_blocks(
     let counts = topic.counts.unwrap_or_default();
     if is_partial {
         let text = cx.t(
-            "일부 노드가 응답하지 않아, 수치가 실제보다 낮을 수 있습니다.",
-            "A node did not respond, so the figures may be too low.",
+            "일부 노드가 응답하지 않거나 워커를 모두 표시할 수 없어, 수치가 실제보다 낮을 수 있습니다.",
+            "A node did not respond or cannot list all workers, so the figures may be too low.",
         );
         warnings.push(text.to_owned().into());
     }
@@ -254,7 +255,7 @@ fn recent_work_blocks(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) 
     ]
 }
 
-fn executor_table(cx: &Cx, executors: &[TopicExecutor]) -> Block {
+fn executor_table(cx: &Cx, activity: &GetTopicActivityResponse) -> Block {
     let partitions = cx.node().partitions().len();
     let row = |executor: &TopicExecutor| {
         [
@@ -275,8 +276,11 @@ fn executor_table(cx: &Cx, executors: &[TopicExecutor]) -> Block {
         cx.t("실행 중", "Running"),
         cx.t("파티션", "Partitions"),
     ];
-    let empty = cx.t("연결된 실행기가 없습니다.", "No executor is connected.");
-    Block::table(cx.t("실행기", "Executors"), headers, executors.iter().map(row), empty)
+    let empty = match activity.partial {
+        true => cx.t("실행기를 확인할 수 없습니다.", "The executors are unknown."),
+        false => cx.t("연결된 실행기가 없습니다.", "No executor is connected."),
+    };
+    Block::table(cx.t("실행기", "Executors"), headers, activity.executors.iter().map(row), empty)
 }
 
 fn setting_facts(cx: &Cx, topic: &Topic) -> Block {

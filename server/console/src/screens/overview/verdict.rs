@@ -190,6 +190,14 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
             ),
             topic_link(),
         ),
+        FindingKind::UnknownExecutors => (
+            tr!(
+                cx,
+                "{name}: 폴링 워커 목록이 한도를 넘어 실행기를 확인할 수 없습니다.",
+                "The executors of {name} are unknown, because not all polling workers can be listed."
+            ),
+            topic_link(),
+        ),
         FindingKind::FailingProvider => (
             tr!(
                 cx,

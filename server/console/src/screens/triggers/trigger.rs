@@ -145,7 +145,7 @@ pub async fn explain_waiting(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error
             let text = format!("{}: {}", cx.t("일시 중지", "Paused"), cx.pause_text(pause, topic));
             lines.push(NoticeLine::new(text, cx.resume_link(pause, &cx.namespace, topic)));
         }
-        if backlog.as_ref().is_some_and(|backlog| backlog.executors == 0) {
+        if backlog.as_ref().is_some_and(|backlog| backlog.executors == 0 && !backlog.has_unlisted_executors()) {
             let text = tr!(cx, "{topic} 토픽에 실행기가 없습니다.", "{topic} has no executor.");
             lines.push(cx.start_executor_advice(&text, &cx.namespace, topic));
         }

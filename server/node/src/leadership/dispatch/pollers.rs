@@ -1,6 +1,9 @@
 //! Remembers *workers* that poll: executors that fetch work with single calls instead of a stream. The dispatcher knows
 //! them only during such a call, so between polls their topics would seem to have no executor.
+//!
+//! All tables are bounded. A worker that does not fit is *unlisted*, and the executors of its topics are then unknown.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,10 +20,15 @@ const CONNECTED_FOR: Duration = Duration::from_secs(5);
 /// A topic counts as *served*, that is, as having an executor, for this long after its last poll or renewal, because
 /// workers may pause between polls.
 const SERVED_FOR: Duration = Duration::from_secs(600);
-/// The number of served topics that are remembered. Further ones count only while their worker is connected.
-const SERVED_TOPICS_MAX: usize = 4_096;
-/// The number of workers that are remembered. A new one replaces the one that has been silent for the longest time.
-const POLLERS_MAX: usize = 1_024;
+/// A poll counts for this long in the figures of its topic. The worker may have run work since the last sample of the
+/// backlog. This is also the interval at which expired entries are removed.
+const POLLED_FOR: Duration = Duration::from_millis(BACKLOG_SAMPLE_INTERVAL_MS);
+/// The number of served topics that are remembered.
+const SERVED_TOPICS_MAX: usize = 32_768;
+/// The number of workers that are remembered.
+const POLLERS_MAX: usize = 16_384;
+/// From this number of workers on, silent ones are forgotten after [`POLLED_FOR`] instead of [`SERVED_FOR`].
+const CROWDED_POLLERS_MIN: usize = 12_288;
 /// The number of topics that are remembered for each worker. One poll may name as many.
 const TOPICS_MAX: usize = 64;
 /// Deliveries that have ended are dropped from `worker_by_row` when it has doubled, and has at least this many entries.
@@ -54,17 +62,48 @@ pub enum PollerActivity {
     Renewal(Option<Arc<str>>),
 }
 
+/// The topics that may have workers which a status does not list.
+#[derive(Debug, Default)]
+pub struct UnlistedWorkers {
+    topics: HashSet<TopicName>,
+    may_serve_any_topic: bool,
+}
+
+impl UnlistedWorkers {
+    pub fn may_exist(&self) -> bool {
+        self.may_serve_any_topic || !self.topics.is_empty()
+    }
+
+    pub fn may_serve(&self, namespace: &str, topic: &str) -> bool {
+        self.may_exist() && (self.may_serve_any_topic || self.topics.contains(&(namespace.into(), topic.into())))
+    }
+}
+
+/// The last polls of one topic, by the [last retry number](Pollers::last_retry_number) and the name of their worker.
+type RankedPolls = BTreeMap<(u64, Arc<str>), LastPoll>;
+
 /// The polling workers of one partition and term.
 #[derive(Debug, Default)]
 pub(super) struct Pollers {
     workers: BTreeMap<PollerName, Poller>,
+    /// An index of the recent polls in `workers`.
+    polls_by_topic: HashMap<TopicName, RankedPolls>,
     /// The worker that received each row. The row may have ended since.
     worker_by_row: HashMap<(LaneId, Position), PollerName>,
     prune_at_len: usize,
-    /// For each topic, the time from which it has been served without a break, up to its last poll or renewal.
-    served_periods: HashMap<TopicName, Range<Instant>>,
+    served_topics: HashMap<TopicName, ServedTopic>,
+    /// Until this time, any topic may have unlisted workers.
+    all_unknown_until: Option<Instant>,
+    next_cleanup_at: Option<Instant>,
     /// The number of retries that the workers have caused.
     retries: u64,
+}
+
+#[derive(Debug)]
+struct ServedTopic {
+    /// The time from which it has been served without a break, up to its last poll or renewal.
+    period: Range<Instant>,
+    has_unlisted_worker_until: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -77,26 +116,11 @@ struct Poller {
     topics: BTreeMap<Arc<str>, LastPoll>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 struct LastPoll {
     at: Instant,
     /// The number of the worker's handlers for the topic.
     handlers: u32,
-}
-
-impl Poller {
-    fn add_topics(&mut self, now: Instant, topics: &[Arc<str>], handlers: u32) {
-        for topic in topics {
-            if let Some(poll) = self.topics.get_mut(topic) {
-                poll.at = now;
-                if handlers > 0 {
-                    poll.handlers = handlers;
-                }
-            } else if self.topics.len() < TOPICS_MAX {
-                self.topics.insert(topic.clone(), LastPoll { at: now, handlers: handlers.max(1) });
-            }
-        }
-    }
 }
 
 impl Pollers {
@@ -110,25 +134,29 @@ impl Pollers {
             }
             PollerActivity::Renewal(topic) => {
                 self.mark_topics_polled(now, &name.namespace, topic.as_slice());
-                self.mark_connected(now, name).add_topics(now, topic.as_slice(), 0);
+                self.record_worker(now, name, topic.as_slice(), 0, Duration::MAX);
             }
         }
     }
 
     /// Records a worker's topics and its number of handlers. 0 keeps the known number.
     pub fn record_poll(&mut self, now: Instant, name: PollerName, topics: &[Arc<str>], handlers: u32) {
-        let poller = self.mark_connected(now, name);
-        poller.topics.retain(|topic, poll| is_recent(poll.at, now) || topics.contains(topic));
-        poller.add_topics(now, topics, handlers);
+        self.record_worker(now, name, topics, handlers, CONNECTED_FOR);
     }
 
-    fn mark_connected(&mut self, now: Instant, name: PollerName) -> &mut Poller {
-        if self.workers.len() >= POLLERS_MAX
-            && !self.workers.contains_key(&name)
-            && let Some(oldest) =
-                self.workers.iter().min_by_key(|(_, poller)| poller.last_seen).map(|(name, _)| name.clone())
-        {
-            self.workers.remove(&oldest);
+    /// `now` may be earlier than in the previous call, because other nodes report polls with a delay.
+    fn record_worker(
+        &mut self,
+        now: Instant,
+        name: PollerName,
+        topics: &[Arc<str>],
+        handlers: u32,
+        keep_other_topics_for: Duration,
+    ) {
+        self.clean_up_if_due(now);
+        let PollerName { namespace, executor } = name.clone();
+        if self.workers.len() >= POLLERS_MAX && !self.workers.contains_key(&name) {
+            return self.record_unlisted_worker_of(now, &namespace, topics);
         }
         let poller = self.workers.entry(name).or_insert_with(|| Poller {
             last_seen: now,
@@ -136,16 +164,72 @@ impl Pollers {
             topics: BTreeMap::new(),
         });
         poller.last_seen = poller.last_seen.max(now);
-        poller
+        let rank = (poller.last_retry_number, executor);
+
+        poller.topics.retain(|topic, poll| {
+            let is_kept = now.saturating_duration_since(poll.at) < keep_other_topics_for || topics.contains(topic);
+            if !is_kept && let Some(polls) = self.polls_by_topic.get_mut(&(namespace.clone(), topic.clone())) {
+                polls.remove(&rank);
+            }
+            is_kept
+        });
+
+        let mut excess_topics = Vec::new();
+        for topic in topics {
+            if poller.topics.len() >= TOPICS_MAX && !poller.topics.contains_key(topic) {
+                excess_topics.push(topic.clone());
+                continue;
+            }
+            let poll = poller.topics.entry(topic.clone()).or_insert(LastPoll { at: now, handlers: 1 });
+            poll.at = poll.at.max(now);
+            if handlers > 0 {
+                poll.handlers = handlers;
+            }
+            self.polls_by_topic.entry((namespace.clone(), topic.clone())).or_default().insert(rank.clone(), *poll);
+        }
+        self.record_unlisted_worker_of(now, &namespace, &excess_topics);
+    }
+
+    fn record_unlisted_worker_of(&mut self, now: Instant, namespace: &Arc<str>, topics: &[Arc<str>]) {
+        for topic in topics {
+            if let Some(served) = self.mark_served(now, (namespace.clone(), topic.clone())) {
+                served.has_unlisted_worker_until = Some(served.period.end + POLLED_FOR);
+            }
+        }
+    }
+
+    /// Records that a node has more workers than it can report.
+    pub fn record_unlisted_workers(&mut self, now: Instant) {
+        self.all_unknown_until = self.all_unknown_until.max(Some(now + POLLED_FOR));
+    }
+
+    fn clean_up_if_due(&mut self, now: Instant) {
+        if is_before(now, self.next_cleanup_at) {
+            return;
+        }
+        self.next_cleanup_at = Some(now + POLLED_FOR);
+        let keep_workers_for = if self.workers.len() < CROWDED_POLLERS_MIN { SERVED_FOR } else { POLLED_FOR };
+        self.workers.retain(|_, poller| now < poller.last_seen + keep_workers_for);
+        self.served_topics.retain(|_, served| now < served.period.end + SERVED_FOR);
+        self.polls_by_topic.retain(|_, polls| {
+            polls.retain(|_, poll| now < poll.at + POLLED_FOR);
+            !polls.is_empty()
+        });
     }
 
     /// Records that a job of this worker has failed, expired or been snoozed.
     pub fn record_unsuccessful_job(&mut self, namespace: &str, executor: &str) {
         let name = PollerName { namespace: namespace.into(), executor: executor.into() };
-        if let Some(poller) = self.workers.get_mut(&name) {
-            self.retries += 1;
-            poller.last_retry_number = self.retries;
+        let Some(poller) = self.workers.get_mut(&name) else { return };
+        self.retries += 1;
+        for topic in poller.topics.keys() {
+            if let Some(polls) = self.polls_by_topic.get_mut(&(name.namespace.clone(), topic.clone()))
+                && let Some(poll) = polls.remove(&(poller.last_retry_number, name.executor.clone()))
+            {
+                polls.insert((self.retries, name.executor.clone()), poll);
+            }
         }
+        poller.last_retry_number = self.retries;
     }
 
     /// Returns the serial number of the last retry that a worker has caused, or 0 if there is none. While retries wait,
@@ -159,34 +243,48 @@ impl Pollers {
     /// Returns the lowest [`last_retry_number`](Self::last_retry_number) of the connected workers that poll one of
     /// these topics.
     pub fn lowest_last_retry_number(&self, now: Instant, namespace: &str, topics: &[Arc<str>]) -> Option<u64> {
-        self.workers
+        topics
             .iter()
-            .filter(|(name, poller)| &*name.namespace == namespace && is_recent(poller.last_seen, now))
-            .filter(|(_, poller)| topics.iter().any(|topic| poller.topics.contains_key(topic)))
-            .map(|(_, poller)| poller.last_retry_number)
+            .filter_map(|topic| self.polls_by_topic.get(&(namespace.into(), topic.clone())))
+            .filter_map(|polls| polls.iter().find(|(_, poll)| is_recent(poll.at, now)))
+            .map(|((last_retry_number, _), _)| *last_retry_number)
             .min()
     }
 
     /// Records that a worker has polled these topics, or has renewed a lease of theirs.
     pub fn mark_topics_polled(&mut self, now: Instant, namespace: &Arc<str>, topics: &[Arc<str>]) {
+        self.clean_up_if_due(now);
         for topic in topics {
-            let served = (namespace.clone(), topic.clone());
-            if self.served_periods.len() < SERVED_TOPICS_MAX || self.served_periods.contains_key(&served) {
-                let period = self.served_periods.entry(served).or_insert(now..now);
-                if now.saturating_duration_since(period.end) >= SERVED_FOR {
-                    period.start = now;
-                }
-                period.end = now;
-            }
+            self.mark_served(now, (namespace.clone(), topic.clone()));
         }
+    }
+
+    /// Returns `None` if the table is full.
+    fn mark_served(&mut self, now: Instant, topic: TopicName) -> Option<&mut ServedTopic> {
+        if self.served_topics.len() >= SERVED_TOPICS_MAX && !self.served_topics.contains_key(&topic) {
+            self.all_unknown_until = Some(now + SERVED_FOR);
+            return None;
+        }
+        let served = self
+            .served_topics
+            .entry(topic)
+            .or_insert(ServedTopic { period: now..now, has_unlisted_worker_until: None });
+        served.period.end = served.period.end.max(now);
+        Some(served)
+    }
+
+    /// Returns whether a worker has polled the topic or renewed a lease of it in the last ten seconds, or may have.
+    pub fn is_topic_polled(&self, now: Instant, topic: &TopicName) -> bool {
+        is_before(now, self.all_unknown_until)
+            || self.served_topics.get(topic).is_some_and(|served| now < served.period.end + POLLED_FOR)
     }
 
     /// Blames a busy executor instead of a missing one, if workers have polled the topic for most of a trigger's wait.
     pub fn correct_late_cause(&self, trigger: &mut LateTrigger) {
         let half_wait = Duration::from_millis(trigger.lateness_ended_at.saturating_since(trigger.due).as_millis() / 2);
         if trigger.detail == "no executor"
-            && let Some(period) =
-                self.served_periods.get(&(trigger.topic.namespace.clone(), trigger.topic.name.clone()))
+            && let Some(ServedTopic { period, .. }) =
+                self.served_topics.get(&(trigger.topic.namespace.clone(), trigger.topic.name.clone()))
             && period.start.elapsed() > half_wait
             && period.end.elapsed() < half_wait
         {
@@ -194,21 +292,17 @@ impl Pollers {
         }
     }
 
-    /// Returns the topics that were polled in the last ten minutes, and forgets the others.
-    pub fn recently_polled_topics(&mut self, now: Instant) -> Vec<TopicName> {
-        self.served_periods.retain(|_, period| now.saturating_duration_since(period.end) < SERVED_FOR);
-        self.served_periods.keys().cloned().collect()
+    /// Returns the topics that were polled in the last ten minutes.
+    pub fn recently_polled_topics(&self, now: Instant) -> Vec<TopicName> {
+        let recent = self.served_topics.iter().filter(|(_, served)| now < served.period.end + SERVED_FOR);
+        recent.map(|(topic, _)| topic.clone()).collect()
     }
 
-    /// Returns the number of handlers of the workers that have polled a topic within one sampling interval of its
-    /// backlog. They may have run its work since the last sample.
+    /// Returns the number of handlers of the workers that have polled a topic within [`POLLED_FOR`].
     pub fn handler_count(&self, topic: &Topic) -> u32 {
-        let workers = self.workers.iter().filter(|(name, _)| name.namespace == topic.namespace);
-        let polls = workers.filter_map(|(_, poller)| poller.topics.get(&topic.name));
-        polls
-            .filter(|poll| poll.at.elapsed() < Duration::from_millis(BACKLOG_SAMPLE_INTERVAL_MS))
-            .map(|poll| poll.handlers)
-            .sum()
+        let now = Instant::now();
+        let Some(polls) = self.polls_by_topic.get(&(topic.namespace.clone(), topic.name.clone())) else { return 0 };
+        polls.values().filter(|poll| now < poll.at + POLLED_FOR).map(|poll| poll.handlers).sum()
     }
 
     /// Forgets rows that were delivered on a stream. A polling worker may have had them before, and handed them back.
@@ -240,25 +334,19 @@ impl Pollers {
         self.prune_at_len = 2 * self.worker_by_row.len();
     }
 
-    /// Adds a session for each connected worker, and marks lanes that wait for such a worker as waiting for credit.
-    /// `topic_exists` returns whether a namespace has a topic in this partition.
-    pub fn add_workers_to_status(&self, status: &mut Status, now: Instant, topic_exists: impl Fn(&str, &str) -> bool) {
+    /// Adds a session for each connected worker, without its `existing_topics`. Marks the lanes that may wait for a
+    /// worker as waiting for credit.
+    pub fn add_workers_to_status(&self, status: &mut Status, now: Instant) -> UnlistedWorkers {
         let mut in_flight: HashMap<&PollerName, u32> = HashMap::new();
         self.worker_by_row.values().for_each(|name| *in_flight.entry(name).or_default() += 1);
-        let mut served: HashSet<(&str, &str)> = HashSet::new();
-        for (name, poller) in self.workers.iter().filter(|(_, poller)| is_recent(poller.last_seen, now)) {
-            served.extend(poller.topics.keys().map(|topic| (&*name.namespace, &**topic)));
+        let connected = || self.workers.iter().filter(|(_, poller)| is_recent(poller.last_seen, now));
+        for (name, poller) in connected() {
             let in_flight = in_flight.get(name).copied().unwrap_or(0);
             status.sessions.push(SessionStatus {
                 session: POLLER_SESSION,
                 executor: name.executor.clone(),
                 namespace: name.namespace.clone(),
-                existing_topics: poller
-                    .topics
-                    .keys()
-                    .filter(|topic| topic_exists(&name.namespace, topic))
-                    .cloned()
-                    .collect(),
+                existing_topics: Vec::new(),
                 subscribed_topics: poller.topics.keys().cloned().collect(),
                 in_flight,
                 in_flight_max: in_flight,
@@ -270,12 +358,29 @@ impl Pollers {
                 lost_lease_count: 0,
             });
         }
-        for lane in &mut status.lanes {
-            if lane.wait_cause == Some(WaitCause::NoExecutor) && served.contains(&(&*lane.namespace, &*lane.topic)) {
+
+        let with_unlisted =
+            self.served_topics.iter().filter(|(_, served)| is_before(now, served.has_unlisted_worker_until));
+        let unlisted = UnlistedWorkers {
+            topics: with_unlisted.map(|(topic, _)| topic.clone()).collect(),
+            may_serve_any_topic: is_before(now, self.all_unknown_until),
+        };
+        let served: LazyCell<HashSet<_>, _> = LazyCell::new(|| {
+            connected()
+                .flat_map(|(name, poller)| poller.topics.keys().map(move |topic| (&*name.namespace, &**topic)))
+                .collect()
+        });
+        for lane in status.lanes.iter_mut().filter(|lane| lane.wait_cause == Some(WaitCause::NoExecutor)) {
+            if served.contains(&(&*lane.namespace, &*lane.topic)) || unlisted.may_serve(&lane.namespace, &lane.topic) {
                 lane.wait_cause = Some(WaitCause::NoCredit);
             }
         }
+        unlisted
     }
+}
+
+fn is_before(now: Instant, deadline: Option<Instant>) -> bool {
+    deadline.is_some_and(|deadline| now < deadline)
 }
 
 fn is_recent(at: Instant, now: Instant) -> bool {
@@ -316,7 +421,7 @@ mod tests {
     /// Returns each connected worker as its name and its topics.
     fn connected(pollers: &Pollers, now: Instant) -> Vec<String> {
         let mut status = idle_status();
-        pollers.add_workers_to_status(&mut status, now, |_, _| true);
+        pollers.add_workers_to_status(&mut status, now);
         status.sessions.iter().map(|one| format!("{} {}", one.executor, one.subscribed_topics.join(","))).collect()
     }
 
@@ -355,9 +460,13 @@ mod tests {
         };
         let lanes = [("shop", "mail"), ("shop", "sms"), ("other", "mail")].map(lane).into();
         let mut status = Status { lanes, ..idle_status() };
-        pollers.add_workers_to_status(&mut status, now, |_, _| true);
+        pollers.add_workers_to_status(&mut status, now);
         let causes: Vec<WaitCause> = status.lanes.iter().filter_map(|lane| lane.wait_cause).collect();
         assert_eq!(causes, [WaitCause::NoCredit, WaitCause::NoExecutor, WaitCause::NoExecutor]);
+
+        pollers.record_unlisted_workers(now);
+        pollers.add_workers_to_status(&mut status, now);
+        assert!(status.lanes.iter().all(|lane| lane.wait_cause == Some(WaitCause::NoCredit)));
     }
 
     #[test]
@@ -370,10 +479,8 @@ mod tests {
         assert_eq!(pollers.recently_polled_topics(at(599)).len(), 2);
         let only_b: TopicName = ("shop".into(), "b".into());
         assert_eq!(pollers.recently_polled_topics(at(600)), [only_b]);
-        for number in 0..2 * SERVED_TOPICS_MAX {
-            pollers.record_activity(at(601), name("w"), poll(&[&format!("topic-{number}")]));
-        }
-        assert_eq!(pollers.recently_polled_topics(at(601)).len(), SERVED_TOPICS_MAX);
+        let is_polled = |seconds| pollers.is_topic_polled(at(seconds), &("shop".into(), "b".into()));
+        assert_eq!([69, 70].map(is_polled), [true, false]);
     }
 
     #[test]
@@ -395,17 +502,54 @@ mod tests {
         assert_eq!(pollers.lowest_last_retry_number(later, "shop", &["a".into()]), Some(2));
     }
 
+    /// Returns whether the executors of the topics `a` and `b` are unknown.
+    fn unknown(pollers: &Pollers, now: Instant) -> [bool; 2] {
+        let unlisted = pollers.add_workers_to_status(&mut idle_status(), now);
+        ["a", "b"].map(|topic| unlisted.may_serve("shop", topic))
+    }
+
     #[test]
-    fn workers_and_their_topics_are_bounded() {
+    fn a_worker_beyond_the_limit_makes_its_topic_unknown_until_there_is_room() {
         let start = Instant::now();
         let mut pollers = Pollers::default();
-        for number in 0..2 * POLLERS_MAX {
-            let now = start + Duration::from_micros(number as u64);
-            pollers.record_activity(now, name(&format!("once-{number}")), poll(&["a"]));
-            pollers.record_activity(now, name("steady"), poll(&[&format!("topic-{number}")]));
+        for number in 0..POLLERS_MAX {
+            pollers.record_activity(start, name(&number.to_string()), poll(&["a"]));
         }
-        assert_eq!(pollers.workers.len(), POLLERS_MAX);
-        assert_eq!(pollers.workers[&name("steady")].topics.len(), TOPICS_MAX);
-        assert!(!pollers.workers.contains_key(&name("once-0")));
+        pollers.record_activity(start, name("excess"), poll(&["b"]));
+        assert_eq!(connected(&pollers, start).len(), POLLERS_MAX);
+        assert_eq!(unknown(&pollers, start), [false, true]);
+
+        let later = start + POLLED_FOR;
+        pollers.record_activity(later, name("excess"), poll(&["b"]));
+        assert_eq!(connected(&pollers, later), ["excess b"]);
+        assert_eq!(unknown(&pollers, later), [false, false]);
+        assert_eq!(pollers.polls_by_topic.len(), 1);
+    }
+
+    #[test]
+    fn topics_beyond_the_limits_are_unknown() {
+        let now = Instant::now();
+        let mut pollers = Pollers::default();
+        let topics: Vec<Arc<str>> = (0..SERVED_TOPICS_MAX).map(|number| number.to_string().into()).collect();
+        pollers.record_poll(now, name("w"), &topics[..TOPICS_MAX], 1);
+        pollers.record_activity(now, name("w"), poll(&["a"]));
+        assert_eq!(unknown(&pollers, now), [true, false]);
+
+        pollers.mark_topics_polled(now, &"shop".into(), &topics);
+        assert_eq!(pollers.recently_polled_topics(now).len(), SERVED_TOPICS_MAX);
+        assert_eq!(unknown(&pollers, now), [true, true]);
+        assert!(pollers.is_topic_polled(now, &("shop".into(), "b".into())));
+        assert_eq!(unknown(&pollers, now + SERVED_FOR), [false, false]);
+    }
+
+    #[test]
+    fn a_delayed_report_does_not_shorten_a_poll() {
+        let start = Instant::now();
+        let later = start + POLLED_FOR;
+        let mut pollers = Pollers::default();
+        pollers.record_activity(later, name("w"), poll(&["a"]));
+        pollers.record_activity(start, name("w"), poll(&["a"]));
+        assert_eq!(pollers.lowest_last_retry_number(later, "shop", &["a".into()]), Some(0));
+        assert!(pollers.is_topic_polled(later, &("shop".into(), "a".into())));
     }
 }

@@ -3,15 +3,13 @@
 //!
 //! In the *grace period* at the start of a term, a new leader waits for executors to report their leases.
 
-use std::cell::LazyCell;
-use std::collections::HashSet;
 use std::time::Instant;
 
-use scheduler::dispatcher::{Status, WaitCause};
-use scheduler::lane::{LaneId, Position};
+use scheduler::dispatcher::{LaneStatus, Status, WaitCause};
+use scheduler::lane::{LaneId, Position, TopicId};
 use scheduler::time::Timestamp;
 
-use super::pollers::TopicName;
+use super::pollers::{TopicName, UnlistedWorkers};
 use super::{ActivityRequest, DeliveryState, DispatchLoop, ShareReports};
 use crate::leadership::targets::LatenessTargets;
 use crate::metrics::lateness::LatenessHistogram;
@@ -23,6 +21,7 @@ pub struct DispatchStatus {
     pub dispatcher_snapshot: Status,
     /// The topics that a worker has polled in the last ten minutes.
     pub recently_polled_topics: Vec<TopicName>,
+    pub unlisted_workers: UnlistedWorkers,
     /// The lateness of its deliveries.
     pub lateness: LatenessHistogram,
     /// The lateness target of each topic.
@@ -37,6 +36,15 @@ pub struct DispatchStatus {
     pub next_wake: Option<Timestamp>,
 }
 
+impl DispatchStatus {
+    /// Returns a topic's lanes that have rows waiting or in flight.
+    pub fn lanes_of(&self, topic: TopicId) -> impl Iterator<Item = &LaneStatus> {
+        let lanes = &self.dispatcher_snapshot.lanes;
+        let first = lanes.partition_point(|lane| lane.lane.topic() < topic);
+        lanes[first..].iter().take_while(move |lane| lane.lane.topic() == topic)
+    }
+}
+
 impl DispatchLoop {
     pub(super) fn status(&mut self, is_proposing: bool) -> DispatchStatus {
         let now = self.now();
@@ -49,13 +57,8 @@ impl DispatchLoop {
                 wake = wake.into_iter().chain([until]).min();
             }
         }
-        let topics = self.context.published_state.topics();
-        let topic_names: LazyCell<HashSet<(&str, &str)>, _> =
-            LazyCell::new(|| topics.iter().map(|topic| (&*topic.namespace, &*topic.name)).collect());
         self.pollers.forget_ended_deliveries(|lane, position| self.driver.dispatcher.has_lease(lane, position));
-        self.pollers.add_workers_to_status(&mut status, Instant::now(), |namespace, topic| {
-            topic_names.contains(&(namespace, topic))
-        });
+        let unlisted_workers = self.pollers.add_workers_to_status(&mut status, Instant::now());
         // Between two polls, a worker has no credit. If a rate or concurrency limit would hold the work back anyway,
         // report that limit as the cause.
         for lane in status.lanes.iter_mut().filter(|lane| lane.wait_cause == Some(WaitCause::NoCredit)) {
@@ -67,6 +70,7 @@ impl DispatchLoop {
         DispatchStatus {
             dispatcher_snapshot: status,
             recently_polled_topics: self.pollers.recently_polled_topics(Instant::now()),
+            unlisted_workers,
             lateness: self.lateness_histogram.clone(),
             lateness_targets: self.lateness_targets.clone(),
             applied_index: self.applied_index,

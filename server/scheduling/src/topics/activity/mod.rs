@@ -186,7 +186,7 @@ struct NodeTopicActivity {
     /// One entry for each partition and executor.
     #[prost(message, repeated, tag = "4")]
     executors: Vec<v1::TopicExecutor>,
-    /// The number of partitions whose dispatcher has responded.
+    /// The number of partitions whose dispatcher has listed all executors.
     #[prost(uint32, tag = "5")]
     led_partition_count: u32,
 }
@@ -212,15 +212,21 @@ impl NodeQuery for TopicActivityQuery {
             minutes,
             retained_from_ms: from.as_millis(),
             node_started_ms: history.counting_since().as_millis(),
-            led_partition_count: executors.iter().flatten().count() as u32,
-            executors: executors.into_iter().flatten().flatten().collect(),
+            led_partition_count: executors.iter().flatten().filter(|part| part.is_complete).count() as u32,
+            executors: executors.into_iter().flatten().flat_map(|part| part.listed).collect(),
         })
     }
 }
 
+/// The executors of a topic in one partition.
+struct PartitionExecutors {
+    listed: Vec<v1::TopicExecutor>,
+    is_complete: bool,
+}
+
 impl TopicActivityQuery {
     /// Returns `None` unless this node leads the partition.
-    async fn executors(&self, partition: &Partition) -> Option<Vec<v1::TopicExecutor>> {
+    async fn executors(&self, partition: &Partition) -> Option<PartitionExecutors> {
         let namespace = self.namespace.clone();
         let topic = self.topic.clone();
         let lease_counts = sampling::ask_dispatcher(partition, |reply| ActivityRequest::InFlightByExecutor {
@@ -230,7 +236,7 @@ impl TopicActivityQuery {
         });
         let (lease_counts, dispatch_status) = tokio::join!(lease_counts, backlog::dispatch_status(partition));
         let leases_by_executor = lease_counts?;
-        let sessions = dispatch_status?.dispatcher_snapshot.sessions;
+        let status = dispatch_status?;
         // A worker that polls other topics meanwhile may still hold work of this one.
         let serves = |session: &&SessionStatus| {
             let is_subscribed = session.subscribed_topics.iter().any(|name| **name == self.topic);
@@ -244,7 +250,10 @@ impl TopicActivityQuery {
             polls: dispatch::is_poller(session),
             draining: session.draining,
         };
-        Some(sessions.iter().filter(serves).map(executor).collect())
+        Some(PartitionExecutors {
+            listed: status.dispatcher_snapshot.sessions.iter().filter(serves).map(executor).collect(),
+            is_complete: !status.unlisted_workers.may_serve(&self.namespace, &self.topic),
+        })
     }
 }
 

@@ -139,6 +139,7 @@ impl Partition {
         let dispatch_status = DispatchStatus {
             dispatcher_snapshot: self.driver.dispatcher.status(clock(now)),
             recently_polled_topics: Vec::new(),
+            unlisted_workers: Default::default(),
             lateness: Default::default(),
             lateness_targets: Default::default(),
             applied_index: self.machine.applied_index(),

@@ -192,12 +192,13 @@ fn header_lines<'a>(view: &View, snapshot: &ClusterSnapshot, style: &Styles, wid
         (0, ..) => "-".to_owned(),
         (_, p50, p99) => format!("p50 {}  p99 {}", format_upper_bound(p50), format_upper_bound(p99)),
     };
+    let knows_executors = all_leaders_responded && !snapshot.has_unlisted_executors;
     let delivery = format!(
         "lateness {}  executors {}  in flight {}  credit {}",
         question_mark_unless_known(all_leaders_responded, lateness),
-        question_mark_unless_known(all_leaders_responded, snapshot.executors.len().to_string()),
+        question_mark_unless_known(knows_executors, snapshot.executors.len().to_string()),
         question_mark_unless_known(
-            all_leaders_responded,
+            knows_executors,
             format_with_commas(snapshot.executors.iter().map(|executor| executor.in_flight).sum::<u64>())
         ),
         question_mark_unless_known(

@@ -41,6 +41,7 @@ pub struct ClusterSnapshot {
     pub partitions: Vec<PartitionSummary>,
     /// Sorted by name.
     pub executors: Vec<ExecutorSummary>,
+    pub has_unlisted_executors: bool,
     /// The alarms of all nodes that responded.
     pub alarms: Vec<String>,
     /// The triggers due in each minute of the next hour; empty if unknown.
@@ -195,6 +196,7 @@ impl PollRound {
             version: versions.into_iter().collect::<Vec<_>>().join(", "),
             partitions: self.partitions(),
             alarms: self.alarms(),
+            has_unlisted_executors: self.statuses().any(StatusResponse::has_unlisted_executors),
             next_hour_forecast: forecast_cells(self.next_hour_forecast.as_ref(), self.unix_time_s, HOUR_CELLS),
             next_day_forecast: forecast_cells(self.next_day_forecast.as_ref(), self.unix_time_s, DAY_CELLS),
             since_previous_poll: interval,
@@ -299,7 +301,8 @@ impl PollRound {
                     executor: stream.executor.clone(),
                     ..ExecutorSummary::default()
                 });
-                executor.partition_count += 1;
+                // A polling worker serves every partition, but may be listed for only some.
+                executor.partition_count = if stream.polls { partitions.len() } else { executor.partition_count + 1 };
                 // `subscribed` also has the topics that do not exist in this partition.
                 executor.topics.extend(stream.topics.iter().chain(&stream.subscribed).cloned());
                 executor.in_flight += u64::from(stream.in_flight);
