@@ -102,8 +102,8 @@ public final class Transport {
     }
 
     /** Sends a request, and parses some fields of its response with their own readers. */
-    public Response send(Request request, Map<String, Json.Reader> readers) {
-        return send(request, timeout, false, false, readers);
+    public Response send(Request request, Duration limit, Map<String, Json.Reader> readers) {
+        return send(request, limit, false, false, readers);
     }
 
     /** Sends a request for at most {@code limit}. {@code unknown} means that an earlier attempt may have applied it. */

@@ -162,7 +162,7 @@ public final class Delivery {
      * @hidden
      */
     public static Delivery of(Fields fields, Bosingak client) {
-        return new Delivery(new Lease(new Wire.Polled(fields, false, false), new Slots(1, 0)), client);
+        return new Delivery(new Lease(new Wire.Polled(fields, false), new Slots(1, 0)), client);
     }
 
     /** Returns the trigger's namespace. */
@@ -293,7 +293,7 @@ public final class Delivery {
                 : fields.idempotencyKey();
     }
 
-    /** Returns whether it may have crashed a worker, so that it runs while no other job runs. */
+    /** Returns whether it may have crashed a worker, so that it runs while no other job runs in the process. */
     public boolean runAlone() {
         return fields.runAlone();
     }

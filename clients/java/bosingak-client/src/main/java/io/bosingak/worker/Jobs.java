@@ -13,7 +13,7 @@ import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** Starts the handlers of a worker's jobs, and isolates the jobs that must run alone. */
+/** Starts the handlers of a worker's jobs. */
 final class Jobs {
     /** A handler with its interceptors, and its options. */
     record Route(Handler handler, HandlerOptions options) {}
@@ -28,7 +28,6 @@ final class Jobs {
     private final HandlerThreads threads;
     // The jobs whose virtual threads have ended. This kind of queue has no lock, and the slots limit its length.
     private final BlockingQueue<Map.Entry<Lease, Outcome>> ended = new LinkedTransferQueue<>();
-    private final Suspects suspects;
 
     Jobs(
             Bosingak client,
@@ -43,14 +42,6 @@ final class Jobs {
         this.threads = threads;
         this.stopping = stopping;
         this.failWorker = failWorker;
-        suspects = new Suspects(leases);
-    }
-
-    /** Returns whether a job runs alone or the worker drains for one, so that no poll may start. */
-    boolean isIsolating() {
-        synchronized (leases) {
-            return suspects.isIsolating(System.nanoTime());
-        }
     }
 
     void close() {
@@ -58,35 +49,17 @@ final class Jobs {
     }
 
     /** Queues the jobs of one poll. */
-    void admit(List<Lease> delivered) {
+    void admit(List<Lease> delivered, Isolation isolation) {
         synchronized (leases) {
-            boolean isolating = isIsolating();
+            delivered.forEach(leases::hold);
+            isolation.admit(delivered);
             for (Lease lease : delivered) {
-                leases.hold(lease);
-                if (lease.job.runAlone()) {
-                    suspects.add(lease);
+                if (isUnwanted(lease)) {
+                    leases.finish(lease, Outcome.RELEASE);
                 } else {
-                    enqueue(lease, isolating);
+                    lease.pool.add(lease);
                 }
             }
-        }
-    }
-
-    void advanceSuspects() {
-        synchronized (leases) {
-            if (stopping.getAsBoolean()) {
-                suspects.releaseAll();
-            }
-            suspects.advance(System.nanoTime());
-        }
-    }
-
-    private void enqueue(Lease lease, boolean unwanted) {
-        // An older server cannot take work back without using an attempt, so its work runs even during a stop.
-        if ((unwanted || stopping.getAsBoolean()) && lease.canRelease()) {
-            leases.finish(lease, Outcome.RELEASE);
-        } else {
-            lease.pool.add(lease);
         }
     }
 
@@ -96,7 +69,8 @@ final class Jobs {
     }
 
     private boolean isUnwanted(Lease lease) {
-        return lease.loss() != null || (stopping.getAsBoolean() && lease.canRelease());
+        // An older server cannot take work back without using an attempt, so its work runs even during a stop.
+        return lease.loss() != null || ((stopping.getAsBoolean() || Isolation.excludes(lease)) && lease.canRelease());
     }
 
     /** Gets threads for the jobs that have a free slot. The caller holds no lock, because those threads need it. */
@@ -183,24 +157,29 @@ final class Jobs {
     }
 
     private boolean canStart(Lease lease) {
-        return lease.mayStart && !lease.waiting && leases.reserve(lease);
+        return lease.mayStart && !lease.waiting && hasTurn(lease);
+    }
+
+    private boolean hasTurn(Lease lease) {
+        return !Isolation.delays(lease) && leases.reserve(lease);
     }
 
     /**
-     * Waits while an earlier handler runs for the same trigger. That one has lost its lease, so it will soon end or be
-     * abandoned. Then it claims an offer. Returns false if the job should not wait any longer.
+     * Waits for the isolation, and for an earlier handler of the same trigger. That one has lost its lease, so it will
+     * soon end or be abandoned. Then it claims an offer. Returns false if the job should not wait any longer.
      */
     private boolean awaitTurn(Lease lease) {
         if (!canStart(lease)) {
             lease.waiting = true;
             try {
-                while (!leases.awaitBriefly(() -> leases.reserve(lease))) {
+                while (!leases.awaitBriefly(() -> hasTurn(lease))) {
+                    lease.since = System.nanoTime();
                     if (isUnwanted(lease)) {
                         return false;
                     }
                 }
                 if (lease.isOffer) {
-                    return claim(lease);
+                    return !isUnwanted(lease) && claim(lease);
                 }
                 // Renew now, so that the job gets the whole maximum run time.
                 leases.renew(List.of(lease), true);

@@ -24,12 +24,10 @@ final class Lease {
     final Slots pool;
     /** A crash uses no attempt of an offer until the worker has claimed it. */
     final boolean isOffer;
-    /** If the job runs alone, it may wait until the worker is idle. Otherwise the worker drains for it at once. */
-    final boolean mayWait;
 
     volatile Delivery.Fields job;
     volatile long renewed = System.nanoTime();
-    /** The start of the handler. Until then, the arrival of the delivery. */
+    /** The start of the handler. Until then, the arrival of the delivery, or the end of its wait for its turn. */
     volatile long since = renewed;
     /** The job waits for its turn to run alone, for its claim, or for an earlier handler of its trigger. */
     volatile boolean waiting;
@@ -63,7 +61,6 @@ final class Lease {
     Lease(Wire.Polled polled, Slots pool) {
         job = polled.job();
         isOffer = polled.isOffer();
-        mayWait = isOffer && !polled.needsDrain();
         mayStart = !isOffer;
         this.pool = pool;
     }

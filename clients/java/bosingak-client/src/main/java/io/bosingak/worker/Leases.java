@@ -17,8 +17,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
-import java.util.function.Predicate;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -98,8 +98,8 @@ final class Leases {
         return held.size();
     }
 
-    synchronized int count(Predicate<Lease> filter) {
-        return (int) held.stream().filter(filter).count();
+    Stream<Lease> stream() {
+        return held.stream();
     }
 
     /** Returns whether the condition holds, after a short wait for a change if it does not. */
@@ -114,10 +114,6 @@ final class Leases {
         if (held.add(lease)) {
             lease.pool.addHeld(1);
         }
-    }
-
-    boolean holds(Lease lease) {
-        return held.contains(lease);
     }
 
     void claim(Lease offer) {

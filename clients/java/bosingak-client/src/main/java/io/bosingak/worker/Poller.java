@@ -8,18 +8,18 @@ import io.bosingak.internal.Transport;
 import io.bosingak.json.Json;
 import java.security.SecureRandom;
 import java.time.Duration;
-import java.util.ArrayList;
-import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
+import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** The polls of one thread. It recovers lost responses, adapts to older servers, and rejects a replaced cluster. */
+/** The polls of one pool. It recovers lost responses, adapts to older servers, and rejects a replaced cluster. */
 final class Poller {
     private static final Logger LOG = LoggerFactory.getLogger(Worker.class);
     private static final SecureRandom RANDOM = new SecureRandom();
@@ -27,17 +27,21 @@ final class Poller {
     private static final int LOST_POLLS_MAX = 16;
     private static final long MINUTE_NANOS = TimeUnit.MINUTES.toNanos(1);
     private static final long SEARCH_EVERY_NANOS = TimeUnit.SECONDS.toNanos(5);
+    // No job starts during a report of idleness. One node gets at most half of this time.
+    private static final Duration OCCUPANCY_TIMEOUT = Duration.ofSeconds(3);
+
+    record Answer(List<Lease> delivered, @Nullable String idleDemand) {}
 
     private record LostPoll(String id, long failed) {}
 
     private final WorkCalls calls;
     private final List<String> topics;
     private final AtomicLong epoch;
-    private final List<LostPoll> lost = new ArrayList<>();
-    private final Map<Integer, Long> nodeEpochs = new HashMap<>();
-    private final Set<String> logged = new HashSet<>();
-    private final Map<String, Long> fieldsRejectedAt = new HashMap<>();
-    private long searchFrom = System.nanoTime();
+    private final List<LostPoll> lost = new CopyOnWriteArrayList<>();
+    private final Map<Integer, Long> nodeEpochs = new ConcurrentHashMap<>();
+    private final Set<String> logged = ConcurrentHashMap.newKeySet();
+    private final Map<String, Long> fieldsRejectedAt = new ConcurrentHashMap<>();
+    private volatile long searchFrom = System.nanoTime();
 
     /** All pollers of a worker share {@code epoch}, the highest cluster epoch so far. */
     Poller(WorkCalls calls, List<String> topics, AtomicLong epoch) {
@@ -46,15 +50,16 @@ final class Poller {
         this.epoch = epoch;
     }
 
-    /** Returns up to {@code count} jobs, or none after {@code wait}. */
-    List<Lease> poll(Slots pool, int count, Duration wait) throws InterruptedException {
-        Transport.Response response = request(count, pool.concurrency(), wait);
+    /** Returns up to {@code count} jobs, or none after {@code wait}. With an occupancy, it is a report. */
+    Answer poll(Slots pool, int count, Duration wait, @Nullable String occupancy) throws InterruptedException {
+        Transport.Response response = request(count, pool.concurrency(), wait, occupancy);
+        String demand = (String) response.body().get("idleDemand");
         int node = response.node();
         List<Lease> leases = ((List<?>) response.body().get("deliveries"))
                 .stream().map(job -> new Lease((Wire.Polled) job, pool)).toList();
         if (leases.isEmpty()) {
             search(node);
-            return leases;
+            return new Answer(leases, demand);
         }
         long seen = leases.stream()
                 .mapToLong(lease -> lease.job.token().epoch())
@@ -63,24 +68,40 @@ final class Poller {
         nodeEpochs.put(node, seen);
         if (seen < epoch.accumulateAndGet(seen, Math::max)) {
             reject(node, seen, leases);
-            return List.of();
+            return new Answer(List.of(), null);
         }
-        return leases;
+        return new Answer(leases, demand);
     }
 
-    private Transport.Response request(int count, int handlers, Duration wait) {
+    private Transport.Response request(int count, int handlers, Duration wait, @Nullable String occupancy) {
         String id = Long.toString(RANDOM.nextLong(1, Long.MAX_VALUE));
-        lost.removeIf(poll -> System.nanoTime() - poll.failed() >= MINUTE_NANOS);
+        synchronized (this) {
+            lost.removeIf(poll -> System.nanoTime() - poll.failed() >= MINUTE_NANOS);
+        }
         List<String> lostIds = lost.stream().map(LostPoll::id).toList();
-        // A server rejects the fields of later releases: these are from 0.3.0 and 0.5.0. It may be upgraded later.
-        Map<String, Object> newer =
-                Json.object("pollId", id, "lostPollIds", lostIds, "acceptsOffers", true, "handlers", handlers);
+        // A server rejects the fields of later releases: these are from 0.3.0 to 0.6.0. It may be upgraded later.
+        Map<String, Object> newer = Json.object(
+                "pollId",
+                id,
+                "lostPollIds",
+                lostIds,
+                "acceptsOffers",
+                true,
+                "handlers",
+                handlers,
+                "reportsOccupancy",
+                true);
         fieldsRejectedAt.values().removeIf(rejected -> System.nanoTime() - rejected >= MINUTE_NANOS);
         newer.keySet().removeAll(fieldsRejectedAt.keySet());
         Map<String, Object> body = Json.object("topics", topics, "max", count, "wait", wait);
         body.putAll(newer);
+        Duration timeout = calls.transport().timeout();
+        if (occupancy != null) {
+            body.putAll(Map.of("reportsOccupancy", true, "occupancy", occupancy));
+            timeout = OCCUPANCY_TIMEOUT;
+        }
         try {
-            Transport.Response response = calls.poll(body, wait);
+            Transport.Response response = calls.poll(body, wait, timeout);
             if (response.body().get("deliveries") == null) {
                 String address = calls.transport().address(response.node());
                 throw new ConfigurationException(Problem.of(200, "", address + " is not a node"));
@@ -90,7 +111,7 @@ final class Poller {
             newer.keySet().retainAll(e.fields().keySet());
             if (!newer.isEmpty()) {
                 newer.keySet().forEach(field -> fieldsRejectedAt.put(field, System.nanoTime()));
-                return request(count, handlers, wait);
+                return request(count, handlers, wait, occupancy);
             }
             if (e instanceof UnavailableException outage ? outage.outcomeUnknown() : !WorkCalls.isRejection(e)) {
                 rememberLost(id);
@@ -99,7 +120,7 @@ final class Poller {
         }
     }
 
-    private void rememberLost(String id) {
+    private synchronized void rememberLost(String id) {
         if (lost.size() == LOST_POLLS_MAX) {
             // The first polls of an outage are the most likely ones to have reached a node, so they stay.
             lost.remove(LOST_POLLS_MAX / 2);

@@ -22,7 +22,7 @@ import tools.jackson.core.JsonToken;
  */
 final class Wire {
     /** A delivery, and whether it must be claimed before it starts. */
-    record Polled(Delivery.Fields job, boolean isOffer, boolean needsDrain) {}
+    record Polled(Delivery.Fields job, boolean isOffer) {}
 
     private static final int MESSAGE_CHARS_MAX = 200;
 
@@ -66,7 +66,6 @@ final class Wire {
         List<Trigger.Dependency> dependencies = List.of();
         boolean first = false;
         boolean isOffer = false;
-        boolean needsDrain = false;
         for (String name = in.nextName(); name != null; name = in.nextName()) {
             JsonToken value = in.nextToken();
             if (value == JsonToken.VALUE_NULL) {
@@ -94,7 +93,6 @@ final class Wire {
                 case "maxRunTime" -> maxRunTime = Records.duration(in.getString());
                 case "childCounts" -> childCounts = Records.read(ChildCounts.class, Json.read(in));
                 case "dependencies" -> dependencies = readDependencies(in);
-                case "drain" -> needsDrain = value == JsonToken.VALUE_TRUE;
                 case "offer" -> isOffer = value == JsonToken.VALUE_TRUE;
                 case "first" -> first = value == JsonToken.VALUE_TRUE;
                 default -> in.skipChildren();
@@ -123,7 +121,7 @@ final class Wire {
                 dependencies,
                 first,
                 requestedDue);
-        return new Polled(job, isOffer, needsDrain);
+        return new Polled(job, isOffer);
     }
 
     private static List<Trigger.Dependency> readDependencies(JsonParser in) {

@@ -10,9 +10,9 @@ import java.util.Map;
 /** The calls of one worker. */
 record WorkCalls(Transport transport, String namespace, String executor) {
     /** The response's {@code deliveries} are a list of {@link Wire.Polled}. */
-    Transport.Response poll(Map<String, Object> body, Duration wait) {
+    Transport.Response poll(Map<String, Object> body, Duration wait, Duration timeout) {
         Request request = new Request("POST", path("poll"), json(body), null, null, false, wait);
-        return transport.send(request, Map.of("deliveries", Wire::readDeliveries));
+        return transport.send(request, timeout, Map.of("deliveries", Wire::readDeliveries));
     }
 
     Map<String, Object> call(String verb, Map<String, Object> body, Duration timeout) {

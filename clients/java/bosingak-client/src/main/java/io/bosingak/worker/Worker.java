@@ -56,21 +56,30 @@ public final class Worker implements AutoCloseable {
     // After the drain timeout and the handlers' time to end, the worker waits this long for the cluster.
     private static final Duration LAST_REPORTS = Duration.ofSeconds(5);
     private static final Duration EXIT_CHECK_EVERY = Duration.ofMillis(250);
+    // A node that hangs must not stop the work again and again, so reports of the occupancy pause after a failure.
+    private static final Duration OCCUPANCY_PAUSE = Duration.ofSeconds(10);
 
     private interface Loop {
         void run() throws InterruptedException;
     }
 
     /** Topics that share a poll and a number of threads. */
-    private static final class Pool {
+    private final class Pool {
         final Poller poller;
         final Slots slots;
+        final Isolation isolation;
+
+        @Nullable
+        Thread occupancyThread;
+
+        volatile long occupancyFrom = System.nanoTime();
         // The start of the last poll, if that found no work.
         volatile @Nullable Long idleSince;
 
         Pool(Poller poller, int concurrency, int prefetch) {
             this.poller = poller;
             slots = new Slots(concurrency, prefetch);
+            isolation = new Isolation(leases, slots);
         }
     }
 
@@ -96,6 +105,7 @@ public final class Worker implements AutoCloseable {
                 settings.client.transport(),
                 settings.client.namespace(),
                 settings.name == null ? defaultName() : settings.name);
+        leases = new Leases(calls, this::isStopping);
         AtomicLong epoch = new AtomicLong();
         Map<String, Jobs.Route> routes = new HashMap<>();
         List<String> shared = new ArrayList<>();
@@ -118,7 +128,6 @@ public final class Worker implements AutoCloseable {
                     Math.max((settings.concurrency + i) / polls, 1),
                     settings.prefetch));
         }
-        leases = new Leases(calls, this::isStopping);
         jobs = new Jobs(
                 settings.client,
                 routes,
@@ -138,6 +147,7 @@ public final class Worker implements AutoCloseable {
         if (started.getAndSet(true)) {
             throw new IllegalStateException("the worker was started or stopped before");
         }
+        pools.forEach(pool -> pool.isolation.open());
         spawn("renew", true, leases::keepRenewing);
         spawn("report", true, () -> leases.keepReporting(1, this::advance));
         spawn("report", true, () -> leases.keepReporting(Leases.BACKLOG, this::advance));
@@ -233,19 +243,23 @@ public final class Worker implements AutoCloseable {
     private void takeWork(Pool pool) throws InterruptedException {
         while (!isStopping()) {
             int count = pool.slots.awaitRoom(Leases.PAUSE_MS);
-            if (jobs.isIsolating()) {
-                leases.awaitBriefly(() -> !jobs.isIsolating());
+            if (pool.isolation.holdsPollBack()) {
+                leases.awaitBriefly(() -> !pool.isolation.holdsPollBack());
             } else if (count > 0 && !isStopping()) {
                 poll(pool, Math.min(count, POLL_MAX));
             }
+        }
+        if (pool.occupancyThread != null) {
+            pool.occupancyThread.join();
         }
     }
 
     private void poll(Pool pool, int count) throws InterruptedException {
         long start = System.nanoTime();
-        List<Lease> delivered;
+        boolean isBrief = idleWaiters.get() > 0 || pool.isolation.isPollOwed();
+        Poller.Answer answer;
         try {
-            delivered = pool.poller.poll(pool.slots, count, idleWaiters.get() > 0 ? Duration.ofMillis(10) : pollWait);
+            answer = pool.poller.poll(pool.slots, count, isBrief ? Duration.ofMillis(10) : pollWait, null);
         } catch (BosingakException e) {
             reachable = false;
             // Settings that have worked are not wrong. A proxy without a node behind it may answer with its own page.
@@ -263,20 +277,59 @@ public final class Worker implements AutoCloseable {
         if (outage.getAndSet(null) != null) {
             LOG.info("The worker has reached the cluster again");
         }
-        pool.idleSince = delivered.isEmpty() ? start : null;
-        if (delivered.isEmpty()) {
+        boolean hasDemand = answer.idleDemand() != null;
+        boolean isReporting = pool.occupancyThread != null && pool.occupancyThread.isAlive();
+        pool.idleSince = answer.delivered().isEmpty() && !hasDemand && !isReporting ? start : null;
+        if (answer.delivered().isEmpty()) {
             pool.slots.reset();
         }
+        admit(pool, answer);
+        pool.isolation.polled();
+        leases.signal();
+        if (hasDemand && !isReporting && System.nanoTime() - pool.occupancyFrom >= 0) {
+            pool.occupancyThread = spawn("occupancy", true, () -> reportOccupancy(pool));
+        }
+    }
+
+    /** Reports until no job waits to run alone. */
+    private void reportOccupancy(Pool pool) throws InterruptedException {
+        try {
+            while (!isStopping()) {
+                String occupancy;
+                synchronized (leases) {
+                    occupancy = pool.isolation.beginReport();
+                    if (occupancy == null) {
+                        leases.wait(Leases.PAUSE_MS);
+                        continue;
+                    }
+                }
+                Poller.Answer answer = pool.poller.poll(pool.slots, 1, Duration.ZERO, occupancy);
+                admit(pool, answer);
+                if (answer.idleDemand() == null) {
+                    return;
+                }
+                pool.isolation.endReport(answer.idleDemand());
+            }
+        } catch (BosingakException e) {
+            LOG.debug("The occupancy was not reported: {}", e.getMessage());
+            pool.occupancyFrom = System.nanoTime() + OCCUPANCY_PAUSE.toNanos();
+        } finally {
+            pool.isolation.endReport(null);
+        }
+    }
+
+    private void admit(Pool pool, Poller.Answer answer) {
         if (ended.getCount() > 0) {
-            jobs.admit(delivered);
+            jobs.admit(answer.delivered(), pool.isolation);
             advance();
         }
-        leases.signal();
     }
 
     /** Starts the jobs that can start now. */
     private void advance() {
-        jobs.advanceSuspects();
+        if (Isolation.advance()) {
+            leases.signal();
+        }
         pools.forEach(pool -> jobs.fill(pool.slots));
     }
 
@@ -310,6 +363,7 @@ public final class Worker implements AutoCloseable {
             }
         }
         leases.close();
+        pools.forEach(pool -> pool.isolation.close());
         jobs.close();
         ended.countDown();
     }

@@ -14,7 +14,6 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.Callable;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
@@ -22,10 +21,14 @@ import java.util.concurrent.Executors;
 /** An HTTP proxy in front of the shared node. It records requests, and its rule can change what happens to them. */
 final class Proxy implements AutoCloseable {
     /** A request, with its path below the namespace. */
-    record Call(String path, String body, Callable<Reply> node) {
+    record Call(String path, String body, Node node) {
         Reply forward() throws Exception {
-            return node.call();
+            return node.send(body);
         }
+    }
+
+    interface Node {
+        Reply send(String body) throws Exception;
     }
 
     record Reply(int status, String body) {
@@ -58,7 +61,7 @@ final class Proxy implements AutoCloseable {
             try (exchange) {
                 String body = new String(exchange.getRequestBody().readAllBytes(), UTF_8);
                 String path = exchange.getRequestURI().getPath().replaceFirst("/v1/namespaces/[^/]+/", "");
-                Call call = new Call(path, body, () -> forward(exchange, body));
+                Call call = new Call(path, body, sent -> forward(exchange, sent));
                 calls.add(call);
                 Reply reply = rule.apply(call);
                 if (reply != null) {

@@ -345,7 +345,8 @@ class WorkerFailureTest {
                     "bad", new GiveUpException("garbled"),
                     "snoozed", new SnoozeException("busy", HOUR));
             Set<Thread> threads = ConcurrentHashMap.newKeySet();
-            start(worker -> worker.handler("t", delivery -> {
+            // The garbled outcome is never accepted, so the stop would wait for the whole drain timeout.
+            start(worker -> worker.drainTimeout(Duration.ZERO).handler("t", delivery -> {
                 if (errors.containsKey(delivery.id())) {
                     threads.add(Thread.currentThread());
                     throw errors.get(delivery.id());

@@ -330,34 +330,6 @@ class WorkerTest {
     }
 
     @Test
-    void aJobThatMustRunAloneWaitsForAllOthers() throws Exception {
-        try (Proxy proxy = new Proxy(call -> {
-            Proxy.Reply reply = call.forward();
-            boolean marks = call.path().equals("work/poll") && call.body().contains("suspect");
-            return marks
-                    ? new Proxy.Reply(200, reply.body().replace("\"runAlone\":false", "\"runAlone\":true"))
-                    : reply;
-        })) {
-            client = proxy.client();
-            AtomicReference<Trigger.State> other = new AtomicReference<>();
-            job("t", "a").send();
-            start(worker -> worker.handler("t", this::block)
-                    .handler(
-                            "suspect",
-                            HandlerOptions.DEFAULT.withConcurrency(1),
-                            delivery -> other.set(client.get("a").state())));
-            await(started);
-            job("suspect", "b").send();
-            until("a renewal of the waiting job", () -> proxy.calls("work/extend").stream()
-                    .anyMatch(call -> call.body().contains("notStarted")));
-            finish.release();
-            assertEquals(1, attemptsToComplete("b"));
-            assertEquals(Trigger.State.COMPLETED, other.get());
-            stopWorkers();
-        }
-    }
-
-    @Test
     void workFromBeforeARestoreIsRejected() throws Exception {
         try (Proxy proxy = new Proxy(call -> {
             Proxy.Reply reply = call.forward();
@@ -382,7 +354,7 @@ class WorkerTest {
     @Test
     void anOlderServerGetsNoPollIdsAndARetryForASnooze() throws Exception {
         try (Proxy proxy = new Proxy(call -> {
-            String field = Stream.of("pollId", "acceptsOffers", "snooze")
+            String field = Stream.of("pollId", "acceptsOffers", "reportsOccupancy", "snooze")
                     .filter(call.body()::contains)
                     .findFirst()
                     .orElse(null);

@@ -27,7 +27,7 @@ class SlotsTest {
 
     private Lease lease(String id) {
         Map<String, Object> job = Map.of("id", id, "idempotencyKey", id, "token", Map.of(), "payload", payload);
-        return new Lease(new Wire.Polled(Records.read(Delivery.Fields.class, job), false, false), pool);
+        return new Lease(new Wire.Polled(Records.read(Delivery.Fields.class, job), false), pool);
     }
 
     private List<Lease> deliver(int count) {
