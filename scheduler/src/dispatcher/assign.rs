@@ -22,6 +22,8 @@ pub(super) struct ShardAssignment {
     members: Vec<Member>,
     /// For each shard, the index of its owner in `members`. Empty while there are no members.
     owner_by_shard: Vec<u32>,
+    /// Whether a shard was moved away from the member with the highest weight.
+    has_moved_shards: bool,
     /// Incremented on every change.
     version: u64,
 }
@@ -94,18 +96,29 @@ impl ShardAssignment {
             self.members[*owner as usize].shard_count -= 1;
             self.members[to].shard_count += 1;
             *owner = to as u32;
+            self.has_moved_shards = true;
             self.version += 1;
         }
     }
 
-    /// Assigns the shards to these executors. If two sessions have the same name, the first gets all shards of that
-    /// name.
+    /// Assigns the shards to these executors, which are in order of their sessions. If two sessions have the same
+    /// name, the first gets all shards of that name.
     pub fn redistribute<'a>(&mut self, executors: impl Iterator<Item = (SessionId, &'a str)>) {
         let previous = std::mem::take(&mut self.members);
-        self.owner_by_shard.clear();
+        let mut previous_owners = std::mem::take(&mut self.owner_by_shard);
+        if std::mem::take(&mut self.has_moved_shards) {
+            previous_owners.clear();
+        }
+        let mut new_index_of = vec![None; previous.len()];
+        let mut joined = Vec::new();
         self.version += 1;
         for (session, name) in executors {
-            let previous = previous.iter().find(|member| member.session == session);
+            let previous_index = previous.binary_search_by_key(&session, |member| member.session).ok();
+            match previous_index {
+                Some(index) => new_index_of[index] = Some(self.members.len()),
+                None => joined.push(self.members.len()),
+            }
+            let previous = previous_index.map(|index| &previous[index]);
             let (announced_count, overloaded_since) =
                 previous.map_or((None, None), |member| (member.announced_count, member.overloaded_since));
             let name_hash = fnv(name.as_bytes());
@@ -122,15 +135,13 @@ impl ShardAssignment {
             _ => {}
         }
         for shard in 0..SHARDS {
-            let mut best = 0;
-            let mut best_weight = 0;
-            for (index, member) in self.members.iter().enumerate() {
-                let weight = member.rendezvous_weight(shard);
-                if weight > best_weight {
-                    best = index;
-                    best_weight = weight;
-                }
-            }
+            let rank = |&index: &usize| (self.members[index].rendezvous_weight(shard), Reverse(index));
+            // An owner that stays can lose its shard only to an executor that has joined.
+            let best = match previous_owners.get(usize::from(shard)).and_then(|&owner| new_index_of[owner as usize]) {
+                Some(owner) => joined.iter().copied().chain([owner]).max_by_key(rank),
+                None => (0..self.members.len()).max_by_key(rank),
+            };
+            let best = best.unwrap_or_default();
             self.owner_by_shard.push(best as u32);
             self.members[best].shard_count += 1;
         }
@@ -177,6 +188,21 @@ mod tests {
                 0 => assert_eq!(after.owner(shard), Some(0)),
                 2 => assert_eq!(after.owner(shard), Some(1)),
                 _ => {}
+            }
+        }
+    }
+
+    #[test]
+    fn the_owners_do_not_depend_on_earlier_members_or_moves() {
+        let names = ["a", "b", "c", "a", "d"];
+        let mut shards = ShardAssignment::default();
+        for step in 0..200 {
+            let present = (0..names.len()).filter(|place| (mix(step) >> place) & 1 == 1);
+            shards.redistribute(present.clone().map(|place| (SessionId(place as u64), names[place])));
+            let fresh = shared(&present.map(|place| names[place]).collect::<Vec<_>>());
+            assert_eq!(shards.owner_by_shard, fresh.owner_by_shard, "step {step}");
+            if step % 3 == 0 {
+                shards.move_shard(step as u16, 0);
             }
         }
     }
