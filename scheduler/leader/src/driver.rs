@@ -151,6 +151,8 @@ impl Driver {
             self.raise_floors_at = None;
             self.last_raised_at = Some(elapsed);
             self.dispatcher.raise_floors();
+        } else if self.dispatcher.has_postponed_floors() {
+            self.raise_floors_at.get_or_insert(elapsed + FLOORS_INTERVAL);
         }
     }
 

@@ -33,6 +33,10 @@ const CONSECUTIVE_ROWS_MIN: u32 = 64;
 /// `rows_per_removal` has ended, or for [`Dispatcher::raise_floors`].
 const POSTPONE_FACTOR: u64 = 8;
 
+/// The most removals for one call of [`Dispatcher::raise_floors`]. With hundreds of quiet topics, every job would
+/// otherwise cost a range delete, and each of those slows down later reads.
+const REMOVALS_PER_ROUND_MAX: usize = 16;
+
 /// A proposed removal of rows from a lane.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RowRemoval {
@@ -134,10 +138,15 @@ impl Dispatcher {
         self.feature_level = level;
     }
 
-    /// Makes the next [`Dispatcher::poll`] propose to raise every floor that can move. Call it occasionally, so that a
-    /// quiet lane does not keep its last rows forever.
+    /// Makes the next [`Dispatcher::poll`] propose to raise the floors that can move, in turns if there are many. Call
+    /// it occasionally, so that a quiet lane does not keep its last rows forever.
     pub fn raise_floors(&mut self) {
         self.floors.raise_all = true;
+    }
+
+    /// Returns whether lanes wait for the next call of [`Dispatcher::raise_floors`].
+    pub fn has_postponed_floors(&self) -> bool {
+        self.floors.first_postponed_lane.is_some()
     }
 }
 
@@ -148,6 +157,7 @@ pub(super) struct FloorRaiser {
     lanes_with_ended_rows: BTreeSet<LaneId>,
     /// Whether the next call of `propose_removal_of_ended_rows` tries every lane, however few of its rows have ended.
     raise_all: bool,
+    first_postponed_lane: Option<LaneId>,
 }
 
 impl FloorRaiser {
@@ -170,19 +180,30 @@ impl FloorRaiser {
     ) -> Result<(), StoreError> {
         let raise_all = std::mem::take(&mut self.raise_all);
         let lanes: Vec<LaneId> = if raise_all {
-            topics.values().flat_map(|topic| topic.lanes.iter().map(|lane| lane.id)).collect()
+            let lanes = topics.values().flat_map(|topic| &topic.lanes);
+            let mut ids: Vec<_> =
+                lanes.filter(|lane| lane.first_unread_position > lane.marks.floor).map(|lane| lane.id).collect();
+            let first = self.first_postponed_lane.take();
+            ids.sort_by_key(|&id| Some(id) < first);
+            ids
         } else {
+            // A lane is listed again when its next row ends.
+            self.lanes_with_ended_rows
+                .retain(|id| topics.lane(*id).is_some_and(|lane| lane.ended_since_floor_check >= rows_per_removal));
             self.lanes_with_ended_rows.iter().copied().collect()
         };
         let supports_clear_completed = feature_level >= LEVEL_0_2;
+        let mut removal_count = 0;
         for id in lanes {
+            if raise_all && removal_count == REMOVALS_PER_ROUND_MAX {
+                self.first_postponed_lane = Some(id);
+                break;
+            }
             let Some(lane) = topics.lane_mut(id) else {
                 continue;
             };
             if lane.is_row_removal_in_flight
-                || !raise_all
-                    && (lane.ended_since_floor_check < rows_per_removal
-                        || lane.ended_since_floor_check < lane.removal_threshold(rows_per_removal, watermark))
+                || !raise_all && lane.ended_since_floor_check < lane.removal_threshold(rows_per_removal, watermark)
             {
                 continue;
             }
@@ -196,6 +217,7 @@ impl FloorRaiser {
             lane.is_row_removal_in_flight = removal.is_some();
             self.lanes_with_ended_rows.remove(&id);
             if let Some(removal) = removal {
+                removal_count += 1;
                 proposals.propose(removal.command(id), Proposal::EndedRowsRemoval { lane: id, removal });
             }
         }

@@ -139,3 +139,27 @@ fn behind_a_slow_one(level: u32) -> (World, LaneId, SessionId, Vec<Delivery>) {
         w.complete(a, &delivered);
     }
 }
+
+#[test]
+fn the_floors_of_many_topics_rise_in_turns() {
+    let mut w = world();
+    let topics = Vec::from_iter((0..40).map(|number| {
+        let name = format!("t{number}");
+        (w.topic("shop", &name), w.open(&name, "shop", &[&name], 1))
+    }));
+    w.advance(2_000);
+    // The first topics keep working, and must not take every turn.
+    for (working, removals, has_more) in [(40, 16, true), (16, 16, true), (16, 16, true), (0, 8, false)] {
+        for &(topic, session) in &topics[..working] {
+            w.schedule(topic, Class::Normal, 2_000, &format!("job-{}", w.store.index), "");
+            let jobs = of(&w.poll(), session);
+            w.complete(session, &jobs);
+        }
+        w.settle();
+        w.d.raise_floors();
+        w.poll();
+        assert_eq!((w.proposals.len(), w.d.has_postponed_floors()), (removals, has_more));
+        w.settle();
+    }
+    assert!(w.store.ended.is_empty());
+}
