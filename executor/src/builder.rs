@@ -130,7 +130,7 @@ impl Builder {
     /// that is named twice belongs to the later pool.
     ///
     /// The cluster sees each pool as an executor of its own, named `NAME/TOPIC` after the topic that sorts first. A job
-    /// that [runs alone](proto::v1::Delivery::run_alone) does so only within its pool.
+    /// that [runs alone](proto::v1::Delivery::run_alone) does so in the whole process, and delays all pools.
     pub fn pool(mut self, topics: impl IntoIterator<Item = impl Into<String>>, concurrency: usize) -> Self {
         let topics: BTreeSet<String> = topics.into_iter().map(Into::into).collect();
         self.pools.iter_mut().for_each(|pool| pool.topics.retain(|topic| !topics.contains(topic)));

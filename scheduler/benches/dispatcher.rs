@@ -165,7 +165,10 @@ fn burst(d: &mut Dispatcher, source: &Source, complete: bool) -> u64 {
                     );
                 }
                 Action::SendVerdicts { results, .. } => answered += results.len() as u64,
-                Action::SendShardAssignment { .. } | Action::Revoke { .. } => {}
+                Action::SendShardAssignment { .. }
+                | Action::Revoke { .. }
+                | Action::SendIdleWanted { .. }
+                | Action::SendIdleDemand { .. } => {}
             }
         }
     }

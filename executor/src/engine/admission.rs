@@ -1,8 +1,7 @@
 //! Decides which deliveries start, which are released, and how many more to ask for.
 //!
 //! To *release* a delivery is to return it to the server unstarted. An *offer* must be claimed from the server before
-//! it starts. A *suspect* is an offer that waits to run alone, because it may have crashed an executor. The *result* of
-//! a report is the server's response to it. A *drain* is a graceful shutdown.
+//! it starts. The *result* of a report is the server's response to it. A *drain* is a graceful shutdown.
 
 use std::time::Duration;
 
@@ -11,11 +10,7 @@ use proto::v1::Delivery;
 use super::held_work::Work;
 use super::prefetch::HANDLER_WAIT_MAX;
 use super::stopping::interrupted_by_shutdown_outcome;
-use super::{Action, Engine, WorkId};
-
-/// The longest time that a job which runs alone waits for the results of earlier reports. A partition without a leader
-/// must not stop the whole executor.
-const REPORT_RESULTS_WAIT_MAX: Duration = Duration::from_secs(2);
+use super::{Action, Engine, Mode, REPORT_RESULTS_WAIT_MAX, WorkId};
 
 impl Engine {
     /// Returns whether a new delivery must be released at once, because it would overtake released work of its shard.
@@ -33,7 +28,6 @@ impl Engine {
             self.release_unstarted(|_| true);
         }
         if self.has_aborted_all_handlers {
-            self.run_alone_starts_by = None;
             for Work { delivery, .. } in self.held_work.take_unstarted(|_| true) {
                 let report = interrupted_by_shutdown_outcome();
                 self.record_incident_of_report(&delivery, &report);
@@ -44,39 +38,28 @@ impl Engine {
         for work in self.held_work.offers_with_granted_claims() {
             self.start(now, work, actions);
         }
-        self.held_work.block_starts_if_suspect_overdue(now);
         // The report of an offer occupies its handler until the result arrives. A partition without a leader sends no
         // results, and would block the other partitions, so only connected ones count.
         let connected =
             self.partitions.values().filter(|partition| partition.connection.established_stream().is_some());
         let occupied: usize = connected.map(|partition| partition.outbox.handlers_awaiting_results()).sum();
         let usable_handlers = self.settings.concurrency.saturating_sub(occupied);
-        while let Some(work) = self.held_work.next_to_start(usable_handlers, &self.stopping_handlers) {
+        while self.process_mode() < Mode::Paused
+            && let Some(work) = self.held_work.next_to_start(usable_handlers, &self.stopping_handlers)
+        {
             // This is false for an offer, which starts when its claim is granted.
             if self.held_work.assign_handler(work) {
                 self.start(now, work, actions);
             }
         }
-        if self.held_work.is_reserved_for_one_job() || self.next_release_at().is_some_and(|at| at <= now) {
-            self.release_waiting();
+        if self.process_mode() == Mode::Reserved || self.next_release_at().is_some_and(|at| at <= now) {
+            self.release_waiting(now);
         }
-        self.start_job_that_runs_alone(now, actions);
-    }
-
-    /// Starts the job that must run alone, once all other handlers have ended and their reports have results.
-    fn start_job_that_runs_alone(&mut self, now: Duration, actions: &mut Vec<Action>) {
-        let ready = self.held_work.ready_to_run_alone().filter(|_| self.stopping_handlers.is_empty());
-        self.run_alone_starts_by =
-            ready.map(|_| self.run_alone_starts_by.unwrap_or(now.saturating_add(REPORT_RESULTS_WAIT_MAX)));
-        // If the job crashes the process, every report that is not durable costs another job an attempt.
-        if let Some(work) = ready
-            && (self.partitions.values().all(|partition| partition.outbox.is_empty())
-                || self.run_alone_starts_by <= Some(now))
+        if let Some(work) = self.held_work.exclusive_work()
+            && self.can_run_job_alone(now)
+            && self.held_work.assign_handler(work)
         {
-            self.run_alone_starts_by = None;
-            if self.held_work.assign_handler(work) {
-                self.start(now, work, actions);
-            }
+            self.start(now, work, actions);
         }
     }
 
@@ -97,14 +80,8 @@ impl Engine {
         self.partitions.values_mut().for_each(|partition| {
             partition.credit_window.expire_loan(now, partition.server_accepts_release_and_snooze)
         });
-        if self.is_draining || self.held_work.is_reserved_for_one_job() {
+        if self.is_draining || self.process_mode() == Mode::Reserved {
             return self.prefetch.clear_timers();
-        }
-        for (partition_id, partition) in
-            self.partitions.iter_mut().filter(|(_, partition)| partition.accepts_credit_and_releases())
-        {
-            let suspects = self.held_work.suspect_partitions().filter(|partition| partition == partition_id).count();
-            partition.credit_window.widen_for_run_alone_jobs(suspects as u32, self.settings.max_in_flight);
         }
         let mut loan_budget = usize::MAX;
         // Once work has waited too long and was released, ask only for as much as the handlers can start soon.
@@ -146,10 +123,11 @@ impl Engine {
     }
 
     /// Releases all waiting work, not only the oldest: a later job of a shard must not start before an earlier one.
-    fn release_waiting(&mut self) {
+    fn release_waiting(&mut self, now: Duration) {
         let can_release = |work: &Work| self.partitions[&work.delivery.partition].server_accepts_release_and_snooze;
         for work in self.held_work.take_waiting_for_handler(can_release) {
             self.prefetch.throttle();
+            self.results_awaited_until = now.saturating_add(REPORT_RESULTS_WAIT_MAX);
             self.partitions.entry(work.delivery.partition).or_default().queue_release(work.delivery);
         }
     }

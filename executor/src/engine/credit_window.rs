@@ -2,8 +2,7 @@
 //!
 //! Each stream has an equal part of the executor's `max_in_flight`, its *base credit*. A busy stream can get further
 //! credit as a *loan*: see the module `credit_loans`. *Unused* credit has been granted to the server, and *withheld*
-//! credit has not been granted again yet. If there is no loan, and no delivery waits to run alone, the base credit has
-//! three parts:
+//! credit has not been granted again yet. If there is no loan, the base credit has three parts:
 //!
 //! ```text
 //! base credit = held deliveries + unused credit + withheld credit
@@ -12,8 +11,6 @@
 use std::time::Duration;
 
 use proto::v1::Credit;
-
-use super::streams::HELLO_LEASES_MAX;
 
 /// A partition that leaves its credit unused for this long has no work, so further credit goes to the others.
 const IDLE_AFTER: Duration = Duration::from_millis(50);
@@ -28,9 +25,6 @@ pub(super) struct CreditWindow {
     max_in_flight: u32,
     /// Deliveries that have not ended.
     held_deliveries: u32,
-    /// The part of `held_deliveries` that waits to run alone, because it may have crashed an executor. It does not
-    /// count against the base credit.
-    waiting_to_run_alone: u32,
     /// Credit that the server has not used yet, including `unsent_changes`.
     unused_credit: u32,
     /// The changes for the next `Credit` message to the server.
@@ -70,17 +64,14 @@ impl CreditWindow {
         }
     }
 
+    /// Counts a delivery that responds to a report of occupancy.
+    pub fn on_delivery_without_credit(&mut self) {
+        self.held_deliveries += 1;
+    }
+
     /// Takes back the credit of a delivery that has ended.
     pub fn on_delivery_ended(&mut self) {
         self.held_deliveries = self.held_deliveries.saturating_sub(1);
-    }
-
-    /// Makes room for `max_in_flight` other deliveries beside those that wait to run alone.
-    pub fn widen_for_run_alone_jobs(&mut self, count: u32, max_in_flight: u32) {
-        self.waiting_to_run_alone = count;
-        if count > 0 {
-            self.raise_max_in_flight(max_in_flight.saturating_add(count).min(HELLO_LEASES_MAX as u32));
-        }
     }
 
     pub fn max_in_flight(&self) -> u32 {
@@ -97,9 +88,7 @@ impl CreditWindow {
 
     /// Returns the part of the base credit that has not been granted again. Ended work repays loans first.
     pub fn withheld_credit(&self) -> u32 {
-        self.base_credit
-            .saturating_add(self.waiting_to_run_alone)
-            .saturating_sub(self.held_deliveries.saturating_add(self.unused_credit))
+        self.base_credit.saturating_sub(self.held_deliveries.saturating_add(self.unused_credit))
     }
 
     /// Returns whether the stream's deliveries take up its whole base credit, and it has no credit left.

@@ -1,15 +1,8 @@
 //! The deliveries that an executor holds: which wait for a handler, which run, and which starts next.
 //!
-//! ```text
-//! queued ----------------+--------------------> running
-//! suspect (runs alone) --+--> claiming (offer) ----^
-//! ```
-//!
-//! An *offer* is a delivery that may start only after the server has granted a *claim* on it. A *suspect* is an offer
-//! that must run alone, because it may have crashed an executor. It waits until no other handler runs. If that takes
-//! too long, the executor *drains* for it: it starts no other work.
+//! An *offer* is a delivery that may start only after the server has granted a *claim* on it.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,9 +13,8 @@ use super::partition::held_lease_proto;
 use super::stopping::StoppingHandlers;
 use super::{Settings, WorkId};
 
-/// The executor drains when a suspect has waited this long for it to be idle, or when this many suspects wait.
-const SUSPECT_WAIT_MAX: Duration = Duration::from_secs(300);
-const SUSPECTS_MAX: usize = 1_000;
+/// A handler that has run this long no longer keeps a job from running alone.
+const IGNORE_HANDLER_AFTER: Duration = Duration::from_secs(600);
 
 /// The deliveries of all partitions that have no outcome yet.
 #[derive(Debug, Default)]
@@ -43,9 +35,7 @@ pub(super) struct HeldWork {
     running_count: usize,
     /// The offers that have a handler, and wait for the response to their claims.
     pending_claims: BTreeSet<WorkId>,
-    /// The offers that wait to run alone, with their partitions. Other work overtakes them.
-    suspects: BTreeMap<WorkId, u32>,
-    /// The delivery that runs alone, or for which the executor drains. No other handler starts meanwhile.
+    /// The delivery that runs alone, or waits to do so. No other handler starts meanwhile.
     exclusive_work: Option<WorkId>,
     /// The next lease extension or expiry of each delivery.
     timers: BTreeSet<(Duration, WorkId)>,
@@ -74,15 +64,8 @@ impl HeldWork {
         self.last_id += 1;
         let id = self.last_id;
         let lease = Lease::new(now, &delivery, settings, self.renews_to_max_run_time);
-        // Only an offer can wait at no cost: a crash during the wait would use an attempt of any other delivery.
-        // Servers before 0.5.0 make no offers. With `drain`, the server asks the executor to drain at once.
-        let may_wait = delivery.offer && !delivery.drain;
-        if delivery.run_alone && may_wait {
-            self.suspects.insert(id, delivery.partition);
-        } else {
-            self.queue.push_back(id);
-        }
-        if delivery.run_alone && !may_wait {
+        self.queue.push_back(id);
+        if delivery.run_alone {
             self.exclusive_work.get_or_insert(id);
         }
         let work = Work { next_timer_at: lease.next_timer_at(), lease, delivery, progress: None };
@@ -115,9 +98,6 @@ impl HeldWork {
 
     /// Gives a delivery a handler. Returns false if it cannot start yet, because it has to be claimed.
     pub fn assign_handler(&mut self, id: WorkId) -> bool {
-        if self.suspects.remove(&id).is_some() {
-            self.exclusive_work = Some(id);
-        }
         let Some(work) = self.by_id.get_mut(&id).filter(|work| work.delivery.offer) else { return true };
         work.lease.begin_claiming_offer();
         self.pending_claims.insert(id);
@@ -140,30 +120,16 @@ impl HeldWork {
         Some(delivery_and_deadline)
     }
 
-    /// Returns whether a delivery runs alone, or the executor drains for one.
-    pub fn is_reserved_for_one_job(&self) -> bool {
-        self.exclusive_work.is_some()
-    }
-
-    /// Returns the delivery that waits to run alone, once all other handlers have ended.
-    pub fn ready_to_run_alone(&self) -> Option<WorkId> {
+    pub fn exclusive_work(&self) -> Option<WorkId> {
         self.exclusive_work
-            .or(self.suspects.keys().next().copied())
-            .filter(|_| self.running_count == 0 && self.pending_claims.is_empty())
     }
 
-    /// Returns the partition of each suspect.
-    pub fn suspect_partitions(&self) -> impl ExactSizeIterator<Item = u32> {
-        self.suspects.values().copied()
-    }
-
-    /// Stops other work from starting, if the first suspect must not wait any longer.
-    pub fn block_starts_if_suspect_overdue(&mut self, now: Duration) {
-        let Some(first) = self.suspects.keys().next() else { return };
-        let waited = now.saturating_sub(self.by_id[first].lease.received_at());
-        if waited >= SUSPECT_WAIT_MAX || self.suspects.len() >= SUSPECTS_MAX {
-            self.exclusive_work.get_or_insert(*first);
-        }
+    /// Returns whether a handler keeps a job from starting alone.
+    pub fn has_busy_handler(&self, now: Duration) -> bool {
+        let is_busy = |work: &Work| {
+            work.lease.started_at().is_some_and(|at| work.delivery.run_alone || now < at + IGNORE_HANDLER_AFTER)
+        };
+        !self.pending_claims.is_empty() || self.by_id.values().any(is_busy)
     }
 
     /// Returns the waiting work in order of arrival, except for a delivery that waits to run alone.
@@ -196,7 +162,6 @@ impl HeldWork {
             // The server may have granted the claim, and then no longer treats it as an offer.
             Arc::make_mut(&mut work.delivery).offer = false;
         }
-        self.suspects.remove(&id);
         self.exclusive_work = self.exclusive_work.filter(|alone| *alone != id);
         Some(work)
     }

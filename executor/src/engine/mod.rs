@@ -10,6 +10,7 @@
 //! | `admission`, `prefetch` | which work starts, which is released, and how much to ask for |
 //! | `credit_window`, `credit_loans` | the credit of each stream, and the extra credit that busy ones borrow |
 //! | `held_work`, `lease` | the deliveries that are held, and their time limits |
+//! | `occupancy` | whether the process is idle, for jobs that must run alone |
 //! | `stopping` | the handlers that were aborted but may still run, and the interruption of a drain |
 //! | `partition`, `outbox` | the messages and reports to send to a partition |
 //! | `incidents` | the jobs that did not succeed, for the log |
@@ -32,7 +33,7 @@
 //! - To *release* work is to return it to the server unstarted. That uses no attempt.
 //! - An *offer* is a delivery that must be *claimed*, with a lease extension, before it starts. Until then, losing its
 //!   lease uses no attempt.
-//! - A job *runs alone* if the server suspects it of crashing executors. A *suspect* is an offer that waits to do so.
+//! - A job *runs alone* if the server suspects it of crashing executors.
 //! - A *drain* is a graceful shutdown: running work finishes, and waiting work is released.
 
 mod admission;
@@ -42,6 +43,7 @@ mod credit_window;
 mod held_work;
 mod incidents;
 mod lease;
+mod occupancy;
 mod outbox;
 mod partition;
 mod prefetch;
@@ -62,6 +64,8 @@ use proto::v1::{
 use crate::outcome::{self, Outcome};
 use held_work::{HeldWork, LeaseTimer, Work};
 pub(crate) use incidents::Incident;
+use occupancy::OccupancyReports;
+pub(crate) use occupancy::{Activity, Mode};
 use partition::{PartitionState, held_lease_proto};
 use prefetch::PrefetchThrottle;
 pub(crate) use stopping::ABORTED_HANDLER_WAIT_MAX;
@@ -71,6 +75,10 @@ pub use types::{Action, Event, Settings, Settled, StreamId, WorkId};
 /// The backoff of a report that got a transient error.
 const REPORT_BACKOFF: Backoff =
     Backoff { initial: Duration::from_millis(50), max: Duration::from_secs(2), multiplier_percent: 200 };
+
+/// The longest time that a job which runs alone waits for the results of earlier reports. A partition without a leader
+/// must not stop the whole executor.
+const REPORT_RESULTS_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The number of characters of a progress message that the server keeps.
 const PROGRESS_CHARS_MAX: usize = 200;
@@ -90,8 +98,12 @@ pub struct Engine {
     prefetch: PrefetchThrottle,
     /// The partition that gets the next loan of credit, if it needs one.
     next_partition_for_loan: u32,
-    /// The time at which the job that is ready to run alone stops waiting for the results of earlier reports.
-    run_alone_starts_by: Option<Duration>,
+    occupancy: OccupancyReports,
+    /// The activity of the rest of the process. The driver sets it before each advance.
+    pub(crate) other_engines: Activity,
+    /// The time at which reports without a result stop keeping the engine busy. It needs no timer, because the lookup of
+    /// leaders advances the engine regularly.
+    results_awaited_until: Duration,
     /// The topics whose deliveries ignore `run_alone`.
     run_alone_exempt_topics: BTreeSet<String>,
     last_stream_id: StreamId,
@@ -127,7 +139,9 @@ impl Engine {
             incidents: None,
             prefetch: PrefetchThrottle::default(),
             next_partition_for_loan: 0,
-            run_alone_starts_by: None,
+            occupancy: OccupancyReports::default(),
+            other_engines: Activity::default(),
+            results_awaited_until: Duration::ZERO,
             run_alone_exempt_topics: BTreeSet::new(),
             last_stream_id: 0,
             partition_by_stream: BTreeMap::new(),
@@ -192,11 +206,13 @@ impl Engine {
     /// Moves to `now` and adds all actions that are due. Call it after events and at [`Engine::wake_at`].
     pub fn advance(&mut self, now: Duration, actions: &mut Vec<Action>) {
         self.abandon_overdue_handlers(now);
+        self.expire_occupancy_report(now);
         // Expired work must not start, and work that starts may need an extension at once.
         self.check_leases(now, actions);
         self.start_or_release_work(now, actions);
         self.check_leases(now, actions);
         self.open_missing_streams(now, actions);
+        self.report_occupancy_if_due(now, actions);
         self.grant_credit(now, actions);
         self.partitions.values_mut().for_each(|partition| partition.flush(now, actions));
         if self.is_draining && !self.is_drained && self.is_idle() {
@@ -219,8 +235,7 @@ impl Engine {
                 partition.credit_window.loan_expires_at(),
             ]
         });
-        let work =
-            [self.held_work.wake_at(), self.next_release_at(), self.run_alone_starts_by, self.prefetch.wake_at()];
+        let work = [self.held_work.wake_at(), self.next_release_at(), self.occupancy.wake_at, self.prefetch.wake_at()];
         partitions.chain(work).chain([self.stopping_handlers.wake_at(), self.next_leader_lookup_at()]).flatten().min()
     }
 
@@ -281,6 +296,8 @@ impl Engine {
             Some(Message::GoAway(GoAway { leader, .. })) => {
                 self.close_stream(now, partition, (!leader.is_empty()).then_some(&leader), actions);
             }
+            Some(Message::IdleWanted(_)) => self.partitions.entry(partition).or_default().wants_occupancy = true,
+            Some(Message::IdleDemand(demand)) => self.on_idle_demand(partition, demand.try_into().unwrap_or_default()),
             // Assignments of shards are only informative, and messages of a later protocol are ignored.
             Some(Message::Assignment(_)) | None => {}
         }
@@ -333,7 +350,11 @@ impl Engine {
         delivery.run_alone = delivery.run_alone && !self.run_alone_exempt_topics.contains(&delivery.topic);
         let delivery = Arc::new(delivery);
         let partition = self.partitions.entry(partition_id).or_default();
-        partition.credit_window.on_delivery(now);
+        if delivery.run_alone && partition.wants_occupancy {
+            partition.credit_window.on_delivery_without_credit();
+        } else {
+            partition.credit_window.on_delivery(now);
+        }
         if let Some((sequence, report)) = partition.outbox.find(&delivery.id, delivery.generation) {
             if matches!(report.outcome, delivery_outcome::Outcome::Success(_)) {
                 // The work is done, and the report was lost with a leader: repeat the report, not the work.
@@ -445,6 +466,7 @@ impl Engine {
         if let Some(started) = work.lease.started_at() {
             self.prefetch.record_run_time(now.saturating_sub(started));
         }
+        self.results_awaited_until = now.saturating_add(REPORT_RESULTS_WAIT_MAX);
         self.record_incident_of_report(&work.delivery, &outcome);
         self.partitions.entry(work.delivery.partition).or_default().queue_report(work.delivery, outcome);
     }
@@ -482,8 +504,7 @@ impl Engine {
 
     /// Returns the number of deliveries that occupy a handler or need one.
     fn deliveries_needing_handlers(&self) -> usize {
-        // `suspect_partitions` has one item for each suspect.
-        self.held_work.len() - self.held_work.suspect_partitions().len() + self.stopping_handlers.len()
+        self.held_work.len() + self.stopping_handlers.len()
     }
 
     fn is_idle(&self) -> bool {

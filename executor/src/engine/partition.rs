@@ -31,6 +31,8 @@ pub(super) struct PartitionState {
     pub dropped_without_report_count: u64,
     /// Set while deliveries that the server sent before it saw the drain may still arrive.
     pub drain_unconfirmed_until: Option<Duration>,
+    /// Whether the server has announced on this stream that jobs wait to run alone.
+    pub wants_occupancy: bool,
     /// The leases to extend with the next flush. The index is the value of the request's flag `not_started`, which
     /// means that the handlers have not started, so the maximum run time does not count yet.
     pending_extensions: [Vec<HeldLease>; 2],
@@ -130,6 +132,7 @@ impl PartitionState {
         self.credit_window = CreditWindow::default();
         self.pending_extensions = Default::default();
         self.drain_unconfirmed_until = None;
+        self.wants_occupancy = false;
     }
 }
 

@@ -226,6 +226,8 @@ impl Engine {
             instance,
             accepts_offers: true,
             handlers: self.settings.concurrency as u32,
+            reports_occupancy: true,
+            run_alone_exempt_topics: self.run_alone_exempt_topics.iter().cloned().collect(),
         }
     }
 

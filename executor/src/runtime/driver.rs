@@ -18,6 +18,7 @@ use super::Observers;
 use super::connections::{Connections, NodeEvent};
 use super::jobs::{JobEnd, JobEvent, Jobs};
 use super::log::JobLog;
+use super::process::ProcessMember;
 use super::{Executor, PoolId, Summary};
 use crate::delivery::Delivery;
 use crate::engine::{Action, Engine, Event, Settings, Settled};
@@ -56,6 +57,7 @@ pub(super) struct Driver {
 
 struct PoolEngine {
     engine: Engine,
+    member: ProcessMember,
     actions: Vec<Action>,
     /// The time at which the engine must advance. An event sets it to zero, which means at once. Engines that are not
     /// due are skipped, so idle pools cost nothing.
@@ -71,6 +73,7 @@ impl PoolEngine {
         let wake_at = Some(Duration::ZERO);
         PoolEngine {
             engine,
+            member: ProcessMember(uuid::Uuid::now_v7()),
             actions: Vec::new(),
             wake_at,
             partitions_without_stream: None,
@@ -231,6 +234,10 @@ impl Driver {
         }
     }
 
+    pub fn wake_all_engines(&mut self) {
+        self.pools.iter_mut().for_each(|pool| pool.wake_at = Some(Duration::ZERO));
+    }
+
     /// Advances the engines that have had an event or a timer, and carries out their actions.
     pub fn advance_engines(&mut self) {
         let now = self.started_at.elapsed();
@@ -246,7 +253,7 @@ impl Driver {
             if pool.wake_at.is_none_or(|at| at > now) {
                 continue;
             }
-            pool.engine.advance(now, &mut pool.actions);
+            pool.member.advance(&mut pool.engine, now, &mut pool.actions);
             pool.wake_at = pool.engine.wake_at();
             pool.partitions_without_stream = pool.engine.without_stream();
             // Log before the actions run, so that an abandoned handler is logged before its trigger starts again.

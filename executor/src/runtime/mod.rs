@@ -6,11 +6,13 @@
 //! | `connections` | the tasks that talk to nodes |
 //! | `jobs` | the tasks of handlers |
 //! | `log` | the log of jobs that did not succeed |
+//! | `process` | what the engines of all executors in the process know about each other |
 
 mod connections;
 mod driver;
 mod jobs;
 mod log;
+mod process;
 
 use std::collections::{BTreeSet, HashMap};
 use std::future::{Future, pending};
@@ -121,6 +123,7 @@ impl Executor {
         let (job_events, mut job_inbox) = mpsc::unbounded_channel();
         let drain_timeout = self.drain_timeout;
         let mut driver = Driver::new(self, node_events, job_events);
+        let mut activities = process::ACTIVITIES.subscribe();
         tokio::pin!(shutdown, interrupt);
         let mut shutdown_deadlines: Option<ShutdownDeadlines> = None;
         let mut is_interrupted = false;
@@ -157,6 +160,7 @@ impl Executor {
                 }
                 _ = node_inbox.recv_many(&mut node_batch, EVENT_BATCH) => {}
                 _ = job_inbox.recv_many(&mut job_batch, EVENT_BATCH) => {}
+                _ = activities.changed() => driver.wake_all_engines(),
                 () = sleep_until(wake_times.into_iter().flatten().min()) => {}
             }
             // A busy inbox must not delay the outcomes, or a job that has finished could reach its time limit.

@@ -152,16 +152,19 @@ impl Session {
     }
 
     pub fn deliver(&mut self, topic: &str, id: &str, attempt: u32) {
+        self.deliver_with(topic, id, Delivery { attempt, ..Delivery::default() });
+    }
+
+    pub fn deliver_with(&mut self, topic: &str, id: &str, other_fields: Delivery) {
         self.counter += 1;
         let delivery = Delivery {
             id: id.to_owned(),
             topic: topic.to_owned(),
             generation: 4096,
-            attempt,
             partition: self.hello.partition,
             lease: Some(prost_types::Duration { seconds: self.lease_seconds, nanos: 0 }),
             token: Some(FencingToken { epoch: 1, term: 1, counter: self.counter }),
-            ..Delivery::default()
+            ..other_fields
         };
         self.send(work_response::Message::Deliveries(Deliveries { deliveries: vec![delivery] }));
     }

@@ -57,6 +57,30 @@ async fn a_pool_whose_handlers_hang_delays_no_other() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn jobs_run_alone_among_all_pools_and_executors_of_the_process() {
+    let mut net = Net::with_one_leader();
+    let sleep = |_: Delivery| tokio::time::sleep(Duration::from_millis(300));
+    let builder = |name: &str| Executor::builder(net.client(&["a:1"])).name(name).handler("a", sleep);
+    let _running = [run(builder("v").handler("b", sleep).pool(["b"], 2)), run(builder("w"))];
+    let [ordinary, other_pool, other_executor] = sessions(&mut net).await;
+
+    let begun = Instant::now();
+    let end_of_job = async |mut session: Session, topic: &str, run_alone: bool| {
+        tokio::time::sleep(Duration::from_millis(if run_alone { 100 } else { 0 })).await;
+        session.deliver_with(topic, "x", proto::v1::Delivery { run_alone, ..Default::default() });
+        let outcomes = session.outcomes().await;
+        session.accept(&outcomes);
+        begun.elapsed().as_millis() / 100
+    };
+    let ends = tokio::join!(
+        end_of_job(ordinary, "a", false),
+        end_of_job(other_pool, "b", true),
+        end_of_job(other_executor, "a", true)
+    );
+    assert!(matches!(ends, (3, 6, 9) | (3, 9, 6)), "{ends:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn pools_of_a_long_name_have_distinct_and_stable_names() {
     let mut runs = Vec::new();
     for _ in 0..2 {

@@ -19,6 +19,7 @@ impl Dispatcher {
         self.check_memory();
         for topic in self.topics.values() {
             topic.lanes.iter().for_each(|lane| self.check_ready_rows(topic, lane));
+            assert!(topic.is_active || !topic.needs_visits(), "{:?} is no longer visited", topic.info);
             if !poll_hit_row_limit && !self.may_hold_back(now, topic) {
                 self.check_no_executor_starves(topic);
             }
@@ -94,6 +95,7 @@ impl Dispatcher {
             }
         }
         assert_eq!((lane.ready_count, lane.ready_bytes), (rows, bytes), "ready rows and bytes of {:?}", lane.id);
+        assert!(lane.suspects.is_disjoint(&lane.leased_positions), "a suspect of {:?} waits with a lease", lane.id);
         let rows_max = self.config.lookahead_rows_max.saturating_add(super::lanes::REFILL_ROWS_MAX);
         assert!(rows <= rows_max, "{rows} ready rows in {:?} exceed the look-ahead", lane.id);
     }
@@ -109,6 +111,7 @@ impl Dispatcher {
         now < self.failover_grace_end
             || topic.info.settings.paused
             || is_limited
+            || topic.end_of_reservation(now).is_some()
             || is_log_slow
             || polls_again
             || has_moved_shards

@@ -33,7 +33,8 @@
 //! - Within a lane, the rows of a shard are first dispatched in order of position.
 //! - Every row that has fired and not ended is dispatched once its topic is not paused and an executor has credit for
 //!   it. If necessary, this is not the executor that owns its shard.
-//! - Memory is bounded by credit, the look-ahead and `undecided_outcomes_max`.
+//! - Memory is bounded by credit, the look-ahead and `undecided_outcomes_max`, apart from the positions of suspects.
+//! - A topic that needs a visit is active. A poll costs nothing for the others.
 //!
 //! Only in-memory state is lost when a term ends. The next leader reads the rows that have not ended. During a grace
 //! period, executors list their work in their hello messages, and the leader adopts those leases.
@@ -73,9 +74,10 @@ pub use late::{
 pub use readiness::Readiness;
 pub use status::{LaneStatus, SessionStatus, SessionlessWork, Status};
 pub use types::{
-    Action, Config, Delivery, ExecutorLeaseRef, ExtendResult, FiredRow, Hello, Marks, OutcomeReporterId, OutcomeResult,
-    OutcomeVerdict, ProposalResult, ProposalTicket, ReportedOutcome, RetryHints, RowLocation, RowSource, ScanProgress,
-    SessionId, TermStart, Topic, WaitCause, Welcome, WorkProgress, WorkResult,
+    Action, Config, Delivery, ExecutorLeaseRef, ExtendResult, FiredRow, Hello, IdleDemand, Marks, Occupancy,
+    OutcomeReporterId, OutcomeResult, OutcomeVerdict, ProposalResult, ProposalTicket, ReportedOutcome, RetryHints,
+    RowLocation, RowSource, ScanProgress, SessionId, TermStart, Topic, TopicName, WaitCause, Welcome, WorkProgress,
+    WorkResult,
 };
 pub use withdraw::Withdrawal;
 
@@ -89,7 +91,7 @@ use floors::FloorRaiser;
 use lanes::LaneState;
 use leases::{Lease, Leases};
 use proposals::Proposals;
-use rate_limits::{RateLimiter, TokenBucket, even_rate_share_milli};
+use rate_limits::{TokenBucket, even_rate_share_milli};
 use sessions::Sessions;
 use shares::{LimitShare, ShareTracker};
 use topics::Topics;
@@ -113,7 +115,6 @@ pub struct Dispatcher {
     sessions: Sessions,
     leases: Leases,
     proposals: Proposals,
-    rate_limiter: RateLimiter,
     shares: ShareTracker,
     floors: FloorRaiser,
     /// Topics whose executors must be notified of their number of shards.
@@ -130,6 +131,9 @@ pub struct Dispatcher {
 #[derive(Debug)]
 struct TopicState {
     info: Arc<Topic>,
+    is_active: bool,
+    /// Whether its lanes may seem to have a backlog only because their marks are new.
+    has_new_marks: bool,
     lease_duration_history: LeaseDurationHistory,
     /// Index into `round_robin_by_namespace`.
     namespace_index: usize,
@@ -153,9 +157,9 @@ struct TopicState {
     exhausted_in_poll: [u64; 3],
     /// When its last pause ended in this term.
     resumed_at: Timestamp,
-    /// Until this time, its suspects are snoozed (postponed) instead of being offered, because the offer of one was not
-    /// claimed.
-    snoozes_suspects_until: Timestamp,
+    /// Until this time, only a suspect may use the room under its limits.
+    reserved_for_suspect_until: Uptime,
+    drain: Option<deliver::Drain>,
     /// Its work since the last call of [`Dispatcher::take_activity`].
     activity_minutes: Vec<MinuteActivity>,
     /// Whether rows may have become due since the last call of [`Dispatcher::take_due_or_leased_topics`].
@@ -236,7 +240,6 @@ impl Dispatcher {
             sessions: Sessions::default(),
             leases: Leases::default(),
             proposals: Proposals::default(),
-            rate_limiter: RateLimiter::default(),
             shares: ShareTracker::default(),
             floors: FloorRaiser::default(),
             topics_with_unannounced_shards: BTreeSet::new(),
@@ -250,7 +253,6 @@ impl Dispatcher {
     /// reused, and the old topic is forgotten.
     pub fn set_topic(&mut self, now: Now, topic: Topic) {
         let id = topic.id;
-        self.rate_limiter.set_topic(&topic);
         let is_other_topic =
             |existing: &TopicState| existing.info.namespace != topic.namespace || existing.info.name != topic.name;
         if self.topics.get(&id).is_some_and(is_other_topic) {
@@ -304,6 +306,8 @@ impl Dispatcher {
         };
         let state = TopicState {
             info: Arc::new(topic),
+            is_active: false,
+            has_new_marks: false,
             lease_duration_history: LeaseDurationHistory::default(),
             namespace_index,
             shards: assign::ShardAssignment::default(),
@@ -316,7 +320,8 @@ impl Dispatcher {
             limit_share: None,
             exhausted_in_poll: [0; 3],
             resumed_at: Timestamp::MIN,
-            snoozes_suspects_until: Timestamp::MIN,
+            reserved_for_suspect_until: Uptime::default(),
+            drain: None,
             activity_minutes: Vec::new(),
             may_have_newly_due_rows: true,
         };
@@ -337,7 +342,6 @@ impl Dispatcher {
         let Some(topic) = self.topics.remove(id) else {
             return;
         };
-        self.round_robin_by_namespace[topic.namespace_index].topics.retain(|other| *other != id);
         for session in self.sessions.values_mut() {
             session.existing_topic_ids.retain(|other| *other != id);
         }
@@ -351,7 +355,9 @@ impl Dispatcher {
     /// Sets the stored marks of a lane. Call it at the start and whenever they change. Lanes of unknown topics are
     /// ignored.
     pub fn set_lane_marks(&mut self, lane: LaneId, marks: Marks) {
-        if let Some(lane) = self.topics.lane_mut(lane) {
+        let Some(topic) = self.topics.get_mut(&lane.topic()) else { return };
+        topic.has_new_marks = true;
+        if let Some(lane) = topic.lane_mut(lane) {
             lane.set_marks(marks);
         }
     }
@@ -445,14 +451,17 @@ impl Dispatcher {
         );
         proposals.drain_actions_into(actions);
         sessions.flush_outcome_results(actions);
-        floors_result.and(shares_result).and(has_more)
+        let has_more = floors_result.and(shares_result).and(has_more)?;
+        self.verify_backlogs(source)?;
+        self.topics.finish_visits();
+        Ok(has_more)
     }
 
     fn update_limits(&mut self, now: Uptime, source: &dyn RowSource) -> Result<(), StoreError> {
         let topics = &mut self.topics;
         // Leases from earlier leaders are unknown here, but may still count against a concurrency limit.
-        self.shares.update_unknown_leases(now, &self.config, &self.term, topics, source)?;
-        self.rate_limiter.propose_released_mark_advances(
+        ShareTracker::update_unknown_leases(now, &self.config, &self.term, topics, source)?;
+        rate_limits::propose_released_mark_advances(
             now,
             self.watermark,
             topics,
@@ -466,7 +475,7 @@ impl Dispatcher {
     /// work.
     pub fn next_wake(&mut self) -> Option<Uptime> {
         // The end of the concurrency keys' grace period matters only if rows were set aside to be read again.
-        let mut lanes = self.topics.values().flat_map(|topic| &topic.lanes);
+        let mut lanes = self.topics.active().flat_map(|topic| &topic.lanes);
         let key_grace =
             self.concurrency_key_grace_end.filter(|_| lanes.any(|lane| !lane.first_deferred_by_shard.is_empty()));
         let wake_times = [
@@ -474,7 +483,7 @@ impl Dispatcher {
             key_grace,
             self.delivery.next_wake(self.failover_grace_end),
             self.next_proposal_retry(),
-            self.rate_limiter.next_release_time(self.watermark, &self.topics, &self.sessions),
+            rate_limits::next_release_time(self.watermark, &self.topics, &self.sessions),
             self.next_share_change(),
         ];
         wake_times.into_iter().flatten().min()

@@ -7,16 +7,14 @@
 //! A *member* is an executor's session that takes the topic's work. A row is *ready* once it has been read from the
 //! store and queued for a member. The rows from a lane's `first_unread_position` on are *unread*.
 
-use std::collections::BTreeSet;
-
 use super::lanes::LaneState;
 use super::priority::{HIGH_AND_NORMAL_RETRY_LANES, LANES_BY_PRIORITY, retry_debt_of};
 use super::proposals::Proposals;
-use super::types::{RowSource, Topic, WaitCause};
+use super::types::{RowSource, WaitCause};
 use super::{Sessions, TopicState, Topics};
 use crate::command::TopicSettings;
 use crate::injected_bugs::{self, Bug};
-use crate::lane::{LaneId, Position, TopicId};
+use crate::lane::{LaneId, Position};
 use crate::reply::Reply;
 use crate::store::StoreError;
 use crate::time::{Delay, Timestamp, Uptime};
@@ -174,112 +172,94 @@ impl TopicState {
     }
 }
 
-/// Paces the firing of all topics that have a rate limit and are not paused.
-#[derive(Debug, Default)]
-pub(super) struct RateLimiter {
-    topic_ids: BTreeSet<TopicId>,
+/// Proposes releases for rate-limited topics. Firing stays at most one full bucket ahead of delivery, so that
+/// triggers that no executor can take yet can still be cancelled.
+pub(super) fn propose_released_mark_advances(
+    now: Uptime,
+    watermark: Timestamp,
+    topics: &mut Topics,
+    sessions: &Sessions,
+    proposals: &mut Proposals,
+    source: &dyn RowSource,
+) -> Result<(), StoreError> {
+    for id in &topics.active_ids_where(|topic| topic.partition_rate_limit_milli().is_some()) {
+        let Some(topic) = topics.get_mut(id) else {
+            continue;
+        };
+        let Some(rate) = topic.partition_rate_limit_milli() else {
+            continue;
+        };
+        let has_idle_member = topic.has_idle_member(sessions);
+        // The share is unusable while it is empty, or while the partition is about to give some of it away.
+        let mut tokens_left =
+            if topic.is_rate_share_unusable() { 0 } else { topic.firing_bucket.refill_and_count_tokens(now, rate) };
+        let mut releases = Vec::new();
+        // Lanes take from the bucket by priority, first attempts before retries. So that retries cannot starve
+        // lower priorities, they build up a *debt* of tokens, which they leave in the bucket in the first pass
+        // (`yields`). They take those tokens in a second pass if they are unused.
+        let by_priority = LANES_BY_PRIORITY.into_iter().flatten().map(|&index| (index, true));
+        for (index, yields) in by_priority.chain(HIGH_AND_NORMAL_RETRY_LANES.map(|index| (index, false))) {
+            let lane = &mut topic.lanes[index];
+            let Some(from) = lane.next_release_start(watermark) else {
+                continue;
+            };
+            let capacity = TokenBucket::capacity(rate);
+            let mut debt = retry_debt_of(&mut topic.firing_debts, index);
+            let yielded_tokens =
+                debt.as_mut().filter(|_| yields && tokens_left > 0).map_or(0, |debt| debt.take_owed_deliveries());
+            let count_max = match tokens_left.saturating_sub(yielded_tokens.into()) {
+                0 => 0,
+                usable => usable.min(capacity.saturating_sub(lane.count_released_undelivered(
+                    has_idle_member,
+                    capacity,
+                    source,
+                )?)),
+            };
+            if count_max == 0 {
+                lane.firing_wait_cause = Some(WaitCause::RateLimit);
+                continue;
+            }
+            let to = Position::last_possible_at(watermark);
+            match source.last_position_and_count(lane.id, from, to, to_usize(count_max))? {
+                Some((to, count)) if count > 0 => {
+                    topic.firing_bucket.take(count as u64);
+                    tokens_left -= (count as u64).min(tokens_left);
+                    lane.is_release_in_flight = true;
+                    if let Some(debt) = debt {
+                        debt.record_retries(count);
+                    }
+                    releases.push((lane.id, to, count as u64));
+                }
+                _ => {
+                    lane.may_have_unreleased_due_rows = false;
+                    // The cached count may still include rows that were cancelled, so discard it.
+                    lane.cached_due_row_count = None;
+                    if !lane.has_backlog() {
+                        lane.firing_wait_cause = None;
+                    }
+                }
+            }
+        }
+        for (lane, to, count) in releases {
+            proposals.propose_released_mark_move(lane, to, count);
+        }
+    }
+    Ok(())
 }
 
-impl RateLimiter {
-    pub fn set_topic(&mut self, topic: &Topic) {
-        if even_rate_share_milli(&topic.settings).is_some() {
-            self.topic_ids.insert(topic.id);
-        } else {
-            self.topic_ids.remove(&topic.id);
-        }
-    }
-
-    /// Proposes releases for rate-limited topics. Firing stays at most one full bucket ahead of delivery, so that
-    /// triggers that no executor can take yet can still be cancelled.
-    pub fn propose_released_mark_advances(
-        &self,
-        now: Uptime,
-        watermark: Timestamp,
-        topics: &mut Topics,
-        sessions: &Sessions,
-        proposals: &mut Proposals,
-        source: &dyn RowSource,
-    ) -> Result<(), StoreError> {
-        for id in &self.topic_ids {
-            let Some(topic) = topics.get_mut(id) else {
-                continue;
-            };
-            let Some(rate) = topic.partition_rate_limit_milli() else {
-                continue;
-            };
-            let has_idle_member = topic.has_idle_member(sessions);
-            // The share is unusable while it is empty, or while the partition is about to give some of it away.
-            let mut tokens_left =
-                if topic.is_rate_share_unusable() { 0 } else { topic.firing_bucket.refill_and_count_tokens(now, rate) };
-            let mut releases = Vec::new();
-            // Lanes take from the bucket by priority, first attempts before retries. So that retries cannot starve
-            // lower priorities, they build up a *debt* of tokens, which they leave in the bucket in the first pass
-            // (`yields`). They take those tokens in a second pass if they are unused.
-            let by_priority = LANES_BY_PRIORITY.into_iter().flatten().map(|&index| (index, true));
-            for (index, yields) in by_priority.chain(HIGH_AND_NORMAL_RETRY_LANES.map(|index| (index, false))) {
-                let lane = &mut topic.lanes[index];
-                let Some(from) = lane.next_release_start(watermark) else {
-                    continue;
-                };
-                let capacity = TokenBucket::capacity(rate);
-                let mut debt = retry_debt_of(&mut topic.firing_debts, index);
-                let yielded_tokens =
-                    debt.as_mut().filter(|_| yields && tokens_left > 0).map_or(0, |debt| debt.take_owed_deliveries());
-                let count_max = match tokens_left.saturating_sub(yielded_tokens.into()) {
-                    0 => 0,
-                    usable => usable.min(capacity.saturating_sub(lane.count_released_undelivered(
-                        has_idle_member,
-                        capacity,
-                        source,
-                    )?)),
-                };
-                if count_max == 0 {
-                    lane.firing_wait_cause = Some(WaitCause::RateLimit);
-                    continue;
-                }
-                let to = Position::last_possible_at(watermark);
-                match source.last_position_and_count(lane.id, from, to, to_usize(count_max))? {
-                    Some((to, count)) if count > 0 => {
-                        topic.firing_bucket.take(count as u64);
-                        tokens_left -= (count as u64).min(tokens_left);
-                        lane.is_release_in_flight = true;
-                        if let Some(debt) = debt {
-                            debt.record_retries(count);
-                        }
-                        releases.push((lane.id, to, count as u64));
-                    }
-                    _ => {
-                        lane.may_have_unreleased_due_rows = false;
-                        // The cached count may still include rows that were cancelled, so discard it.
-                        lane.cached_due_row_count = None;
-                        if !lane.has_backlog() {
-                            lane.firing_wait_cause = None;
-                        }
-                    }
-                }
-            }
-            for (lane, to, count) in releases {
-                proposals.propose_released_mark_move(lane, to, count);
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns when a rate-limited topic may fire more, if it waits only for its bucket.
-    pub fn next_release_time(&self, watermark: Timestamp, topics: &Topics, sessions: &Sessions) -> Option<Uptime> {
-        let topics = self.topic_ids.iter().filter_map(|id| topics.get(id));
-        let waiting = topics.filter_map(|topic| {
-            let rate = topic.partition_rate_limit_milli().filter(|_| !topic.is_rate_share_unusable())?;
-            let capacity = TokenBucket::capacity(rate);
-            let has_idle_member = topic.has_idle_member(sessions);
-            let has_room =
-                |lane: &&LaneState| lane.released_undelivered(has_idle_member).is_none_or(|ahead| ahead < capacity);
-            let lanes = topic.lanes.iter().filter(has_room);
-            lanes.filter_map(|lane| lane.next_release_start(watermark)).next()?;
-            Some(topic.firing_bucket.next_token_at(rate))
-        });
-        waiting.min()
-    }
+/// Returns when a rate-limited topic may fire more, if it waits only for its bucket.
+pub(super) fn next_release_time(watermark: Timestamp, topics: &Topics, sessions: &Sessions) -> Option<Uptime> {
+    let waiting = topics.active().filter_map(|topic| {
+        let rate = topic.partition_rate_limit_milli().filter(|_| !topic.is_rate_share_unusable())?;
+        let capacity = TokenBucket::capacity(rate);
+        let has_idle_member = topic.has_idle_member(sessions);
+        let has_room =
+            |lane: &&LaneState| lane.released_undelivered(has_idle_member).is_none_or(|ahead| ahead < capacity);
+        let lanes = topic.lanes.iter().filter(has_room);
+        lanes.filter_map(|lane| lane.next_release_start(watermark)).next()?;
+        Some(topic.firing_bucket.next_token_at(rate))
+    });
+    waiting.min()
 }
 
 fn to_usize(count: u64) -> usize {

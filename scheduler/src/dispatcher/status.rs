@@ -179,20 +179,22 @@ impl TopicState {
             () if has_unreleased && even_rate_share_milli(&self.info.settings).is_some() => Some(WaitCause::RateLimit),
             () => None,
         };
+        let has_waiting_rows = lane.has_backlog() || !lane.suspects.is_empty();
         // The members are the executors among which the topic's shards are divided.
-        let delivery_wait = lane.has_backlog().then(|| match self.shards.members() {
+        let delivery_wait = has_waiting_rows.then(|| match self.shards.members() {
             _ if self.info.settings.paused => WaitCause::Paused,
             [] => WaitCause::NoExecutor,
+            _ if !lane.has_backlog() => WaitCause::NoCredit,
             _ => lane.delivery_wait_cause.unwrap_or(WaitCause::Queued),
         });
-        if !lane.has_backlog() && lane.leased_positions.is_empty() && firing_wait.is_none() {
+        if !has_waiting_rows && lane.leased_positions.is_empty() && firing_wait.is_none() {
             return None;
         }
         Some(LaneStatus {
             lane: lane.id,
             namespace: self.info.namespace.clone(),
             topic: self.info.name.clone(),
-            ready_rows_in_memory: lane.ready_count,
+            ready_rows_in_memory: lane.ready_count + lane.suspects.len(),
             // A *hot* shard has so many waiting rows that only its first ones have been read.
             may_have_unread_rows: lane.may_have_unread_rows || !lane.hot_shards.is_empty(),
             unfinished_delivery_count: lane.leased_positions.len(),

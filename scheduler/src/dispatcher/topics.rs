@@ -1,9 +1,13 @@
 //! The topics of the partition, by number and by name.
+//!
+//! A partition has many topics, and few of them have work at any moment. So the dispatcher visits only the *active*
+//! ones. Every mutable access by number or name activates a topic, and it stays active while it
+//! [needs visits](TopicState::needs_visits).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{LaneState, Lease, TopicState, WaitCause, priority};
+use super::{LaneState, Lease, TopicName, TopicState, WaitCause, priority};
 use crate::command::DeliveryRef;
 use crate::lane::{LaneId, TopicId};
 use crate::time::Uptime;
@@ -11,8 +15,27 @@ use crate::time::Uptime;
 #[derive(Debug, Default)]
 pub(super) struct Topics {
     by_id: BTreeMap<TopicId, TopicState>,
-    /// The key is the namespace and the name.
-    ids_by_name: BTreeMap<(Arc<str>, Arc<str>), TopicId>,
+    ids_by_name: BTreeMap<TopicName, TopicId>,
+    active_ids: BTreeSet<TopicId>,
+    /// The topics that were visited or removed since this set was last taken.
+    pub visited: BTreeSet<TopicName>,
+}
+
+impl TopicState {
+    /// Returns whether the passing of time or an executor's credit may give the dispatcher something to do here.
+    pub(super) fn needs_visits(&self) -> bool {
+        let has_rate_limit = self.partition_rate_limit_milli().is_some();
+        let can_act_on_backlog = !self.info.settings.paused
+            && (!self.shards.members().is_empty() || has_rate_limit || self.free_concurrency_slots().is_some());
+        let lane_waits = |lane: &LaneState| {
+            (can_act_on_backlog && lane.has_backlog())
+                || (has_rate_limit && lane.may_have_unreleased_due_rows)
+                || !lane.first_deferred_by_shard.is_empty()
+        };
+        self.lanes.iter().any(lane_waits)
+            || self.limit_share.as_ref().is_some_and(|limit_share| limit_share.needs_visits)
+            || self.wants_idle_executor()
+    }
 }
 
 impl Topics {
@@ -21,13 +44,36 @@ impl Topics {
     }
 
     pub fn get_mut(&mut self, id: &TopicId) -> Option<&mut TopicState> {
-        self.by_id.get_mut(id)
+        let topic = self.by_id.get_mut(id)?;
+        if !std::mem::replace(&mut topic.is_active, true) {
+            self.active_ids.insert(*id);
+        }
+        Some(topic)
+    }
+
+    pub fn active(&self) -> impl Iterator<Item = &TopicState> {
+        self.active_ids.iter().filter_map(|id| self.by_id.get(id))
+    }
+
+    pub fn active_ids_where(&self, predicate: impl Fn(&TopicState) -> bool) -> Vec<TopicId> {
+        self.active().filter(|topic| predicate(topic)).map(|topic| topic.info.id).collect()
+    }
+
+    /// Records that the active topics were visited, and deactivates those that need no further visit.
+    pub fn finish_visits(&mut self) {
+        self.active_ids.retain(|id| {
+            let Some(topic) = self.by_id.get_mut(id) else { return false };
+            self.visited.insert((topic.info.namespace.clone(), topic.info.name.clone()));
+            topic.is_active = topic.needs_visits();
+            topic.is_active
+        });
     }
 
     pub fn values(&self) -> impl Iterator<Item = &TopicState> {
         self.by_id.values()
     }
 
+    /// Activates no topic.
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut TopicState> {
         self.by_id.values_mut()
     }
@@ -37,7 +83,12 @@ impl Topics {
     }
 
     pub fn find_by_name_mut(&mut self, namespace: &Arc<str>, name: &Arc<str>) -> Option<&mut TopicState> {
-        self.by_id.get_mut(self.ids_by_name.get(&(namespace.clone(), name.clone()))?)
+        let id = self.find_by_name(namespace, name)?.info.id;
+        self.get_mut(&id)
+    }
+
+    pub fn find_without_activating(&mut self, name: &TopicName) -> Option<&mut TopicState> {
+        self.by_id.get_mut(self.ids_by_name.get(name)?)
     }
 
     pub fn first_in_namespace(&self, namespace: &Arc<str>) -> Option<&TopicState> {
@@ -56,6 +107,7 @@ impl Topics {
         if self.ids_by_name.get(&name) == Some(&id) {
             self.ids_by_name.remove(&name);
         }
+        self.visited.insert(name);
         Some(topic)
     }
 

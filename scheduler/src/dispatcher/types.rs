@@ -115,6 +115,9 @@ pub struct Topic {
     pub settings: TopicSettings,
 }
 
+/// A namespace and the name of a topic.
+pub type TopicName = (Arc<str>, Arc<str>);
+
 /// The marks of a lane, as stored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Marks {
@@ -270,6 +273,37 @@ pub struct Hello {
     pub accepts_offers: bool,
     /// The number of jobs that it can run at once, or 0 if that is unknown.
     pub handler_count: u32,
+    /// Whether it takes a job that must run alone only by reporting that it is idle.
+    pub reports_occupancy: bool,
+    /// The topics whose jobs it never runs alone.
+    pub run_alone_exempt_topics: Vec<Arc<str>>,
+    /// Set for a poll that is only a report, and takes no ordinary work.
+    pub occupancy: Option<Occupancy>,
+}
+
+impl Hello {
+    pub fn topic_names(&self) -> impl Iterator<Item = TopicName> {
+        self.topics.iter().map(|topic| (self.namespace.clone(), topic.clone()))
+    }
+}
+
+/// Whether any handler runs in an executor's process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Occupancy {
+    Busy,
+    Idle,
+}
+
+/// The response to a report of [`Occupancy`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum IdleDemand {
+    /// No job waits to run alone.
+    #[default]
+    None,
+    /// The executor should keep reporting.
+    Wanted,
+    /// It must also start no other work.
+    Drain,
 }
 
 /// A lease as an executor refers to it.
@@ -445,8 +479,6 @@ pub struct Delivery {
     /// True if the loss of the lease uses no attempt until the executor [claims](super::Dispatcher::claim_offers) it.
     /// So a job that waits for a handler keeps its last attempt if another job crashes the executor.
     pub is_offer: bool,
-    /// True for an offer that has waited too long to run alone. Its executor must start no other work before it.
-    pub blocks_other_starts: bool,
     /// The time of the previous delivery of this attempt, if that was taken back.
     pub previous_delivery_time: Option<Timestamp>,
     /// Set for the first delivery of a trigger that is later than [`Config::lateness_threshold`].
@@ -518,6 +550,10 @@ pub enum Action {
         /// The lease that it has lost.
         lease: ExecutorLeaseRef,
     },
+    /// Ask an executor to report its [`Occupancy`].
+    SendIdleWanted { session: SessionId },
+    /// Respond to such a report.
+    SendIdleDemand { session: SessionId, demand: IdleDemand },
     /// Notify an executor of how many of a topic's shards it owns.
     SendShardAssignment {
         session: SessionId,

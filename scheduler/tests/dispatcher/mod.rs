@@ -15,6 +15,7 @@ mod results;
 mod retries;
 mod run_limits;
 mod store;
+mod suspects;
 mod take_back;
 mod withdraw;
 mod world;

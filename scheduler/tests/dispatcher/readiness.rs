@@ -8,7 +8,7 @@ use super::world::{World, of};
 
 fn readiness(w: &mut World) -> Readiness {
     let now = w.now().uptime;
-    w.d.record_polls_and_get_readiness(now, &"shop".into(), &["unknown".into(), "send".into()]).0
+    w.d.record_polls_and_get_readiness(now, &("shop".into(), "send".into()), true).0
 }
 
 /// Polls for `max` deliveries, as a session that ends at once.
@@ -75,4 +75,45 @@ fn a_poll_visits_only_topics_that_may_have_work() {
     assert!(is_visited(&w, vec![7]));
     w.advance(2_000);
     assert!(is_visited(&w, vec![]));
+}
+
+/// Fails if a topic without work has a cost in each poll, whatever its executors and limits.
+#[test]
+fn only_topics_with_work_are_visited() {
+    let mut w = World::new(Config::default());
+    let topics = Vec::from_iter((0..300).map(|number| {
+        let name = format!("t{number}");
+        let settings = match number % 10 {
+            0 | 1 => TopicSettings { concurrency_total: 4, concurrency_per_partition: 4, ..TopicSettings::default() },
+            2 | 3 => {
+                TopicSettings { rate_per_second_total: 9, rate_milli_per_second: 9_000, ..TopicSettings::default() }
+            }
+            _ => TopicSettings::default(),
+        };
+        let topic = w.topic_with("shop", &name, settings);
+        w.d.set_share(w.now(), topic, 1, None);
+        let stream = (number % 2 == 0).then(|| w.open(&name, "shop", &[&name], 1));
+        (topic, stream)
+    }));
+    w.advance(2_000);
+    w.settle();
+    for name in w.d.take_visited_topics() {
+        assert_eq!(w.d.record_polls_and_get_readiness(w.up, &name, true).0, Readiness::Empty, "{name:?}");
+    }
+    for (topic, stream) in topics.into_iter().take(10) {
+        let name = format!("t{}", topic.0);
+        let due = w.now.as_millis() + 1_000;
+        w.schedule(topic, Class::Normal, due, &name, "");
+        w.advance(due);
+        let session = stream.unwrap_or_else(|| w.open(&name, "shop", &[&name], 1));
+        let jobs = of(&w.settle(), session);
+        assert_eq!(jobs.len(), 1);
+        w.complete(session, &jobs);
+        w.settle();
+        w.advance(due + 1_000);
+        w.settle();
+        assert_eq!(w.d.take_visited_topics(), [("shop".into(), name.into())].into());
+    }
+    w.poll();
+    assert_eq!((w.d.take_visited_topics().len(), w.d.next_wake()), (0, None));
 }

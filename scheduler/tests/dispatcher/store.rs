@@ -24,6 +24,8 @@ pub const REFUSED: &[u8] = b"refused";
 
 /// The start of the id of a trigger with a concurrency key.
 pub const KEYED: &str = "keyed";
+/// The start of the id of a trigger that must run alone.
+pub const SUSPECT: &str = "suspect";
 
 /// A trigger that has not ended.
 #[derive(Clone, Debug)]
@@ -302,7 +304,7 @@ impl RowSource for Store {
                 shard: live.shard,
                 attempt: live.attempt + 1,
                 max_attempts: 0,
-                expired_leases: 0,
+                expired_leases: if live.id.starts_with(SUSPECT) { 2 } else { 0 },
                 snoozes: 0,
                 firing_entry: self.fired(lane, position),
                 skip_when_later: live.skip_when_later,

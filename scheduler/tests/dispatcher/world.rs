@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use scheduler::command::{CommandKind, TopicSettings};
 use scheduler::dispatcher::{
-    Action, Config, Delivery, Dispatcher, ExecutorLeaseRef, Hello, Marks, OutcomeReporterId, OutcomeResult,
+    Action, Config, Delivery, Dispatcher, ExecutorLeaseRef, Hello, IdleDemand, Marks, OutcomeReporterId, OutcomeResult,
     ProposalResult, ProposalTicket, ReportedOutcome, SessionId, Status, TermStart, Topic, Welcome, WorkResult,
     shard_of,
 };
@@ -37,6 +37,8 @@ pub struct World {
     pub assigned: Vec<(SessionId, Arc<str>, u32)>,
     /// The revocations sent, in order.
     pub revoked: Vec<(SessionId, ExecutorLeaseRef)>,
+    pub asked_for_occupancy: Vec<SessionId>,
+    pub idle_demands: Vec<IdleDemand>,
 }
 
 impl World {
@@ -57,6 +59,8 @@ impl World {
             results: Vec::new(),
             assigned: Vec::new(),
             revoked: Vec::new(),
+            asked_for_occupancy: Vec::new(),
+            idle_demands: Vec::new(),
         };
         world.store.fired.insert(now, 1);
         world
@@ -217,6 +221,8 @@ impl World {
                 Action::SendVerdicts { to, results } => {
                     self.results.extend(results.into_iter().map(|result| (to, result)))
                 }
+                Action::SendIdleWanted { session } => self.asked_for_occupancy.push(session),
+                Action::SendIdleDemand { demand, .. } => self.idle_demands.push(demand),
                 Action::Revoke { session, lease } => self.revoked.push((session, lease)),
                 Action::SendShardAssignment { session, topic, owned_shards: owned, .. } => {
                     self.assigned.push((session, topic, owned))

@@ -23,9 +23,7 @@ pub struct Unstarted {
 /// Looks for such deliveries among the attempts that the log of their partition has counted.
 #[must_use]
 pub fn check(unstarted: &[Unstarted], counted: &[Counted]) -> Vec<Violation> {
-    // The leader may snooze work that waits to run alone, which uses no attempt.
-    let failures = counted.iter().filter(|one| !one.is_snooze);
-    let counted: BTreeMap<Token, &Counted> = failures.map(|one| (one.token, one)).collect();
+    let counted: BTreeMap<Token, &Counted> = counted.iter().map(|one| (one.token, one)).collect();
     unstarted
         .iter()
         .filter_map(|Unstarted { executor, trigger, token }| {

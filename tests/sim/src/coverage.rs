@@ -162,8 +162,10 @@ counters! {
     extended_before_start: "required",
     /// Attempts that the server ended at their maximum run time.
     overran: "required",
-    /// Deliveries that had to run alone.
+    /// Deliveries that had to run alone, in response to a report of occupancy.
     runs_alone: "required",
+    /// Such deliveries between an executor and a leader of which one is of an earlier release.
+    runs_alone_without_report: "required",
     /// Deliveries of topics with a rate.
     limited_deliveries: "required",
     /// Aborts with the receipt "never delivered".

@@ -113,7 +113,7 @@ fn run_with(is_current: bool, concurrency: usize, backlogs: &[u64], run_time: im
                     run.extensions += 1;
                     respond(stream, Message::Extended(ExtendResults { extended: extend.leases, lost: Vec::new() }));
                 }
-                work_request::Message::Drain(_) => panic!("no drain expected"),
+                work_request::Message::Drain(_) | work_request::Message::Occupancy(_) => panic!("unexpected message"),
             }
         }
         for (partition, leader) in leaders.iter_mut().enumerate() {

@@ -2,6 +2,7 @@
 
 mod backlog;
 mod control;
+mod occupancy;
 mod offers;
 mod outputs;
 mod routes;
@@ -187,6 +188,7 @@ fn sent(request: &WorkRequest) -> String {
             let ids: Vec<_> = extend.leases.iter().map(held).collect();
             format!("extend {}{}", ids.join(" "), if extend.not_started { " not started" } else { "" })
         }
+        Message::Occupancy(occupancy) => format!("{:?}", proto::v1::Occupancy::try_from(*occupancy).unwrap()),
         Message::Drain(_) => "drain".to_owned(),
     }
 }

@@ -1,4 +1,4 @@
-//! Offers: last attempts, and suspects that wait to run alone.
+//! Offers: last attempts, and jobs that run alone.
 
 use super::*;
 
@@ -28,28 +28,6 @@ fn an_offer_has_its_handler_from_its_claim_to_the_result_of_its_report() {
     assert_eq!(script.logged(), ["start x attempt 1", "send 1 outcomes 1:x success token 1", "send 1 credit 1"]);
     script.result(1, 1, OutcomeVerdict::Accepted);
     assert_eq!(script.logged()[1..], ["send 1 extend y"]);
-}
-
-#[test]
-fn other_work_overtakes_a_suspect_for_five_minutes() {
-    let mut script = Script::connected_to_current(Settings::default());
-    let export = script.offer("export", 1, false);
-    script.grant_claim(export);
-    let export = script.last_work;
-    script.logged();
-    let suspect = script.offer("suspect", 2, true);
-    script.advance(299 * S);
-    script.deliver(1, "early", 3, 1);
-    assert_eq!(script.logged(), ["send 1 credit 1", "start early attempt 1"]);
-    script.advance(S);
-    script.deliver(1, "late", 4, 1);
-    assert_eq!(script.logged(), ["send 1 outcomes 1:late release token 4"]);
-    script.finish(script.last_work, Outcome::Success);
-    script.finish(export, Outcome::Success);
-    (1..=3).for_each(|sequence| script.result(1, sequence, OutcomeVerdict::Accepted));
-    assert_eq!(script.logged().last().unwrap(), "send 1 extend suspect");
-    script.grant_claim(suspect);
-    assert_eq!(script.logged(), ["start suspect attempt 1"]);
 }
 
 #[test]

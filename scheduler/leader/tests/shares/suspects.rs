@@ -1,5 +1,7 @@
 //! A job that waits to run alone neither blocks a concurrency limit nor exceeds it.
 
+use scheduler::dispatcher::Occupancy;
+
 use crate::world::{LEASE_MS, World};
 
 /// Returns a cluster with a limit of 1, whose partition 0 has just offered a suspect to a polling executor.
@@ -22,48 +24,38 @@ fn with_suspect(idle_after_ms: u64) -> World {
 }
 
 #[test]
-fn a_suspect_leaves_its_slot_to_all_partitions_and_runs_after_five_minutes() {
-    let mut world = with_suspect(3_600_000);
-    world.schedule(0, 3);
-    world.schedule(1, 3);
-    world.run(LEASE_MS);
-    assert_eq!(world.deliveries.len(), 6);
-    world.run(275_000);
-    assert_eq!(world.deliveries.len(), 6);
-    world.run(55_000);
-    assert_eq!(world.deliveries.len(), 7);
-    world.finish();
-}
-
-#[test]
-fn many_suspects_in_many_partitions_leave_most_of_the_time_to_other_jobs() {
+fn suspects_leave_a_limit_to_other_jobs_until_an_executor_is_idle() {
     const PARTITIONS: usize = 16;
-    let mut world = World::new(1, 16);
-    world.has_stream = false;
-    world.has_poller = true;
-    world.idle_after_ms = Some(3_600_000);
-    world.set_limits(1_000, 0);
-    world.allow_two_attempts();
-    (0..PARTITIONS).for_each(|partition| world.schedule(partition, 10));
-    for _ in 0..LEASE_MS / 2 {
-        world.run(2);
-        world.lose_jobs();
+    for (concurrency, rate) in [(1, 0), (0, 4)] {
+        let mut world = World::new(1, PARTITIONS);
+        world.has_stream = false;
+        world.has_poller = true;
+        world.idle_after_ms = Some(0);
+        world.occupancy = Some(Occupancy::Busy);
+        world.set_limits(1_000, 0);
+        world.allow_two_attempts();
+        (0..PARTITIONS).for_each(|partition| world.schedule(partition, 2));
+        for _ in 0..LEASE_MS {
+            world.run(2);
+            world.lose_jobs();
+        }
+        assert_eq!(world.deliveries.len(), 32);
+        world.deliveries.clear();
+        world.set_limits(concurrency, rate);
+        world.job_ms = (500, 500);
+        for partition in 0..PARTITIONS {
+            world.schedule(partition, 1);
+            world.run(1_000);
+        }
+        assert_eq!(world.deliveries.len(), PARTITIONS);
+
+        // A backlog that could use the whole limit does not starve the suspects.
+        (0..PARTITIONS).for_each(|partition| world.schedule(partition, 100));
+        world.occupancy = Some(Occupancy::Idle);
+        world.job_ms = (100, 100);
+        world.run(60_000);
+        assert_eq!(world.retrying(), 0);
     }
-    assert_eq!(world.deliveries.len(), 160);
-    world.deliveries.clear();
-    world.set_limits(1, 0);
-    world.job_ms = (500, 500);
-    // These jobs need the slot for half of the time.
-    for second in 0..60 {
-        world.schedule(second % PARTITIONS, 1);
-        world.run(1_000);
-    }
-    assert!(world.suspects() > 0);
-    assert!(world.deliveries.len() >= 52, "only {} jobs ran", world.deliveries.len());
-    world.job_ms = (20, 20);
-    world.idle_after_ms = Some(0);
-    world.run(30_000);
-    assert_eq!(world.deliveries.len(), 220);
 }
 
 #[test]
@@ -76,19 +68,6 @@ fn a_claimed_suspect_keeps_its_slot() {
     world.finish();
 }
 
-#[test]
-fn a_new_leader_rejects_the_claim_of_a_suspect_whose_snooze_has_ended() {
-    let mut world = with_suspect(20_000);
-    world.set_lease(60_000);
-    world.job_ms = (30_000, 30_000);
-    world.schedule(1, 1);
-    world.run(18_000);
-    world.change_leader(0, 0);
-    world.run(4_000);
-    assert_eq!(world.suspects(), 0);
-    assert_eq!(world.running(), 1);
-}
-
 /// `SEEDS=N` runs more seeds.
 #[test]
 fn the_limit_holds_under_random_crashes_and_claims() {
@@ -98,6 +77,7 @@ fn the_limit_holds_under_random_crashes_and_claims() {
         world.has_poller = seed % 3 != 1;
         world.job_ms = (300, 1_500);
         world.idle_after_ms = Some(0);
+        world.occupancy = (seed % 4 < 2).then_some(Occupancy::Idle);
         world.set_limits(1 + seed as u32 % 2, 0);
         world.allow_two_attempts();
         world.run(1_000);

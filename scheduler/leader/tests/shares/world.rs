@@ -12,8 +12,8 @@ use leader::rows::StoreAsRowSource;
 use prost::Message as _;
 use scheduler::command::{Command, CommandKind, Entry, Schedule, SetTopic, Share, TopicSettings, When};
 use scheduler::dispatcher::{
-    Action, Config, ExecutorLeaseRef, Hello, OutcomeReporterId, ProposalResult, ReportedOutcome, SessionId, TermStart,
-    WorkResult,
+    Action, Config, ExecutorLeaseRef, Hello, Occupancy, OutcomeReporterId, ProposalResult, ReportedOutcome, SessionId,
+    TermStart, WorkResult,
 };
 use scheduler::domain::NoDomain;
 use scheduler::lane::{Class, LaneId, TopicId};
@@ -157,6 +157,8 @@ pub struct World {
     jobs: Vec<Job>,
     /// The time until an executor is idle and claims a suspect. With `None`, executors accept no offers.
     pub idle_after_ms: Option<u64>,
+    /// What executors report, about four times a second. With `None`, they are those of an earlier release.
+    pub occupancy: Option<Occupancy>,
     suspects: Vec<Suspect>,
     scheduled: u64,
     /// The tokens of one bucket for the whole cluster, in thousandths.
@@ -188,6 +190,7 @@ impl World {
             job_ms: (20, 20),
             jobs: Vec::new(),
             idle_after_ms: None,
+            occupancy: None,
             suspects: Vec::new(),
             scheduled: 0,
             tokens: 0,
@@ -239,6 +242,10 @@ impl World {
     pub fn allow_two_attempts(&mut self) {
         self.settings.retry.as_mut().unwrap().max_attempts = 2;
         self.set_limits(self.settings.concurrency_total, self.settings.rate_per_second_total);
+    }
+
+    pub fn retrying(&self) -> u64 {
+        self.partitions.iter().map(|partition| read::topic_counts(&partition.store, TOPIC).unwrap().retrying).sum()
     }
 
     pub fn suspects(&self) -> usize {
@@ -457,19 +464,24 @@ impl World {
 
     fn dispatch(&mut self, number: usize) {
         let accepts_offers = self.idle_after_ms.is_some();
+        let hello = |is_poll| Hello { reports_occupancy: self.occupancy.is_some(), ..hello(is_poll, accepts_offers) };
+        let occupancy = self.occupancy.filter(|_| self.random.below(125) == 0);
         let (now, partition) = (at(self.now), &mut self.partitions[number]);
         let (dispatcher, source) = (&mut partition.driver.dispatcher, StoreAsRowSource(&partition.store));
         if self.has_stream && partition.stream.is_none() && partition.hello_at <= self.now {
             let is_own = |job: &Job| job.partition == number && !job.is_polled;
             let held = self.jobs.iter().filter(|&job| is_own(job)).map(|job| job.lease.clone()).collect();
-            let welcome = dispatcher
-                .open_session(now, Hello { held_leases: held, ..hello(false, accepts_offers) }, &source)
-                .unwrap();
+            let welcome = dispatcher.open_session(now, Hello { held_leases: held, ..hello(false) }, &source).unwrap();
             self.jobs.retain(|job| !is_own(job) || welcome.adopted.contains(&job.lease));
             (partition.stream, partition.is_touched) = (Some(welcome.session), true);
         }
-        let polls = self.has_poller && self.random.below(25) == 0;
-        let poll = polls.then(|| dispatcher.open_session(now, hello(true, accepts_offers), &source).unwrap().session);
+        if let Some((stream, occupancy)) = partition.stream.zip(occupancy) {
+            dispatcher.report_occupancy(stream, occupancy);
+            partition.is_touched = true;
+        }
+        let polls = self.has_poller && (self.random.below(25) == 0 || occupancy.is_some());
+        let poll =
+            polls.then(|| dispatcher.open_session(now, Hello { occupancy, ..hello(true) }, &source).unwrap().session);
         let mut actions = Vec::new();
         if std::mem::take(&mut partition.is_touched)
             || polls
@@ -514,7 +526,7 @@ impl World {
                         };
                         let is_polled = poll == Some(session);
                         if let Some(wait_ms) = self.idle_after_ms.filter(|_| delivery.is_offer) {
-                            let claims_at = self.now + if delivery.blocks_other_starts { 0 } else { wait_ms };
+                            let claims_at = self.now + wait_ms;
                             self.suspects.push(Suspect { partition: number, lease, is_polled, claims_at });
                         } else {
                             self.start_job(number, lease, is_polled);

@@ -5,10 +5,13 @@
 //! turns therefore come before priority, and a tenant gains nothing by marking everything urgent. Within a namespace,
 //! priority comes first, because there the executors' credit is the scarce resource.
 
+mod suspects;
 mod topic;
 
+pub(super) use suspects::Drain;
+
 use super::priority::{HIGH_AND_NORMAL_RETRY_LANES, LANES_BY_PRIORITY, RetryDebts};
-use super::types::{Action, RowSource, WaitCause};
+use super::types::{Action, Occupancy, RowSource, SessionId, WaitCause};
 use super::{Dispatcher, Sessions, Topics};
 use crate::lane::TopicId;
 use crate::store::StoreError;
@@ -25,6 +28,8 @@ pub(super) struct DeliveryState {
     waits_for_grace: bool,
     /// When delivery must run again without an event, for example because a rate limit allows the next row.
     wake_at: Option<Uptime>,
+    /// The reports that have no response yet.
+    occupancy_reports: Vec<(SessionId, Occupancy)>,
 }
 
 impl DeliveryState {
@@ -36,8 +41,8 @@ impl DeliveryState {
 /// The round-robin state of one namespace.
 #[derive(Debug, Default)]
 pub(super) struct NamespaceRoundRobin {
-    /// Its topics that have executors, sorted.
-    pub topics: Vec<TopicId>,
+    /// Its active topics that have executors, sorted.
+    topics: Vec<TopicId>,
     topic_round_robins: [RoundRobin; LANES_BY_PRIORITY.len()],
     retry_debts: RetryDebts,
 }
@@ -103,12 +108,17 @@ impl Dispatcher {
         if self.concurrency_key_grace_end.take_if(|end| *end <= now.uptime).is_some() {
             self.topics.values_mut().flat_map(|topic| &mut topic.lanes).for_each(|lane| lane.reread_deferred_rows());
         }
+        self.deliver_suspects(now, source, actions)?;
         // Stop while too many reported outcomes still wait for the log.
         if self.proposals.undecided_outcome_count() >= self.config.undecided_outcomes_max {
             self.topics.set_all_wait_causes(WaitCause::TooManyUndecidedOutcomes);
             return Ok(false);
         }
         self.delivery.poll_number += 1;
+        self.round_robin_by_namespace.iter_mut().for_each(|namespace| namespace.topics.clear());
+        for topic in self.topics.active().filter(|topic| !topic.shards.members().is_empty()) {
+            self.round_robin_by_namespace[topic.namespace_index].topics.push(topic.info.id);
+        }
         let max = self.config.poll_rows_max.max(1);
         let count = self.round_robin_by_namespace.len();
         let quantum = self.config.namespace_quantum;

@@ -11,7 +11,7 @@ use std::collections::BinaryHeap;
 use super::{TopicVisit, earlier};
 use crate::command::{CommandKind, SkipLate};
 use crate::dispatcher::lanes::{DeliverySideEffect, LaneState};
-use crate::dispatcher::leases::{Lease, LeasePhase, Leases, SuspectPlan};
+use crate::dispatcher::leases::{Lease, LeasePhase, Leases};
 use crate::dispatcher::priority::retry_debt_of;
 use crate::dispatcher::types::{Action, Config, Delivery, FiredRow, SessionId, WaitCause};
 use crate::dispatcher::{Dispatcher, Sessions, TopicState};
@@ -24,14 +24,14 @@ use crate::time::{Now, Timestamp, Uptime};
 const READS_MAX: u32 = 64;
 
 /// The numbers of rows that a topic's limits allow in one visit. `usize::MAX` means unlimited.
-struct VisitLimits {
+pub(super) struct VisitLimits {
     concurrency: usize,
     rate_tokens: usize,
     /// The rate at which the token bucket for deliveries fills, in thousandths per second, if `rate_tokens` comes from
     /// it.
     rate_milli: Option<u64>,
     /// The smallest of these numbers and the visit's own maximum.
-    rows_max: usize,
+    pub rows_max: usize,
 }
 
 /// The progress of a visit.
@@ -46,9 +46,6 @@ struct VisitProgress {
     waits_for_grace: bool,
     /// The commands that dead-letter rows whose first delivery would be too late.
     skip_commands: Vec<(Generation, SkipLate)>,
-    /// Jobs that are suspected of crashing executors, and so must run alone. They are snoozed for now. They do not
-    /// count as taken, because they use none of the concurrency limit.
-    suspects: Vec<Generation>,
     /// Executors whose shards must move.
     stalled_sessions: Vec<SessionId>,
     read_error: Option<StoreError>,
@@ -63,17 +60,11 @@ impl Dispatcher {
         visit: &TopicVisit<'_>,
         actions: &mut Vec<Action>,
     ) -> Result<usize, StoreError> {
-        // A visit borrows both the topic and the dispatcher, so `self.topics` is moved out, and is empty meanwhile.
-        let mut topics = std::mem::take(&mut self.topics);
-        let progress = topics.get_mut(&id).and_then(|topic| self.visit_topic(id, topic, visit, actions));
-        self.topics = topics;
+        let progress = self.with_topic(id, |this, topic| this.visit_topic(id, topic, visit, actions));
         let Some(progress) = progress else { return Ok(0) };
         for (generation, command) in progress.skip_commands {
             // `None`: no caller waits for the result.
             self.proposals.propose_single_command(CommandKind::SkipLate(command), self.leases.get(generation), None);
-        }
-        for generation in progress.suspects {
-            self.snooze_suspect(visit.now, generation);
         }
         for session in progress.stalled_sessions {
             self.mark_stalled_and_move_shards(session);
@@ -81,7 +72,19 @@ impl Dispatcher {
         progress.read_error.map_or(Ok(progress.rows_taken), Err)
     }
 
-    /// Alternates between reading and dispatching. Returns `None` if the topic has no backlog or is paused.
+    /// Lends out both the dispatcher and one of its topics. `self.topics` is empty meanwhile.
+    pub(super) fn with_topic<T>(
+        &mut self,
+        id: TopicId,
+        work: impl FnOnce(&mut Self, &mut TopicState) -> Option<T>,
+    ) -> Option<T> {
+        let mut topics = std::mem::take(&mut self.topics);
+        let result = topics.get_mut(&id).and_then(|topic| work(self, topic));
+        self.topics = topics;
+        result
+    }
+
+    /// Alternates between reading and dispatching. Returns `None` if the topic has no backlog or must wait.
     fn visit_topic(
         &mut self,
         id: TopicId,
@@ -100,7 +103,11 @@ impl Dispatcher {
             return None;
         }
         let now = visit.now.uptime;
-        let limits = visit_limits(topic, visit, &self.sessions);
+        if let Some(end) = topic.end_of_reservation(now) {
+            self.delivery.wake_at = earlier(self.delivery.wake_at, Some(end));
+            return None;
+        }
+        let limits = visit_limits(topic, now, visit.rows_max, &self.sessions);
         let free_credits =
             topic.shards.members().iter().map(|member| self.sessions.free_credit(member.session)).collect();
         let mut progress = VisitProgress { free_credits, ..VisitProgress::default() };
@@ -224,16 +231,12 @@ impl Dispatcher {
         let row = topic.lanes[lane_index].pop_ready_row(member)?;
         self.total_ready_bytes -= row.encoded_trigger.len();
         let session = topic.shards.members()[member].session;
-        if topic.plan_for_crash_suspect(now, &row) == Some(SuspectPlan::Snooze)
-            && self.sessions.get(session).is_some_and(|state| state.accepts_offers)
+        if row.runs_alone(&topic.info)
+            && self.sessions.get(session).is_some_and(|state| state.reports_occupancy_for(&topic.info.name))
         {
-            let lane = &mut topic.lanes[lane_index];
-            let token = self.leases.next_fencing_token(&self.term);
-            lane.mark_leased(row.position);
-            // A lease with an empty executor name keeps the row from being dispatched until it is snoozed.
-            self.leases
-                .insert(Lease { token, ..Lease::without_session(row.location(lane.id), row.id.clone(), "".into()) });
-            progress.suspects.push(row.position.generation);
+            topic.lanes[lane_index].suspects.insert(row.position);
+            // The next poll asks for an idle executor.
+            self.delivery.wake_at = Some(now.uptime);
             return Some(());
         }
         progress.rows_taken += 1;
@@ -265,18 +268,13 @@ impl Dispatcher {
         }
         let delivery = self.lease_row(topic, lane_index, row, session, is_late, now)?;
         let delivery = Delivery { late_cause, ..delivery };
-        self.sessions.charge_credit_and_enqueue(
-            session,
-            delivery,
-            &mut progress.free_credits[member],
-            now.uptime,
-            &self.config,
-            actions,
-        )
+        progress.free_credits[member] =
+            self.sessions.charge_credit_and_enqueue(session, delivery, now.uptime, &self.config, actions)?;
+        Some(())
     }
 
     /// Leases a row to an executor, and returns its delivery. Returns `None` if the session is closed.
-    fn lease_row(
+    pub(super) fn lease_row(
         &mut self,
         topic: &mut TopicState,
         lane_index: usize,
@@ -291,7 +289,7 @@ impl Dispatcher {
         let deadline = now.uptime.after(lease_duration).after(self.config.lease_slack);
         let state = self.sessions.get(session)?;
         let is_offer = state.accepts_offers && (row.is_last_attempt(&topic.info) || row.runs_alone(&topic.info));
-        let mut new_lease = Lease {
+        let new_lease = Lease {
             token,
             session,
             is_poll: state.is_poll,
@@ -304,10 +302,6 @@ impl Dispatcher {
             was_counted_as_late: is_late,
             ..Lease::without_session(row.location(topic.lanes[lane_index].id), row.id.clone(), state.executor.clone())
         };
-        let suspect_plan = topic.plan_for_crash_suspect(now, &row).filter(|_| is_offer);
-        if let Some(SuspectPlan::OfferUntil(claim_by)) = suspect_plan {
-            new_lease.claim_deadline = claim_by;
-        }
         topic.lanes[lane_index].mark_leased(row.position);
         topic.add_to_in_flight(&new_lease);
         self.leases.insert(new_lease);
@@ -333,8 +327,6 @@ impl Dispatcher {
             in_doubt,
             in_doubt_from_this_term,
             is_offer,
-            // The offer has waited too long to run alone, so its executor must start no other work before it.
-            blocks_other_starts: suspect_plan == Some(SuspectPlan::OfferAheadOfOtherWork),
             previous_delivery_time: delivered_before,
             late_cause: None,
         })
@@ -361,14 +353,12 @@ impl Dispatcher {
         if taken < visit.rows_max {
             topic.exhausted_in_poll[visit.priority] = self.delivery.poll_number;
         }
-        if let Some(limit_share) = &mut topic.limit_share {
-            limit_share.has_delivered_since_grant |= taken > 0;
-        }
-        if let Some(rate) = limits.rate_milli {
-            topic.delivery_bucket.take(taken as u64);
-            if taken == limits.rate_tokens && has_backlog(topic, visit) {
-                self.delivery.wake_at = earlier(self.delivery.wake_at, Some(topic.delivery_bucket.next_token_at(rate)));
-            }
+        topic.charge_limits(taken);
+        if let Some(rate) = limits.rate_milli
+            && taken == limits.rate_tokens
+            && has_backlog(topic, visit)
+        {
+            self.delivery.wake_at = earlier(self.delivery.wake_at, Some(topic.delivery_bucket.next_token_at(rate)));
         }
         let cause = match () {
             () if taken == limits.concurrency => WaitCause::Concurrency,
@@ -397,6 +387,16 @@ impl Dispatcher {
 }
 
 impl TopicState {
+    /// Records that this many rows were taken under the topic's limits.
+    pub(super) fn charge_limits(&mut self, taken: usize) {
+        if let Some(limit_share) = &mut self.limit_share {
+            limit_share.has_delivered_since_grant |= taken > 0;
+        }
+        if self.partition_rate_limit_milli().is_some() {
+            self.delivery_bucket.take(taken as u64);
+        }
+    }
+
     /// Gives a row that is too late a lease without an executor, so that no further read queues it again. Returns the
     /// command that skips it.
     fn withhold_row_to_skip(&mut self, leases: &mut Leases, lane_index: usize, row: &FiredRow) -> SkipLate {
@@ -413,23 +413,18 @@ fn has_backlog(topic: &TopicState, visit: &TopicVisit<'_>) -> bool {
 }
 
 /// Fills the topic's delivery bucket, and returns the limits of a visit.
-fn visit_limits(topic: &mut TopicState, visit: &TopicVisit<'_>, sessions: &Sessions) -> VisitLimits {
+pub(super) fn visit_limits(topic: &mut TopicState, now: Uptime, rows_max: usize, sessions: &Sessions) -> VisitLimits {
     let concurrency = topic.usable_concurrency_slots(sessions).map_or(usize::MAX, |free| free as usize);
     let rate = topic.partition_rate_limit_milli().filter(|_| !injected_bugs::is_enabled(Bug::IgnoresDeliveryRate));
     // The share is unusable while this partition has none of the topic's rate, or is about to give some away.
     let is_share_unusable = rate.is_some() && topic.is_rate_share_unusable();
     let rate = rate.filter(|_| !is_share_unusable);
     let rate_tokens = match rate {
-        Some(rate) => topic.delivery_bucket.refill_and_count_tokens(visit.now.uptime, rate) as usize,
+        Some(rate) => topic.delivery_bucket.refill_and_count_tokens(now, rate) as usize,
         None if is_share_unusable => 0,
         None => usize::MAX,
     };
-    VisitLimits {
-        concurrency,
-        rate_tokens,
-        rate_milli: rate,
-        rows_max: visit.rows_max.min(concurrency).min(rate_tokens),
-    }
+    VisitLimits { concurrency, rate_tokens, rate_milli: rate, rows_max: rows_max.min(concurrency).min(rate_tokens) }
 }
 
 /// Returns whether an executor has credit but no ready rows, while the lane may have unread rows.

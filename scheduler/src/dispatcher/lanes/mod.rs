@@ -70,6 +70,8 @@ pub(super) struct LaneState {
     pub defers_concurrency_keys_before_index: u64,
     /// The first deferred row of each shard. It and the later rows of its shard were dropped, and will be read again.
     pub first_deferred_by_shard: BTreeMap<u16, Position>,
+    /// Rows that were set aside until an executor is idle, because they must run alone.
+    pub suspects: BTreeSet<Position>,
     /// Rows that were dispatched and have not ended.
     pub leased_positions: BTreeSet<Position>,
     /// The latest reason why delivery had to wait.
@@ -229,8 +231,9 @@ impl LaneState {
         }
     }
 
-    /// Removes a ready or deferred row, and returns the number of bytes that this frees.
+    /// Removes a ready row, a deferred row or a suspect, and returns the number of bytes that this frees.
     pub fn remove_ready(&mut self, position: Position) -> usize {
+        self.suspects.remove(&position);
         if self.first_deferred_by_shard.values().any(|first| *first == position) {
             self.reread_deferred_rows();
         }
@@ -247,8 +250,10 @@ impl LaneState {
         0
     }
 
+    /// Returns the first row that is ready or a suspect.
     pub fn first_ready_position(&self) -> Option<Position> {
-        self.queues.iter().filter_map(|queue| queue.front()).map(|row| row.position).min()
+        let heads = self.queues.iter().filter_map(|queue| queue.front());
+        heads.map(|row| row.position).chain(self.suspects.first().copied()).min()
     }
 
     /// Returns the first position before the cursor at which a row may wait for dispatch, whether it is ready,
@@ -370,8 +375,11 @@ impl LaneState {
         // Search all queues, because a retry may have been moved away from a busy executor.
         let is_ready =
             |queue: &VecDeque<FiredRow>| queue.binary_search_by_key(&row.position, |row| row.position).is_ok();
-        let is_duplicate =
-            || leases.get_by_position(self.id, row.position).is_some() || self.queues.iter().any(is_ready);
+        let is_duplicate = || {
+            leases.get_by_position(self.id, row.position).is_some()
+                || self.suspects.contains(&row.position)
+                || self.queues.iter().any(is_ready)
+        };
         if row.position < self.duplicate_check_until && is_duplicate() {
             return;
         }

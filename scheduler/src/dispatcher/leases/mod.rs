@@ -7,11 +7,9 @@
 //!   +--- taken back ---+   +--- success rejected ---+
 //! ```
 
-mod suspects;
 mod table;
 mod take_back;
 
-pub(super) use suspects::SuspectPlan;
 pub(super) use table::{Lease, LeasePhase, Leases};
 
 use super::Dispatcher;
@@ -77,7 +75,6 @@ impl Dispatcher {
                 && let Some(held) = self.leases.get_mut(lease.generation)
             {
                 held.is_offer = false;
-                held.claim_deadline = Uptime::MAX;
                 held.started_at = now.uptime;
             }
         }
@@ -110,16 +107,9 @@ impl Dispatcher {
     }
 
     /// Proposes a failed attempt for each expired lease.
-    ///
-    /// A *suspect*, a job that may have crashed executors, must run alone. If no executor has claimed it in time, it is
-    /// snoozed instead: postponed without using an attempt.
     pub(super) fn expire_leases(&mut self, now: Now) {
         while let Some(generation) = self.leases.pop_expired(now.uptime) {
             let held = self.leases.get(generation);
-            if held.is_some_and(|held| held.claim_deadline <= now.uptime) {
-                self.snooze_suspect(now, generation);
-                continue;
-            }
             let session = held.map(|held| held.session);
             // An executor whose stream has ended may have crashed, whatever the run time is. One that fetched the work
             // with a single call (a poll) has no stream, and counts as present.

@@ -39,9 +39,6 @@ pub struct Lease {
     pub is_displaced: bool,
     /// Whether it is an [offer](crate::dispatcher::Delivery::is_offer) that has not been claimed.
     pub is_offer: bool,
-    /// The time at which an unclaimed offer is snoozed (postponed without using an attempt), or [`Uptime::MAX`]. The
-    /// deadline is never later.
-    pub claim_deadline: Uptime,
     /// The length of the lease that the delivery stated, by which the executor times its extensions. If an earlier
     /// leader made the delivery, the longest that it can have stated.
     pub duration_sent_to_executor: Delay,
@@ -73,7 +70,6 @@ impl Lease {
             process_or_poll_id: 0,
             is_displaced: false,
             is_offer: false,
-            claim_deadline: Uptime::MAX,
             duration_sent_to_executor: Delay::ZERO,
             started_at: Uptime::MAX,
             deadline: Uptime::MAX,
@@ -162,8 +158,7 @@ impl Leases {
         self.by_generation.len()
     }
 
-    pub fn insert(&mut self, mut held: Lease) {
-        held.deadline = held.deadline.min(held.claim_deadline);
+    pub fn insert(&mut self, held: Lease) {
         if held.is_awaiting_outcome() {
             self.push_deadline(held.deadline, held.position.generation);
         }
@@ -187,7 +182,6 @@ impl Leases {
     /// Sets the deadline of a lease, if it exists.
     pub fn set_deadline(&mut self, generation: Generation, deadline: Uptime) {
         if let Some(held) = self.by_generation.get_mut(&generation) {
-            let deadline = deadline.min(held.claim_deadline);
             held.deadline = deadline;
             self.push_deadline(deadline, generation);
         }
@@ -281,7 +275,6 @@ mod tests {
             process_or_poll_id: 0,
             is_displaced: false,
             is_offer: false,
-            claim_deadline: Uptime::MAX,
             duration_sent_to_executor: Delay::ZERO,
             started_at: Uptime::default(),
             deadline: Uptime::from_millis(deadline),

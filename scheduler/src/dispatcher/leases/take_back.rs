@@ -19,13 +19,7 @@ impl Dispatcher {
 
     /// Takes back the deliveries of the polls whose responses this executor reports as lost. The executor chooses a
     /// poll's id. The poll's session and leases store it in `process_or_poll_id`, which is 0 if the executor gave none.
-    pub(in crate::dispatcher) fn take_back_lost_polls(
-        &mut self,
-        now: Now,
-        namespace: &str,
-        executor: &str,
-        poll_ids: &[u64],
-    ) {
+    pub fn take_back_lost_polls(&mut self, now: Now, namespace: &str, executor: &str, poll_ids: &[u64]) {
         if poll_ids.is_empty() {
             return;
         }

@@ -13,13 +13,13 @@ use std::sync::Arc;
 
 pub(super) use table::{Session, Sessions};
 
-use super::Dispatcher;
 use super::lanes::DeliverySideEffect;
 use super::leases::{Lease, LeaseLoss, LeasePhase, Leases};
 use super::types::{ExecutorLeaseRef, Hello, RowLocation, RowSource, SessionId, TermStart, WaitCause, Welcome};
+use super::{Dispatcher, ShareTracker};
 use crate::lane::{Generation, TopicId};
 use crate::store::StoreError;
-use crate::time::{Delay, Now, Uptime};
+use crate::time::{Delay, Now};
 
 impl Dispatcher {
     /// Opens a session, and adopts the leases that the executor still works on, so that they are not delivered again.
@@ -57,6 +57,8 @@ impl Dispatcher {
             namespace: hello.namespace,
             is_poll: hello.is_poll,
             accepts_offers: hello.accepts_offers,
+            reports_occupancy: hello.reports_occupancy,
+            run_alone_exempt_topics: hello.run_alone_exempt_topics,
             handler_count: hello.handler_count.max(1),
             process_or_poll_id: hello.process_or_poll_id,
             credit: hello.in_flight_max,
@@ -91,11 +93,15 @@ impl Dispatcher {
             if hello.reduced_initial_credit > 0 {
                 session.credit = session.credit.min(hello.reduced_initial_credit);
             }
+            if let Some(occupancy) = hello.occupancy {
+                session.credit = 0;
+                self.report_occupancy(id, occupancy);
+            }
         }
         // A lost poll is one whose response never reached the executor.
         self.take_back_lost_polls(now, &namespace, &executor, &hello.lost_poll_ids);
         if !hello.is_poll {
-            self.shares.record_all_leases_listed(&mut self.topics, &namespace, &executor);
+            ShareTracker::record_all_leases_listed(&mut self.topics, &namespace, &executor);
             self.end_unadopted_leases(now, id, &namespace, &executor, hello.process_or_poll_id, &listed);
         }
         self.reassign_session_topics(id);
@@ -192,7 +198,6 @@ impl Dispatcher {
         let lists_offers = is_poll && self.sessions.get(session).is_some_and(|session| session.accepts_offers);
         let in_flight_lease = self.leases.find_in_flight(lease, &self.topics);
         let is_offer = in_flight_lease.map_or(lists_offers, |held| held.is_offer);
-        let claim_deadline = in_flight_lease.map_or(Uptime::MAX, |held| held.claim_deadline);
         let progress = lease.progress.clone().or_else(|| in_flight_lease?.progress.clone());
         self.remove_lease(now, lease.generation);
         let deadline = self.lease_deadline(now, lane, started, lease_duration);
@@ -215,7 +220,6 @@ impl Dispatcher {
             is_poll,
             process_or_poll_id: instance,
             is_offer,
-            claim_deadline,
             duration_sent_to_executor: lease_duration,
             started_at: started,
             deadline,
@@ -312,13 +316,6 @@ impl Dispatcher {
             let bytes = lane.ready_bytes;
             lane.redistribute(&topic.shards);
             self.total_ready_bytes -= bytes - lane.ready_bytes;
-        }
-        // Only topics with executors take part in the round robin.
-        let served_topics = &mut self.round_robin_by_namespace[topic.namespace_index].topics;
-        match (served_topics.binary_search(&id), topic.shards.members().is_empty()) {
-            (Err(index), false) => served_topics.insert(index, id),
-            (Ok(index), true) => drop(served_topics.remove(index)),
-            _ => {}
         }
         for lane in topic.lanes.iter_mut().filter(|lane| lane.has_backlog() && topic.shards.members().is_empty()) {
             lane.delivery_wait_cause = Some(WaitCause::NoExecutor);

@@ -22,6 +22,10 @@ pub struct Session {
     pub existing_topic_ids: Vec<TopicId>,
     pub is_poll: bool,
     pub accepts_offers: bool,
+    pub reports_occupancy: bool,
+    pub run_alone_exempt_topics: Vec<Arc<str>>,
+    /// Whether it knows that jobs wait to run alone.
+    pub was_asked_for_occupancy: bool,
     /// The number of jobs that the executor can run at once, or 0 if that is unknown.
     pub handler_count: u32,
     /// The number by which the executor identifies its process or this poll, or 0 if it gives none.
@@ -53,6 +57,11 @@ impl Session {
         } else {
             self.credit.min(self.in_flight_max.saturating_sub(self.in_flight))
         }
+    }
+
+    /// Returns whether it takes a topic's jobs that must run alone only by reporting that it is idle.
+    pub fn reports_occupancy_for(&self, topic: &Arc<str>) -> bool {
+        self.reports_occupancy && !self.run_alone_exempt_topics.contains(topic)
     }
 
     pub fn can_own_shards(&self) -> bool {
@@ -112,17 +121,16 @@ impl Sessions {
         self.by_id.get(&session).map_or(0, Session::free_credit)
     }
 
-    /// Charges a delivery to the session's credit and to `free_credit`, the caller's copy of [`Session::free_credit`].
-    /// Then puts it into the outbox, which is sent when full. Returns `None` if the session is closed.
+    /// Charges a delivery to the session's credit, and puts it into the outbox, which is sent when full. Returns the
+    /// remaining [`Session::free_credit`], or `None` if the session is closed.
     pub fn charge_credit_and_enqueue(
         &mut self,
         id: SessionId,
         delivery: Delivery,
-        free_credit: &mut u32,
         now: Uptime,
         config: &Config,
         actions: &mut Vec<Action>,
-    ) -> Option<()> {
+    ) -> Option<u32> {
         let session = self.by_id.get_mut(&id)?;
         let bytes = delivery.row.encoded_trigger.len();
         session.credit -= 1;
@@ -132,8 +140,8 @@ impl Sessions {
         if session.bytes_left != usize::MAX {
             session.bytes_left = session.bytes_left.saturating_sub(bytes + DELIVERY_OVERHEAD_BYTES);
         }
-        *free_credit = if session.bytes_left == 0 { 0 } else { *free_credit - 1 };
-        if *free_credit == 0 {
+        let free_credit = session.free_credit();
+        if free_credit == 0 {
             session.out_of_credit_since = now;
         }
         if session.outbox.is_empty() {
@@ -145,7 +153,7 @@ impl Sessions {
             session.outbox_bytes = 0;
             actions.push(Action::Deliver { session: id, deliveries: std::mem::take(&mut session.outbox) });
         }
-        Some(())
+        Some(free_credit)
     }
 
     /// Sends the deliveries that have accumulated in the outboxes.

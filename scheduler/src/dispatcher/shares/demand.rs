@@ -98,7 +98,7 @@ impl LaneState {
     }
 
     /// Moves the cursor past rows that have ended. A lane without a share is never read, and they would look like work.
-    fn skip_ended(&mut self, to: Position, source: &dyn RowSource) -> Result<(), StoreError> {
+    pub fn skip_ended(&mut self, to: Position, source: &dyn RowSource) -> Result<(), StoreError> {
         // The first row has rarely ended, so it is read alone.
         let mut rows = Vec::new();
         let mut rows_max = 1;
@@ -123,6 +123,7 @@ impl TopicState {
     /// Returns the number of rows that could be delivered if there were no limit, up to `WAITING_MAX`.
     pub(super) fn count_due_undelivered(
         &mut self,
+        now: Uptime,
         watermark: Timestamp,
         source: &dyn RowSource,
     ) -> Result<u32, StoreError> {
@@ -130,7 +131,8 @@ impl TopicState {
         if settings.paused || (settings.concurrency_total == 0 && settings.rate_per_second_total == 0) {
             return Ok(0);
         }
-        let mut waiting = 0;
+        // A suspect needs a share only while an executor is idle.
+        let mut waiting = u32::from(self.end_of_reservation(now).is_some());
         for lane in &mut self.lanes {
             waiting += lane.count_due_undelivered(watermark, source)?;
         }
@@ -189,7 +191,8 @@ impl Dispatcher {
     /// report may have been lost, and when the coordinator changes.
     pub fn take_share_reports(&mut self, all: bool) -> Vec<ShareReport> {
         let mut reports = Vec::new();
-        for id in &self.shares.topic_ids {
+        let unreported_ids = std::mem::take(&mut self.shares.unreported_ids);
+        for id in if all { &self.shares.topic_ids } else { &unreported_ids } {
             let Some(TopicState { info, limit_share: Some(limit_share), .. }) = self.topics.get_mut(id) else {
                 continue;
             };

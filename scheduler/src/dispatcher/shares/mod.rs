@@ -60,6 +60,8 @@ pub(super) struct LimitShare {
     pub has_executor_until: Uptime,
     expects_pollers_until: Uptime,
     reporter: DemandReporter,
+    /// Whether work waits, or the share or its report may change as time passes.
+    pub needs_visits: bool,
 }
 
 impl LimitShare {
@@ -336,7 +338,7 @@ impl Dispatcher {
 
     /// Returns whether a concurrency limit counts leases of an earlier leader that no executor has presented.
     pub fn inherited_leases_occupy_concurrency(&self) -> bool {
-        let mut shares = self.shares.topic_ids.iter().filter_map(|id| self.topics.get(id)?.limit_share.as_ref());
+        let mut shares = self.topics.active().filter_map(|topic| topic.limit_share.as_ref());
         shares.any(|limit_share| limit_share.unknown_leases.count() > 0)
     }
 
@@ -351,6 +353,8 @@ impl Dispatcher {
 pub(super) struct ShareTracker {
     /// The topics that have a [`LimitShare`].
     topic_ids: BTreeSet<TopicId>,
+    /// Those of them whose reports must be sent.
+    unreported_ids: BTreeSet<TopicId>,
     /// When a share or a report on it may change without an event.
     next_change: Option<Uptime>,
     last_report_sequence: u64,
@@ -362,8 +366,8 @@ impl ShareTracker {
     }
 
     /// Records that an executor has listed all its leases in a hello, the first message of its stream.
-    pub fn record_all_leases_listed(&self, topics: &mut Topics, namespace: &str, executor: &str) {
-        for id in &self.topic_ids {
+    pub fn record_all_leases_listed(topics: &mut Topics, namespace: &str, executor: &str) {
+        for id in &topics.active_ids_where(|topic| topic.limit_share.is_some()) {
             if let Some(TopicState { info, limit_share: Some(limit_share), .. }) = topics.get_mut(id)
                 && *info.namespace == *namespace
             {
@@ -374,14 +378,13 @@ impl ShareTracker {
 
     /// Frees the slots that leases of earlier leaders cannot occupy.
     pub fn update_unknown_leases(
-        &self,
         now: Uptime,
         config: &Config,
         term: &TermStart,
         topics: &mut Topics,
         source: &dyn RowSource,
     ) -> Result<(), StoreError> {
-        for id in &self.topic_ids {
+        for id in &topics.active_ids_where(|topic| topic.limit_share.is_some()) {
             if let Some(TopicState {
                 lanes,
                 lease_duration_history: lease_history,
@@ -417,10 +420,10 @@ impl ShareTracker {
         source: &dyn RowSource,
     ) -> Result<(), StoreError> {
         self.next_change = None;
-        for id in &self.topic_ids {
+        for id in &topics.active_ids_where(|topic| topic.limit_share.is_some()) {
             let Some(topic) = topics.get_mut(id) else { continue };
             topic.record_executors(now, sessions);
-            let deliverable_backlog = topic.count_due_undelivered(watermark, source)?;
+            let deliverable_backlog = topic.count_due_undelivered(now, watermark, source)?;
             let next_share = topic.next_share(now, deliverable_backlog > 0, sessions, leases);
             let Some(limit_share) = topic.limit_share.as_deref_mut() else { continue };
             let is_changed = next_share.is_some();
@@ -436,9 +439,15 @@ impl ShareTracker {
                 .then(|| topic.time_when_rate_tokens_reach(units_to_return))
                 .filter(|at| *at > now);
             // `update_demand` returns when the report must be updated again.
-            self.next_change = [topic.update_demand(now, deliverable_backlog), expiry, returnable_at]
-                .into_iter()
-                .fold(self.next_change, earlier);
+            let changes_at =
+                [topic.update_demand(now, deliverable_backlog), expiry, returnable_at, topic.end_of_reservation(now)]
+                    .into_iter()
+                    .fold(None, earlier);
+            self.next_change = earlier(self.next_change, changes_at);
+            if let Some(limit_share) = &mut topic.limit_share {
+                limit_share.needs_visits = changes_at.is_some() || deliverable_backlog > 0;
+                self.unreported_ids.extend(limit_share.reporter.must_send.then_some(id));
+            }
             if is_changed {
                 topic.propose_share(proposals);
             }

@@ -70,23 +70,15 @@ async fn for_each_namespace<F: Future<Output = ()>>(
     let mut served = BTreeSet::new();
     let mut sessions = FuturesUnordered::new();
     loop {
-        let scanned_topics = topics();
-        for topic in scanned_topics.iter().filter(|topic| topic.name == topic_name) {
+        for topic in topics().iter().filter(|topic| topic.name == topic_name) {
             if served.insert(topic.namespace.clone()) {
                 sessions.push(serve(topic.namespace.as_str().into()));
             }
         }
-        let changed = async {
-            // Every change replaces the list, so comparing with the list that was just scanned misses no topic.
-            while Arc::ptr_eq(&topics(), &scanned_topics) {
-                if changes.changed().await.is_err() {
-                    std::future::pending().await
-                }
-            }
-        };
         tokio::select! {
-            () = changed => {}
+            Ok(()) = changes.changed() => {}
             Some(()) = sessions.next() => {}
+            else => std::future::pending().await,
         }
     }
 }
@@ -148,7 +140,7 @@ impl BuiltInExecutor {
                 outbound = session_messages.recv() => match outbound {
                     Some(SessionMessage::Deliveries(deliveries)) => running.extend(deliveries.into_iter().map(|delivery| run_delivery(delivery, handler))),
                     Some(SessionMessage::OutcomeResults(results)) => results.iter().for_each(on_outcome_result),
-                    Some(SessionMessage::ShardsAssigned { .. } | SessionMessage::LeasesExtended(_)) => {}
+                    Some(SessionMessage::ShardsAssigned { .. } | SessionMessage::LeasesExtended(_) | SessionMessage::IdleWanted | SessionMessage::IdleDemand(_)) => {}
                     Some(SessionMessage::GoAway { .. }) | None => return,
                 },
                 Some(first) = running.next() => {
@@ -206,8 +198,7 @@ mod tests {
 
     use super::*;
 
-    /// Fails if the topics are read once for the scan and again for the comparison: a topic created in between would be
-    /// missed for the rest of the term.
+    /// Fails if a change is marked as seen after the scan: its topic would be missed for the rest of the term.
     #[tokio::test]
     async fn a_topic_that_comes_while_topics_are_read_is_served() {
         let settings = default_topic_settings();
@@ -230,8 +221,14 @@ mod tests {
         let before = Arc::default();
         let after = Arc::new(vec![topic]);
         let read = AtomicBool::new(false);
-        let topics = || if read.swap(true, Ordering::Relaxed) { Arc::clone(&after) } else { Arc::clone(&before) };
-        let (_changes, quiet) = watch::channel(());
+        let (notify, changes) = watch::channel(());
+        let topics = || {
+            if read.swap(true, Ordering::Relaxed) {
+                return Arc::clone(&after);
+            }
+            notify.send_replace(());
+            Arc::clone(&before)
+        };
         let (served, mut namespaces) = mpsc::unbounded_channel();
         let serve = |namespace: Arc<str>| {
             let _ = served.send(namespace);
@@ -243,7 +240,7 @@ mod tests {
             }
         };
         tokio::select! {
-            () = for_each_namespace(quiet, domain::triggers::INTERNAL_TOPIC, topics, serve) => {}
+            () = for_each_namespace(changes, domain::triggers::INTERNAL_TOPIC, topics, serve) => {}
             namespace = namespaces.recv() => assert_eq!(namespace.as_deref(), Some("shop")),
             () = turns => panic!("nobody serves it"),
         }

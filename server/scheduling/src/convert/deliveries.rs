@@ -35,16 +35,8 @@ fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
     // `inherited`: only a change of leader makes it uncertain whether the work has run before.
     let inherited = delivery.is_in_doubt_only_by_failover(record.attempt_history.as_ref());
     let no_earlier_effect = delivery.has_no_earlier_effect(record.attempt_history.as_ref());
-    let Delivery {
-        topic,
-        row,
-        token: fencing,
-        lease_duration: lease,
-        is_certainly_first: first,
-        is_offer,
-        blocks_other_starts: needs_drain,
-        ..
-    } = delivery;
+    let Delivery { topic, row, token: fencing, lease_duration: lease, is_certainly_first: first, is_offer, .. } =
+        delivery;
     // The position of a retry has the retry's due time, but the executor gets that of the first attempt.
     let due = record
         .attempt_history
@@ -80,11 +72,10 @@ fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
         first,
         traceparent: record.traceparent,
         idempotency_key,
-        // A trigger whose leases keep expiring may be crashing its executor, so it runs without other jobs. `drain`
-        // asks the executor to start no other work until then.
+        // A trigger whose leases keep expiring may be crashing its executor, so it runs without other jobs.
         run_alone: row.runs_alone(&topic),
         offer: is_offer,
-        drain: needs_drain,
+        drain: false,
         max_run_time: (max_run_ms > 0).then(|| delay_to_proto(Delay::from_millis(max_run_ms))),
         created: Some(timestamp_to_proto(Timestamp::from_millis(record.created_ms))),
         no_earlier_effect,

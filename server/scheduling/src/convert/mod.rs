@@ -12,6 +12,7 @@ pub(crate) mod debounce;
 pub(crate) mod deliveries;
 mod fingerprint;
 mod links;
+mod occupancy;
 mod requests;
 mod results;
 pub(crate) mod rounded_payloads;
@@ -26,6 +27,7 @@ pub use deliveries::{
     parse_outcome,
 };
 pub use fingerprint::CanonicalScheduleBytes;
+pub use occupancy::{idle_demand_to_proto, occupancy_to_proto, parse_occupancy};
 pub use requests::{
     ValidatedSchedule, cancel_command, close_children_command, drop_dead_letter_command, parse_when, requeue_command,
     reschedule_command, run_now_command, updated_topic_settings, validate_schedule,

@@ -32,8 +32,7 @@ impl ExecutorHandler {
         // The outcome of a worker that has nothing else to do is not urgent, so the leader may defer it to its next
         // entry.
         if !call.forwarded {
-            call.is_deferrable =
-                message.outcomes.len() == 1 && self.readiness_watches.is_worker_idle(&message.executor);
+            call.is_deferrable = message.outcomes.len() == 1 && self.polling_workers.is_worker_idle(&message.executor);
         }
         let omit_receipts = message.omit_receipts;
         let executor: Arc<str> = message.executor.as_str().into();

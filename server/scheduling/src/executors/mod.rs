@@ -1,11 +1,13 @@
 //! The calls of executors: the stream of work, polls, outcomes and lease renewals.
 //!
 //! - Streams: `service` runs them, `relay` forwards them to a leader, and `responses` encodes their messages.
-//! - Polls: `poll` uses `readiness_watch` and `selection` to find the partitions with work, and `poller` to take it.
+//! - Polls: `poll` uses `topic_watches` and `selection` to find the partitions with work, and `poller` to take it.
 //!   `poll_remote` sends its requests to other nodes, and `poll_failures` records those that fail.
+//! - Waiting polls: `subscription` reports the `polling_workers` to all leaders, and follows their `readiness`.
+//!   `readiness_by_set` does both with nodes of the previous release.
 //! - Other unary calls: `complete` and `extend`. `http` has the routes of these two and of polls.
 //! - `scope` restricts all of them to the topics of the caller's API key.
-//! - `readiness` is the query that waits for work in a partition, and `outputs` prepares jobs' outputs for the log.
+//! - `outputs` prepares jobs' outputs for the log.
 //! - `process` finds the name of the executor process behind a connection.
 //! - `cut_off` makes executors switch to another node while this one cannot reach a partition's leader.
 
@@ -18,26 +20,33 @@ mod poll;
 mod poll_failures;
 mod poll_remote;
 mod poller;
+mod polling_workers;
 pub mod process;
 mod readiness;
-mod readiness_watch;
+mod readiness_by_set;
 mod relay;
 mod responses;
 mod scope;
 mod selection;
 pub mod service;
+mod subscription;
+mod topic_watches;
+
+use std::sync::Arc;
 
 use node::Node;
+use node::leadership::dispatch::WorkerReport;
 
 use crate::triggers::TriggerHandler;
 use cut_off::CutOffRejector;
+use polling_workers::PollingWorkers;
 
 /// Handles the calls of executors. Their routes are written by hand, and not generated from the protocol.
 #[derive(Clone)]
 pub(crate) struct ExecutorHandler {
     pub node: Node,
     pub triggers: TriggerHandler,
-    readiness_watches: readiness_watch::ReadinessWatches,
+    polling_workers: Arc<PollingWorkers>,
     /// Limits the memory of job outputs that wait for the log.
     output_budgets: outputs::OutputBudgets,
     /// This and the next field fail every second call while this node cannot reach a partition's leader, so that
@@ -48,12 +57,14 @@ pub(crate) struct ExecutorHandler {
 
 impl ExecutorHandler {
     pub fn new(node: Node, triggers: TriggerHandler) -> ExecutorHandler {
-        node.queries().register::<readiness::AwaitReadinessQuery>();
+        node.queries().register::<readiness::ReadinessChangesQuery>();
+        node.queries().register::<readiness_by_set::SetReadinessQuery>();
+        node.queries().register::<WorkerReport>();
         ExecutorHandler {
             output_budgets: outputs::OutputBudgets::new(&node),
+            polling_workers: Arc::new(PollingWorkers::new(node.partitions().len())),
             node,
             triggers,
-            readiness_watches: readiness_watch::ReadinessWatches::default(),
             poll_rejector: CutOffRejector::default(),
             leader_lookup_rejector: CutOffRejector::default(),
         }

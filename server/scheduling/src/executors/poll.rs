@@ -1,8 +1,8 @@
 //! Long polls, for executors without streams. One poll covers all partitions.
 //!
-//! A poll takes the waiting work of the partitions that `selection` chooses. If there is none, it joins the queue of
-//! its `ReadinessWatch`, which keeps a *hint* for each partition: whether it has work for these topics. There a
-//! dispatcher of this node hands the poll work, or the watch wakes it to ask a partition.
+//! A poll takes the waiting work of the partitions that `selection` chooses. If there is none, it joins the queues of
+//! its topics. There a dispatcher of this node hands the poll work, or a topic's *watch* wakes it to ask a partition.
+//! The watch keeps a *hint* for each partition: whether it has work.
 //!
 //! A *lost poll* is one whose response never reached the worker. The worker lists its id in a later poll, and the
 //! leaders take its deliveries back.
@@ -19,14 +19,15 @@ use node::wire::{self, DurationBoundsMs};
 use prost::Message;
 use proto::v1;
 use rpc::response_size::RESPONSE_ITEMS_BYTES_MAX;
-use scheduler::dispatcher::Hello;
+use scheduler::dispatcher::{Hello, Occupancy};
 use tokio::time::Instant;
 
-use super::ExecutorHandler;
 use super::poll_failures::{PollFailure, PollFailures};
 use super::poller::{DELIVERY_BYTES_MAX, Poller, ResponsePart};
-use super::readiness_watch::ReadinessWatch;
-use super::selection::PartitionSelection;
+use super::selection::{PartitionSelection, ReadinessHint};
+use super::topic_watches::{PolledTopics, TopicWatches};
+use super::{ExecutorHandler, subscription};
+use crate::convert;
 
 const WAIT_MS_MAX: u64 = 60_000;
 /// The longest time that an empty poll stays open. Proxies and load balancers time out after 60 s.
@@ -41,9 +42,8 @@ const FAN_OUT_MAX: usize = 32;
 const GATHER_TIME_MAX: Duration = Duration::from_millis(250);
 /// A poll with a shorter `wait` may end before the watch reports work that was already due at its start.
 const WATCH_DELAY_MAX: Duration = Duration::from_millis(100);
-/// The interval at which a poll asks all partitions if its watch receives no hints, because the node has too many
-/// watches.
-const UNWATCHED_INTERVAL: Duration = Duration::from_millis(250);
+/// The longest wait of a poll whose response asks the worker to report its occupancy.
+const IDLE_WANTED_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl ExecutorHandler {
     pub(crate) async fn long_poll(&self, message: v1::PollRequest) -> Result<v1::PollResponse, Error> {
@@ -64,6 +64,7 @@ impl ExecutorHandler {
             "expected a new number for each poll, got one of lost_poll_ids".into()
         });
         violations.into_result(())?;
+        let occupancy = convert::parse_occupancy("occupancy", message.occupancy)?;
         // A node is cut off if it cannot reach the leaders.
         self.poll_rejector.reject_alternately_if_cut_off(&self.node)?;
         let wait = capped_wait(wait.map_or(0, |wait| wait.as_millis()));
@@ -79,28 +80,39 @@ impl ExecutorHandler {
             lost_poll_ids: message.lost_poll_ids,
             accepts_offers: message.accepts_offers,
             handler_count: message.handlers.min(DELIVERIES_MAX),
+            reports_occupancy: message.reports_occupancy || occupancy.is_some(),
+            occupancy,
             ..Hello::default()
         };
-        let subscription = self.readiness_watches.subscribe(&self.node, &hello);
+        let open_poll = self.polling_workers.begin_poll(&hello);
+        if open_poll.is_first_of_node {
+            tokio::spawn(subscription::run(self.node.clone(), self.polling_workers.clone()));
+        }
         let mut poll = LongPoll {
             poller: Poller { handler: self.clone(), hello, failures: PollFailures::default() },
-            watch: subscription.watch.clone(),
+            topics: open_poll.topics(),
+            watches: &self.polling_workers.watches,
             selection: PartitionSelection::new(self.node.partitions().len()),
             deliveries_max: message.max,
             deliveries: Vec::new(),
             deliveries_bytes: 0,
             local_leases: Vec::new(),
         };
-        poll.run(wait).boxed().await?;
+        let idle_demand = if let Some(occupancy) = occupancy {
+            poll.report_occupancy(occupancy).boxed().await?
+        } else {
+            poll.run(wait).boxed().await?;
+            poll.is_idle_wanted().then_some(v1::IdleDemand::Wanted)
+        };
         // A full response may have left work for the next poll.
         if poll.fan_out_max() == 0
-            && let Some(partition) = poll.watch.hints().iter().position(|hint| hint.is_known_to_have_work())
+            && let Some((topic, partition)) = poll.topics.find_work()
         {
-            poll.watch.waiting_polls.wake_one_for_partition(partition);
+            poll.watches.waiting_polls.wake_one_for_partition(topic, partition);
         }
         // Dropping a `PolledWorkGuard` without this call would return its triggers to the dispatcher.
         poll.local_leases.into_iter().for_each(PolledWorkGuard::keep_leases);
-        Ok(v1::PollResponse { deliveries: poll.deliveries })
+        Ok(v1::PollResponse { deliveries: poll.deliveries, idle_demand: idle_demand.map(Into::into) })
     }
 }
 
@@ -115,9 +127,10 @@ pub(super) fn check_lost_poll_count(violations: &mut Violations, field: &str, id
 }
 
 /// One poll in progress.
-struct LongPoll {
+struct LongPoll<'a> {
     poller: Poller,
-    watch: Arc<ReadinessWatch>,
+    topics: &'a PolledTopics,
+    watches: &'a TopicWatches,
     selection: PartitionSelection,
     deliveries_max: u32,
     deliveries: Vec<v1::Delivery>,
@@ -127,15 +140,41 @@ struct LongPoll {
     local_leases: Vec<PolledWorkGuard>,
 }
 
-impl LongPoll {
+impl LongPoll<'_> {
+    /// Passes a worker's report to the lowest partition that wants it, so that only one partition drains a worker. An
+    /// idle worker goes on to further partitions until it has a job.
+    async fn report_occupancy(&mut self, occupancy: Occupancy) -> Result<Option<v1::IdleDemand>, Error> {
+        let mut demand = v1::IdleDemand::Unspecified;
+        let mut first = 0;
+        while let Some(partition) = self.topics.next_partition_wanting_idle_executor(first) {
+            let part = self.poller.take_work(partition, 1, DELIVERY_BYTES_MAX).await;
+            demand = demand.max(part.idle_demand);
+            self.add_part(part);
+            self.check_failures()?;
+            if !self.deliveries.is_empty() || (occupancy == Occupancy::Busy && demand != v1::IdleDemand::Unspecified) {
+                // Partitions that were not asked may want reports too.
+                return Ok(Some(demand.max(v1::IdleDemand::Wanted)));
+            }
+            first = partition + 1;
+        }
+        Ok((demand != v1::IdleDemand::Unspecified).then_some(demand))
+    }
+
+    fn is_idle_wanted(&self) -> bool {
+        self.poller.hello.reports_occupancy && self.topics.next_partition_wanting_idle_executor(0).is_some()
+    }
+
+    fn hints(&self) -> Vec<ReadinessHint> {
+        self.topics.hints(self.poller.hello.reports_occupancy)
+    }
+
     /// Collects deliveries until there are some or `wait` is over. Fails if no partition has a leader, or if
     /// the poll may have missed work.
     async fn run(&mut self, wait: Duration) -> Result<(), Error> {
         let node = self.poller.handler.node.clone();
-        let deadline = Instant::now() + wait;
-        // Any partition may have to take back the work of a lost poll.
-        self.selection.asks_all_partitions = !self.poller.hello.lost_poll_ids.is_empty();
+        let started_at = Instant::now();
         loop {
+            let deadline = started_at + if self.is_idle_wanted() { wait.min(IDLE_WANTED_WAIT_MAX) } else { wait };
             if !(0..node.partitions().len()).any(|partition| self.poller.has_leader(partition)) {
                 return Err(Error::LeaderUnreachable { partition: 0 });
             }
@@ -180,6 +219,10 @@ impl LongPoll {
     /// Takes the work that is waiting now. It begins with one partition, which may fill the whole response, and asks
     /// more of them in each further round.
     async fn gather_waiting_work(&mut self, deadline: Instant) {
+        let blind_asks = self.watches.permit_blind_asks();
+        self.selection.skips_unknown = blind_asks.is_none();
+        // Any partition may have the work of a lost poll. Usually this node's report of workers reaches them all.
+        self.selection.asks_all_partitions |= blind_asks.is_some() && !self.poller.hello.lost_poll_ids.is_empty();
         let mut fan_out = 1;
         let mut until = deadline + OVERTIME_MAX;
         loop {
@@ -188,10 +231,10 @@ impl LongPoll {
                 until = until.min(now + GATHER_TIME_MAX);
             }
             self.selection.is_about_to_respond = !self.deliveries.is_empty() || now >= deadline;
-            let hints = self.watch.hints();
+            let hints = self.hints();
             let count = fan_out.min(self.fan_out_max());
             let partitions =
-                self.selection.select_next(&hints, count, |partition| self.watch.last_asked_sequence(partition));
+                self.selection.select_next(&hints, count, |partition| self.topics.last_asked_sequence(partition));
             if partitions.is_empty() || now >= until {
                 return;
             }
@@ -210,19 +253,16 @@ impl LongPoll {
         }
     }
 
-    /// Waits in the queue of the watch.
-    async fn wait_for_wakeup(&mut self, mut deadline: Instant) {
-        if !self.watch.receives_hints {
-            deadline = deadline.min(Instant::now() + UNWATCHED_INTERVAL);
-        }
+    /// Waits in the queues of its topics.
+    async fn wait_for_wakeup(&mut self, deadline: Instant) {
         let stop = async {
             // A hint that changed just before the poll joined the queue has not woken it.
-            if !self.watch.hints().into_iter().enumerate().any(|(index, hint)| self.selection.should_ask(index, hint)) {
+            if !self.hints().into_iter().enumerate().any(|(index, hint)| self.selection.should_ask(index, hint)) {
                 let _ =
                     tokio::time::timeout_at(deadline, self.poller.handler.node.lifecycle().wait_until_stopping()).await;
             }
         };
-        let wakeup = self.watch.waiting_polls.wait(self.poller.hello.clone(), stop).await;
+        let wakeup = self.watches.waiting_polls.wait(self.poller.hello.clone(), stop).await;
         match wakeup {
             Some(Wakeup::GotLocalWork(work)) => self.add_part(work.into()),
             Some(Wakeup::AskPartition(partition)) => self.selection.woken_for_partition = Some(partition),
@@ -243,7 +283,7 @@ impl LongPoll {
         let count = partitions.len();
         let deliveries_left = self.deliveries_max as usize - self.deliveries.len();
         let limits = partitions.iter().enumerate().map(|(index, &partition)| {
-            self.watch.record_ask(partition);
+            self.topics.record_ask(partition);
             let max = deliveries_left / count + usize::from(index < deliveries_left % count);
             // A partition stops after the first delivery that exceeds its limit, so leave room for that delivery.
             (partition, max as u32, (RESPONSE_ITEMS_BYTES_MAX - self.deliveries_bytes) / count - DELIVERY_BYTES_MAX)

@@ -60,19 +60,24 @@ impl RemotePoll {
         RemotePoll { responses: responses.fuse().boxed(), on_abandon: Some(Box::new(on_abandon)) }
     }
 
-    /// Sends the request, and returns the deliveries that arrive in time.
-    pub async fn fetch_deliveries(mut self) -> Vec<v1::Delivery> {
+    /// Sends the request. Returns the deliveries that arrive in time, and the response to a report of occupancy.
+    pub async fn fetch(mut self) -> (Vec<v1::Delivery>, v1::IdleDemand) {
+        let Ok(_welcome) = timeout(REMOTE_POLL_TIMEOUT, self.responses.next()).await else { return Default::default() };
         let mut deliveries = Vec::new();
-        let Ok(_welcome) = timeout(REMOTE_POLL_TIMEOUT, self.responses.next()).await else { return deliveries };
+        let mut idle_demand = v1::IdleDemand::Unspecified;
         let rest = async {
-            while let Some(more) = next_deliveries(&mut self.responses).await {
-                deliveries.extend(more);
+            while let Some(message) = self.responses.next().await {
+                match message {
+                    Message::Deliveries(batch) => deliveries.extend(batch.deliveries),
+                    Message::IdleDemand(number) => idle_demand = number.try_into().unwrap_or_default(),
+                    _ => {}
+                }
             }
         };
         if timeout(REMOTE_POLL_TIMEOUT, rest).await.is_ok() {
             self.on_abandon = None;
         }
-        deliveries
+        (deliveries, idle_demand)
     }
 }
 
@@ -150,11 +155,11 @@ mod tests {
     async fn deliveries_that_miss_the_poll_are_handed_over() {
         let welcome = || Message::Welcome(v1::Welcome::default());
         let (remote, given_up) = slow(vec![], vec![welcome(), deliveries("late")]);
-        assert!(remote.fetch_deliveries().await.is_empty());
+        assert!(remote.fetch().await.0.is_empty());
         assert_eq!(next_deliveries(&mut given_up.await.unwrap()).await.unwrap()[0].id, "late");
 
         let (remote, given_up) = slow(vec![welcome(), deliveries("early")], vec![deliveries("late")]);
-        assert_eq!(remote.fetch_deliveries().await[0].id, "early");
+        assert_eq!(remote.fetch().await.0[0].id, "early");
         assert_eq!(next_deliveries(&mut given_up.await.unwrap()).await.unwrap()[0].id, "late");
     }
 }

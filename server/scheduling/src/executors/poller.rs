@@ -33,12 +33,15 @@ pub(super) struct ResponsePart {
     pub deliveries: Vec<v1::Delivery>,
     /// The leases, if this node has granted them. Another node takes its work back when the poll is listed as lost.
     pub local_leases: Option<PolledWorkGuard>,
+    /// The response to a report of occupancy.
+    pub idle_demand: v1::IdleDemand,
 }
 
 impl From<PolledWorkGuard> for ResponsePart {
     fn from(mut work: PolledWorkGuard) -> ResponsePart {
         let deliveries = convert::deliveries_to_proto(work.partition, std::mem::take(&mut work.deliveries));
-        ResponsePart { deliveries, local_leases: Some(work) }
+        let idle_demand = work.idle_demand.map(convert::idle_demand_to_proto).unwrap_or_default();
+        ResponsePart { deliveries, local_leases: Some(work), idle_demand }
     }
 }
 
@@ -71,9 +74,9 @@ impl Poller {
             Some(DispatcherLocation::Remote(endpoint)) => {
                 let hello = self.remote_hello(number, max, bytes_max);
                 let record_failure = self.failures.begin_request(&self.handler.node.partitions()[partition]);
-                let deliveries =
-                    RemotePoll::new(self.handler.clone(), endpoint, hello, record_failure).fetch_deliveries().await;
-                ResponsePart { deliveries, local_leases: None }
+                let (deliveries, idle_demand) =
+                    RemotePoll::new(self.handler.clone(), endpoint, hello, record_failure).fetch().await;
+                ResponsePart { deliveries, local_leases: None, idle_demand }
             }
             None => ResponsePart::default(),
         }
@@ -95,6 +98,7 @@ impl Poller {
             executor: self.hello.executor.to_string(),
             bytes_max: bytes_max as u32,
             lost_poll_ids: self.hello.lost_poll_ids.clone(),
+            occupancy: self.hello.occupancy.map(convert::occupancy_to_proto).unwrap_or_default().into(),
         };
         v1::Hello {
             executor: self.hello.executor.to_string(),
@@ -114,6 +118,8 @@ impl Poller {
             instance: self.hello.process_or_poll_id,
             // 0: the number of jobs that the worker can run at once is not given.
             handlers: 0,
+            reports_occupancy: self.hello.reports_occupancy,
+            run_alone_exempt_topics: Vec::new(),
         }
     }
 }

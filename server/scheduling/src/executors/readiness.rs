@@ -1,67 +1,102 @@
-//! The query with which a node waits for a change in a partition's *readiness*: whether some topics have no work, work
-//! that a limit holds back, or work that can be delivered.
+//! The query with which a node waits for changes in a partition's *readiness*: whether a topic has no work, work that a
+//! limit holds back, or work that can be delivered.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use node::cluster::queries::Query;
 use node::error::Error;
-use node::leadership::dispatch::{DispatchEvent, PollingWorker, WaitingPolls, WorkAvailabilityWaiter};
+use node::leadership::dispatch::{ReadinessFeed, TopicReadiness};
 use node::partition::Replica;
-use scheduler::dispatcher::Readiness;
-use tokio::sync::oneshot;
+use scheduler::dispatcher::{Readiness, TopicName};
+use tokio::sync::watch;
 
-/// Waits until the readiness of these topics differs from `known_readiness`, and returns it. Returns the known one
-/// after `wait_ms`.
-#[derive(Clone, prost::Message)]
-pub(super) struct AwaitReadinessQuery {
+/// How long a leader waits for a change.
+const WAIT_MAX: Duration = Duration::from_secs(4);
+/// The timeout of a query. It leaves the leader time to respond after [`WAIT_MAX`].
+pub(super) const QUERY_TIMEOUT: Duration = Duration::from_secs(6);
+
+#[derive(prost::Message)]
+pub(super) struct ReadinessChangesQuery {
+    /// That of the last response.
+    #[prost(uint64, optional, tag = "1")]
+    pub cursor: Option<u64>,
+}
+
+#[derive(prost::Message)]
+pub(super) struct ReadinessChanges {
+    #[prost(uint64, tag = "1")]
+    pub cursor: u64,
+    /// Whether the topics that are not listed are empty, rather than unchanged.
+    #[prost(bool, tag = "2")]
+    pub has_all_topics: bool,
+    #[prost(message, repeated, tag = "3")]
+    pub topics: Vec<ReadinessNotice>,
+}
+
+/// A topic and its [`TopicReadiness`].
+#[derive(prost::Message)]
+pub(super) struct ReadinessNotice {
     #[prost(string, tag = "1")]
-    pub namespace: String,
-    #[prost(string, repeated, tag = "2")]
-    pub topics: Vec<String>,
-    /// The readiness that the asking node last saw, as the number from [`encode`].
+    namespace: String,
+    #[prost(string, tag = "2")]
+    topic: String,
+    /// The number from [`encode`].
     #[prost(uint32, tag = "3")]
-    pub known_readiness: u32,
-    #[prost(uint32, tag = "4")]
-    pub wait_ms: u32,
-    /// The workers that fetch work of these topics by long polling. They count as connected in this partition, although
-    /// they have no open stream to it.
-    #[prost(message, repeated, tag = "5")]
-    pub workers: Vec<PollingWorker>,
+    work: u32,
+    #[prost(bool, tag = "4")]
+    wants_idle_executor: bool,
+    #[prost(bool, tag = "5")]
+    prefers_other_nodes: bool,
 }
 
-impl Query for AwaitReadinessQuery {
-    const NAME: &'static str = "work.readiness";
-    const LEADER_ONLY: bool = true;
-    type Response = u32;
-
-    async fn run(&self, replica: &Replica) -> Result<u32, Error> {
-        self.wait_for_change(replica, None).await
-    }
-}
-
-impl AwaitReadinessQuery {
-    /// Runs the query on the leader. Meanwhile, its dispatcher hands new work to `polls`, the waiting requests of
-    /// polling workers.
-    pub async fn wait_for_change(&self, replica: &Replica, polls: Option<Arc<WaitingPolls>>) -> Result<u32, Error> {
-        let dispatcher = replica.wait_for_dispatcher().await?;
-        let namespace: Arc<str> = self.namespace.as_str().into();
-        let topics: Vec<Arc<str>> = self.topics.iter().map(|topic| topic.as_str().into()).collect();
-        let (reply, changed) = oneshot::channel();
-        let waiter = WorkAvailabilityWaiter {
-            namespace,
-            topics,
-            known_readiness: decode(self.known_readiness),
-            local_polls: polls,
-            reply,
-        };
-        dispatcher.send(replica.number(), DispatchEvent::AwaitReadinessChange(waiter, self.workers.clone())).await?;
-        match tokio::time::timeout(Duration::from_millis(self.wait_ms.into()), changed).await {
-            Ok(Ok(readiness)) => Ok(encode(Some(readiness))),
-            Ok(Err(_)) => Err(replica.not_leader_error()),
-            Err(_) => Ok(self.known_readiness),
+impl ReadinessNotice {
+    fn new(((namespace, topic), readiness): (&TopicName, &TopicReadiness)) -> ReadinessNotice {
+        ReadinessNotice {
+            namespace: namespace.to_string(),
+            topic: topic.to_string(),
+            work: encode(Some(readiness.work)),
+            wants_idle_executor: readiness.wants_idle_executor,
+            prefers_other_nodes: readiness.prefers_other_nodes,
         }
     }
+
+    /// Returns the topic, and its readiness for the polls of this node.
+    pub fn parse(self, is_at_leader: bool) -> (TopicName, TopicReadiness) {
+        let ReadinessNotice { namespace, topic, work, wants_idle_executor, prefers_other_nodes } = self;
+        let work = decode(work).filter(|_| !(is_at_leader && prefers_other_nodes)).unwrap_or_default();
+        ((namespace.into(), topic.into()), TopicReadiness { work, wants_idle_executor, prefers_other_nodes })
+    }
+}
+
+impl Query for ReadinessChangesQuery {
+    const NAME: &'static str = "work.changes";
+    const LEADER_ONLY: bool = true;
+    type Response = ReadinessChanges;
+
+    async fn run(&self, replica: &Replica) -> Result<ReadinessChanges, Error> {
+        let feed = wait_for(replica, WAIT_MAX, |feed| self.cursor != Some(feed.cursor())).await?;
+        let feed = feed.borrow();
+        let changes = self.cursor.and_then(|cursor| feed.changes_after(cursor));
+        let has_all_topics = changes.is_none();
+        let topics = match changes {
+            Some(changes) => changes.map(ReadinessNotice::new).collect(),
+            None => feed.topics().map(ReadinessNotice::new).collect(),
+        };
+        Ok(ReadinessChanges { cursor: feed.cursor(), has_all_topics, topics })
+    }
+}
+
+/// Returns the feed of the partition's dispatcher when it meets the condition, or after `wait`.
+pub(super) async fn wait_for(
+    replica: &Replica,
+    wait: Duration,
+    condition: impl Fn(&ReadinessFeed) -> bool,
+) -> Result<watch::Receiver<ReadinessFeed>, Error> {
+    let mut feed = replica.wait_for_dispatcher().await?.readiness_feed();
+    let _ = tokio::time::timeout(wait, feed.wait_for(condition)).await;
+    // This fails if the dispatcher has ended.
+    feed.has_changed().map_err(|_| replica.not_leader_error())?;
+    Ok(feed)
 }
 
 /// Returns the number of a readiness in the protocol between nodes. `None` means that it is unknown. `Ready` has the

@@ -19,17 +19,10 @@ pub(super) struct ReadinessHint {
     /// `None` before the first report, and without a leader.
     pub readiness: Option<Readiness>,
     /// Grows with every change.
-    version: u64,
+    pub version: u64,
 }
 
 impl ReadinessHint {
-    /// Returns whether the readiness has changed.
-    pub fn update(&mut self, readiness: Option<Readiness>) -> bool {
-        let changed = self.readiness != readiness;
-        *self = ReadinessHint { readiness, version: self.version + u64::from(changed) };
-        changed
-    }
-
     /// Returns whether the partition is known to have work.
     pub fn is_known_to_have_work(self) -> bool {
         matches!(self.readiness, Some(Readiness::Ready(_)))
@@ -42,6 +35,8 @@ pub(super) struct PartitionSelection {
     exhausted_at_version: Vec<Option<u64>>,
     /// Whether every partition is asked once, whatever its hint.
     pub asks_all_partitions: bool,
+    /// Whether partitions without a hint are left to other polls.
+    pub skips_unknown: bool,
     /// Whether the poll is about to respond, so that it no longer returns to a partition whose hint changes.
     pub is_about_to_respond: bool,
     /// The partition for which the poll was woken. It is asked unless it is known to be empty.
@@ -54,6 +49,7 @@ impl PartitionSelection {
         PartitionSelection {
             exhausted_at_version: vec![None; partitions],
             asks_all_partitions: false,
+            skips_unknown: false,
             is_about_to_respond: false,
             woken_for_partition: None,
             has_selected_before: false,
@@ -65,7 +61,11 @@ impl PartitionSelection {
         match self.exhausted_at_version[partition] {
             _ if self.woken_for_partition == Some(partition) => hint.readiness != Some(Readiness::Empty),
             Some(version) => !self.is_about_to_respond && hint.is_known_to_have_work() && hint.version != version,
-            None => self.asks_all_partitions || hint.is_known_to_have_work() || hint.readiness.is_none(),
+            None => {
+                self.asks_all_partitions
+                    || hint.is_known_to_have_work()
+                    || (hint.readiness.is_none() && !self.skips_unknown)
+            }
         }
     }
 
@@ -140,19 +140,22 @@ mod tests {
         assert_eq!(selection.select_next(&hints, 1, |place| place as u64), [0]);
         selection.mark_exhausted(0, hints[0]);
         assert_eq!(selection.select_next(&hints, 9, |place| place as u64), [2, 1]);
+        selection.skips_unknown = true;
+        assert_eq!(selection.select_next(&hints, 9, |place| place as u64), [2]);
     }
 
     #[test]
     fn an_exhausted_partition_is_asked_again_only_for_new_work_or_after_a_wakeup() {
-        let ([mut hint], mut selection) = (hints([Some(Ready(1))]), PartitionSelection::new(1));
+        let ([hint], mut selection) = (hints([Some(Ready(1))]), PartitionSelection::new(1));
         selection.mark_exhausted(0, hint);
-        assert!(!hint.update(Some(Ready(1))) && !selection.should_ask(0, hint));
+        assert!(!selection.should_ask(0, hint));
         selection.woken_for_partition = Some(0);
         assert!(selection.should_ask(0, hint));
         selection.mark_exhausted(0, hint);
         assert!(!selection.should_ask(0, hint));
-        assert!(hint.update(Some(Empty)) && !selection.should_ask(0, hint));
-        assert!(hint.update(Some(Ready(1))) && selection.should_ask(0, hint));
+        assert!(!selection.should_ask(0, ReadinessHint { readiness: Some(Empty), version: 2 }));
+        let hint = ReadinessHint { version: 3, ..hint };
+        assert!(selection.should_ask(0, hint));
         selection.is_about_to_respond = true;
         assert!(!selection.should_ask(0, hint));
     }

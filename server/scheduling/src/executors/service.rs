@@ -17,7 +17,7 @@ use proto::v1;
 use proto::v1::executor_service_server::ExecutorService;
 use rpc::auth::caller::Caller;
 use rpc::calls::{self, MessageStream};
-use scheduler::dispatcher::{Hello, SessionId};
+use scheduler::dispatcher::{Hello, Occupancy, SessionId};
 use scheduler::read;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
@@ -250,10 +250,13 @@ fn answer_remote_poll(mut work: PolledWorkGuard, inbound: MessageStream<v1::Work
         work.partition,
         SessionMessage::Deliveries(std::mem::take(&mut work.deliveries)),
     );
+    let idle_demand = work.idle_demand.map_or_else(Vec::new, |demand| {
+        responses::encode_session_message(work.partition, SessionMessage::IdleDemand(demand))
+    });
     // Without this, dropping `work` would return its leases to the dispatcher.
     work.keep_leases();
     let end = inbound.timeout(REMOTE_POLL_TIMEOUT).map_while(|_| None);
-    Box::pin(tokio_stream::iter([welcome].into_iter().chain(deliveries)).map(Ok).chain(end))
+    Box::pin(tokio_stream::iter([welcome].into_iter().chain(deliveries).chain(idle_demand)).map(Ok).chain(end))
 }
 
 /// Validates a hello.
@@ -278,6 +281,7 @@ pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
     let held =
         hello.held.into_iter().take(HELD_LEASES_MAX).filter_map(|lease| convert::parse_lease(lease, "hello.held").ok());
     let is_poll = hello.polled.is_some();
+    let occupancy = hello.polled.as_ref().map_or(0, |polled| polled.occupancy);
     let (executor, bytes_max, lost_polls) = match hello.polled {
         Some(polled) => (polled.executor, polled.bytes_max as usize, polled.lost_poll_ids),
         None => (hello.executor, 0, Vec::new()),
@@ -295,6 +299,9 @@ pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
         lost_poll_ids: lost_polls,
         accepts_offers: hello.accepts_offers,
         handler_count: hello.handlers.min(IN_FLIGHT_MAX),
+        reports_occupancy: hello.reports_occupancy,
+        run_alone_exempt_topics: hello.run_alone_exempt_topics.into_iter().map(Arc::from).collect(),
+        occupancy: convert::parse_occupancy("hello.polled.occupancy", occupancy)?,
     })
 }
 
@@ -367,6 +374,10 @@ async fn parse_request(
                 credit: deliveries,
             }
         }
+        Some(Message::Occupancy(number)) => {
+            let occupancy = convert::parse_occupancy("occupancy", number)?;
+            DispatchEvent::ReportOccupancy(session, occupancy.unwrap_or(Occupancy::Busy))
+        }
         Some(Message::Drain(_)) => DispatchEvent::Drain(session),
         Some(Message::Outcomes(report)) => {
             let (mut outcomes, mut results) = convert_each(report.outcomes, |outcome| {
@@ -400,7 +411,12 @@ async fn parse_request(
         Some(Message::Hello(_)) => {
             return Err(Error::invalid("message", "expected one hello only, as the first message"));
         }
-        None => return Err(Error::invalid("message", "expected one of credit, outcomes, extend, drain, got none")),
+        None => {
+            return Err(Error::invalid(
+                "message",
+                "expected one of credit, outcomes, extend, drain, occupancy, got none",
+            ));
+        }
     };
     Ok(ParsedRequest { event: Some(event), rejection_response: None })
 }

@@ -162,7 +162,7 @@ impl State {
             Message::Deliveries(deliveries) => self.work(deliveries.deliveries, to_server),
             Message::Results(results) => self.answered(results.results, to_server),
             Message::GoAway(_) => return false,
-            Message::Assignment(_) | Message::Extended(_) => {}
+            Message::Assignment(_) | Message::Extended(_) | Message::IdleWanted(_) | Message::IdleDemand(_) => {}
         }
         true
     }

@@ -1,7 +1,7 @@
 //! Replaces the server's dispatch thread. Feeds applied entries and decisions to the dispatcher of a term, and carries
 //! out its deliveries and proposals.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use checkers::convert;
@@ -14,14 +14,15 @@ use proto::v1;
 use proto::v1::work_response::Message;
 use scheduler::command::{Abort, CommandKind};
 use scheduler::dispatcher::{
-    Action, Config, ExecutorLeaseRef, OutcomeReporterId, ProposalResult, ReportedOutcome, SessionId, TermStart,
+    Action, Config, ExecutorLeaseRef, IdleDemand, Occupancy, OutcomeReporterId, ProposalResult, ReportedOutcome,
+    SessionId, TermStart,
 };
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
 use scheduler::read;
 use scheduler::reply::{Effect, Reply};
 use scheduler::time::{Now, Timestamp, Uptime};
-use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_5};
+use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_5, LEVEL_0_6};
 
 use crate::delivery_rate::DeliveryRates;
 use crate::events::{MS, Micros};
@@ -39,6 +40,8 @@ pub struct Desk {
     sessions: BTreeMap<SessionId, u64>,
     /// Sessions by stream, with the name of the executor.
     streams: BTreeMap<u64, (SessionId, Arc<str>)>,
+    /// The sessions that have reported that they are idle, and have no response yet.
+    idle_sessions: BTreeSet<SessionId>,
     fed: VecDeque<AppliedEntry>,
     /// Decisions in order, each with the time at which the dispatcher receives it.
     decisions: VecDeque<(Micros, DispatcherProposal, ProposalResult)>,
@@ -68,6 +71,7 @@ enum Heard {
     Open(u64, v1::Hello),
     Credit(u64, v1::Credit),
     Drain(u64),
+    Occupancy(u64, Occupancy),
     Close(u64),
     /// The flag is `not_started`.
     Extend(u64, Vec<ExecutorLeaseRef>, bool),
@@ -101,6 +105,7 @@ impl World {
             driver,
             sessions: BTreeMap::new(),
             streams: BTreeMap::new(),
+            idle_sessions: BTreeSet::new(),
             fed: VecDeque::new(),
             decisions: VecDeque::new(),
             inbox: VecDeque::new(),
@@ -290,6 +295,12 @@ impl World {
                     desk.driver.dispatcher.drain_session(*session);
                 }
             }
+            Heard::Occupancy(stream, occupancy) => {
+                if let Some((session, _)) = desk.streams.get(&stream) {
+                    desk.idle_sessions.extend((occupancy == Occupancy::Idle).then_some(*session));
+                    desk.driver.dispatcher.report_occupancy(*session, occupancy);
+                }
+            }
             Heard::Close(stream) => {
                 if let Some((session, _)) = desk.streams.remove(&stream) {
                     desk.sessions.remove(&session);
@@ -384,7 +395,8 @@ impl World {
         let held = |desk: &Desk| desk.driver.dispatcher.status(now).unfinished_delivery_count;
         let held_before = held(desk);
         let executor: Arc<str> = hello.executor.as_str().into();
-        let hello = v1::Hello { accepts_offers: self.nodes[number].build >= LEVEL_0_5, ..hello };
+        hello.accepts_offers &= self.nodes[number].build >= LEVEL_0_5;
+        hello.reports_occupancy &= self.reports_occupancy(number, &executor);
         let opened =
             desk.driver.dispatcher.open_session(now, wire::hello(hello), &StoreAsRowSource(&self.nodes[number].store));
         let welcome = match opened {
@@ -401,6 +413,11 @@ impl World {
         desk.streams.insert(stream, (welcome.session, executor));
         let adopted = welcome.adopted.into_iter().map(wire::lease).collect();
         self.send_down(stream, Message::Welcome(v1::Welcome { adopted, accepts_release, ..Default::default() }));
+    }
+
+    /// The second executor stands for one of an earlier release, which is never asked for its occupancy.
+    fn reports_occupancy(&self, node: usize, executor: &str) -> bool {
+        self.nodes[node].build >= LEVEL_0_6 && self.workers.get(1).is_none_or(|older| older.name() != executor)
     }
 
     fn perform(&mut self, number: usize, desk: &mut Desk, action: Action, now: Now) {
@@ -426,7 +443,14 @@ impl World {
                     let sent = convert::delivery(&executor, delivery, self.recorded_us());
                     self.coverage.deliveries += 1;
                     self.coverage.second_attempts += u64::from(sent.attempt > 1);
-                    self.coverage.runs_alone += u64::from(delivery.run_alone);
+                    if delivery.run_alone && self.reports_occupancy(number, &executor) {
+                        self.coverage.runs_alone += 1;
+                        if !desk.idle_sessions.remove(&session) {
+                            self.broke(format!("{executor} got {} without reporting that it is idle", delivery.id));
+                        }
+                    } else if delivery.run_alone {
+                        self.coverage.runs_alone_without_report += 1;
+                    }
                     self.record(Recorded::Delivery(sent));
                     self.dispatched(stream, delivery);
                     self.links.iter_mut().for_each(|links| links.model.delivered(delivery));
@@ -464,6 +488,22 @@ impl World {
             Action::SendVerdicts { to: OutcomeReporterId::Call(origin), mut results } => {
                 if let Some((call, result)) = desk.aborts.remove(&origin).zip(results.pop()) {
                     self.answer_caller(number, call.caller, call.number, call.attempt, wire::aborted(result));
+                }
+            }
+            Action::SendIdleWanted { session } => {
+                if let Some(&stream) = desk.sessions.get(&session) {
+                    self.send_down(stream, Message::IdleWanted(v1::IdleWanted {}));
+                }
+            }
+            Action::SendIdleDemand { session, demand } => {
+                desk.idle_sessions.remove(&session);
+                let demand = match demand {
+                    IdleDemand::None => v1::IdleDemand::Unspecified,
+                    IdleDemand::Wanted => v1::IdleDemand::Wanted,
+                    IdleDemand::Drain => v1::IdleDemand::Drain,
+                };
+                if let Some(&stream) = desk.sessions.get(&session) {
+                    self.send_down(stream, Message::IdleDemand(demand.into()));
                 }
             }
             // Shard assignments are only informational.
@@ -523,6 +563,10 @@ impl World {
             Some(Message::Hello(hello)) => return self.greet(number, stream, hello),
             Some(Message::Credit(credit)) => Heard::Credit(stream, credit),
             Some(Message::Drain(_)) => Heard::Drain(stream),
+            Some(Message::Occupancy(occupancy)) => {
+                let is_idle = occupancy == i32::from(v1::Occupancy::Idle);
+                Heard::Occupancy(stream, if is_idle { Occupancy::Idle } else { Occupancy::Busy })
+            }
             Some(Message::Outcomes(report)) => {
                 let outcomes = report.outcomes.into_iter().filter_map(|outcome| {
                     // The executors run the real engine, so an outcome that the server would reject is a bug.

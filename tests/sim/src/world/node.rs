@@ -73,6 +73,8 @@ pub struct Node {
     pub halted: Option<String>,
     /// Tracks when triggers are due.
     pub dues: DueTracker,
+    /// The counts of wheel slots since the last snapshot, which arrive again after the next one.
+    earlier_counts: Vec<(SplitTask, DueCounts)>,
     /// The newest reading of each other node's clock.
     pub samples: BTreeMap<u64, ClockSample>,
     /// Commands not proposed yet.
@@ -108,6 +110,7 @@ impl Node {
             checkpoint: Checkpoint { at: (0, 0), rows: Arc::new(store.clone()) },
             halted: None,
             dues: DueTracker::default(),
+            earlier_counts: Vec::new(),
             store,
             samples: BTreeMap::new(),
             queue: Queue::new(LIMITS),
@@ -341,6 +344,7 @@ impl World {
         for counting in self.nodes[number].dues.begin_splits() {
             match counting.count_triggers_in_slot(&self.nodes[number].store) {
                 Ok(counts) => {
+                    self.nodes[number].earlier_counts.push((counting, counts.clone()));
                     // A slow count on a follower may be overtaken by a snapshot.
                     let is_slow = self.nodes[number].office.is_none() && self.rng.chance(250_000);
                     let at = self.now() + self.rng.below(if is_slow { 400 * MS } else { 10 * MS });
@@ -383,7 +387,12 @@ impl World {
         if let Err(error) = restored {
             self.broke(format!("node {number} cannot take the snapshot: {error}"));
         }
+        // By chance alone, a snapshot overtakes the count of a slot that it changes in under one run in a thousand.
+        let overtaken = std::mem::take(&mut self.nodes[number].earlier_counts);
         self.count_slots(number);
+        for (counting, counts) in overtaken {
+            self.counted(number, counting, counts);
+        }
     }
 
     /// Records the attempts that an applied entry counted, and updates the coverage.

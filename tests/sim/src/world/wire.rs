@@ -62,16 +62,8 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
     let record = Trigger::decode(delivery.row.encoded_trigger.clone()).unwrap_or_default();
     let inherited = delivery.is_in_doubt_only_by_failover(record.attempt_history.as_ref());
     let no_earlier_effect = delivery.has_no_earlier_effect(record.attempt_history.as_ref());
-    let Delivery {
-        topic,
-        row,
-        token: fencing,
-        lease_duration: lease,
-        is_certainly_first: first,
-        is_offer,
-        blocks_other_starts: needs_drain,
-        ..
-    } = delivery;
+    let Delivery { topic, row, token: fencing, lease_duration: lease, is_certainly_first: first, is_offer, .. } =
+        delivery;
     let due = record
         .attempt_history
         .as_ref()
@@ -102,7 +94,7 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
         idempotency_key,
         run_alone: row.runs_alone(&topic),
         offer: is_offer,
-        drain: needs_drain,
+        drain: false,
         max_run_time: (max_run_ms > 0).then(|| length(Delay::from_millis(max_run_ms))),
         created: Some(moment(Timestamp::from_millis(record.created_ms))),
         no_earlier_effect,
@@ -143,6 +135,7 @@ pub fn hello(hello: v1::Hello) -> Hello {
         reduced_initial_credit: hello.credit,
         process_or_poll_id: hello.instance,
         accepts_offers: hello.accepts_offers,
+        reports_occupancy: hello.reports_occupancy,
         ..Hello::default()
     }
 }

@@ -85,6 +85,11 @@ impl DispatchLoop {
                     SessionMessage::LeasesExtended(ExtendResult { extended: Vec::new(), lost: vec![lease] }),
                 );
             }
+            Action::SendIdleWanted { session } => self.send_to_session(session, SessionMessage::IdleWanted),
+            Action::SendIdleDemand { session, demand } => match polled_work.filter(|work| work.session == session) {
+                Some(polled_work) => polled_work.idle_demand = Some(demand),
+                None => self.send_to_session(session, SessionMessage::IdleDemand(demand)),
+            },
             // `owned` is the number of the topic's shards that the executor now owns.
             Action::SendShardAssignment { session, topic, owned_shards: owned, version } => {
                 self.send_to_session(session, SessionMessage::ShardsAssigned { topic, owned, version });

@@ -65,7 +65,11 @@ impl DispatchLoop {
                 let _ = reply.send(answer);
             }
             DispatchEvent::PollerSeen(name, activity) => self.pollers.record_activity(Instant::now(), name, activity),
-            DispatchEvent::AwaitReadinessChange(waiter, workers) => self.add_waiter(waiter, workers),
+            DispatchEvent::WorkersReported(report) => self.record_workers(now, report),
+            DispatchEvent::ServeLocalPolls(polls) => self.local_polls = polls,
+            DispatchEvent::ReportOccupancy(session, occupancy) => {
+                self.driver.dispatcher.report_occupancy(session, occupancy)
+            }
             DispatchEvent::ReportOutcomes(session, executor, outcomes) => {
                 // The leader's internal executor has the name of its topic.
                 if *executor == *domain::triggers::INTERNAL_TOPIC {

@@ -6,16 +6,17 @@ use std::sync::Arc;
 use proto::v1;
 use scheduler::command::Abort;
 use scheduler::dispatcher::{
-    Delivery, ExecutorLeaseRef, ExtendResult, Hello, MinuteActivity, OutcomeResult, ReportedOutcome, SessionId, Topic,
-    Welcome,
+    Delivery, ExecutorLeaseRef, ExtendResult, Hello, IdleDemand, MinuteActivity, Occupancy, OutcomeResult,
+    ReportedOutcome, SessionId, Topic, Welcome,
 };
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
 use scheduler::shares::{ShareAssignment, ShareReport};
 use scheduler::time::Uptime;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{
-    DispatchStatus, PolledWorkGuard, PollerActivity, PollerName, PollingWorker, SessionOutbox, WorkAvailabilityWaiter,
+    DispatchStatus, PolledWorkGuard, PollerActivity, PollerName, ReadinessFeed, SessionOutbox, WaitingPolls,
+    WorkerReport,
 };
 use crate::error::Error;
 
@@ -35,6 +36,10 @@ pub enum SessionMessage {
     },
     /// The result of a lease extension.
     LeasesExtended(ExtendResult),
+    /// Jobs wait to run alone, so the executor should report its occupancy.
+    IdleWanted,
+    /// The response to such a report.
+    IdleDemand(IdleDemand),
     /// The session has ended.
     GoAway {
         reason: String,
@@ -88,8 +93,12 @@ pub enum DispatchEvent {
     },
     /// A polling worker made a call, which may not have reached this partition.
     PollerSeen(PollerName, PollerActivity),
-    /// Waits for a change in whether topics have deliverable work, and reports the workers that poll them.
-    AwaitReadinessChange(WorkAvailabilityWaiter, Vec<PollingWorker>),
+    /// A node lists the workers that poll at it.
+    WorkersReported(WorkerReport),
+    /// From now on, new work goes to these polls of this node first.
+    ServeLocalPolls(Arc<WaitingPolls>),
+    /// The executor of a stream states whether it is idle.
+    ReportOccupancy(SessionId, Occupancy),
     /// The executor with this name reports outcomes on its stream.
     ReportOutcomes(SessionId, Arc<str>, Vec<ReportedOutcome>),
     /// An executor reports outcomes without a stream.
@@ -152,23 +161,34 @@ pub struct ShareReports {
 
 /// Sends events to the dispatcher of one partition and term. Cheap to clone.
 #[derive(Clone)]
-pub struct DispatcherHandle(mpsc::Sender<DispatchEvent>);
+pub struct DispatcherHandle {
+    events: mpsc::Sender<DispatchEvent>,
+    readiness_feed: watch::Receiver<ReadinessFeed>,
+}
 
 impl DispatcherHandle {
     /// Returns a handle, and the receiver of its events.
-    pub fn new(events_max: usize) -> (DispatcherHandle, mpsc::Receiver<DispatchEvent>) {
+    pub fn new(
+        events_max: usize,
+        readiness_feed: watch::Receiver<ReadinessFeed>,
+    ) -> (DispatcherHandle, mpsc::Receiver<DispatchEvent>) {
         let (events, inbox) = mpsc::channel(events_max);
-        (DispatcherHandle(events), inbox)
+        (DispatcherHandle { events, readiness_feed }, inbox)
+    }
+
+    /// The channel closes when the dispatcher ends.
+    pub fn readiness_feed(&self) -> watch::Receiver<ReadinessFeed> {
+        self.readiness_feed.clone()
     }
 
     /// Sends an event, and waits if the channel is full. Fails with [`Error::NotLeader`] if the term has ended.
     pub async fn send(&self, partition: u32, event: DispatchEvent) -> Result<(), Error> {
-        self.0.send(event).await.map_err(|_| Error::NotLeader { partition, leader: None })
+        self.events.send(event).await.map_err(|_| Error::NotLeader { partition, leader: None })
     }
 
     /// Sends an event that may be lost, without waiting for room.
     pub fn send_or_drop(&self, event: DispatchEvent) {
-        let _ = self.0.try_send(event);
+        let _ = self.events.try_send(event);
     }
 
     /// Sends an event that has a reply, and waits for that. Returns `None` if the term has ended.

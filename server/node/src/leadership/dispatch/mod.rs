@@ -14,22 +14,24 @@
 //! A **session** is an executor's stream. A **poll** is one call for work, which has a session only while it is served.
 //! A **verdict** is the response to an outcome that an executor has reported.
 //!
-//! Four modules serve polls: `take` leases work to one, `waiting_polls` queues those that wait, `waiters` hands them
-//! new work, and `pollers` remembers their workers between calls. A topic's **readiness** is whether it has work to
-//! deliver.
+//! These modules serve polls: `take` leases work to one, `waiting_polls` queues those that wait, and `hand_off` gives
+//! them new work. `pollers` remembers their workers between calls, from each node's `worker_report`. A topic's
+//! **readiness** is whether it has work to deliver, and `readiness_feed` publishes it.
 
 mod actions;
 mod events;
+mod hand_off;
 mod inputs;
 mod messages;
 pub mod outbox;
 pub(crate) mod pollers;
+mod readiness_feed;
 mod status;
 mod take;
 mod thread;
 mod unseal;
-mod waiters;
 mod waiting_polls;
+mod worker_report;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -39,23 +41,24 @@ use futures::stream::FuturesUnordered;
 use leader::driver::{Driver, LEADER_LEASE_RECHECK};
 use leader::due_times::AppliedEntry;
 use leader::rows::StoreAsRowSource;
-use scheduler::dispatcher::{Action, Config, Hello, SessionId, TermStart};
+use scheduler::dispatcher::{Action, Config, Hello, SessionId, TermStart, TopicName};
 use scheduler::lane::{Class, LaneId};
 use scheduler::read;
 use scheduler::reply::Effect;
 use scheduler::store::StoreError;
 use scheduler::time::{Delay, Now, Timestamp, Uptime};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 pub use messages::{ActivityRequest, DeliveryState, DispatchEvent, DispatcherHandle, SessionMessage, ShareReports};
 pub use outbox::{OutboxReceiver, SessionOutbox, encoding_outbox_channel, outbox_channel};
 pub use pollers::{PollerActivity, PollerName, is_poller};
+pub use readiness_feed::{ReadinessFeed, TopicReadiness};
 pub use status::DispatchStatus;
 pub use take::PolledWorkGuard;
 pub use thread::DispatcherThread;
-pub use waiters::{PollingWorker, WorkAvailabilityWaiter};
 pub use waiting_polls::{WaitingPolls, Wakeup};
+pub use worker_report::{PollingWorker, WorkerGroup, WorkerReport};
 
 use super::activity::ActivityHistory;
 use super::canary;
@@ -118,7 +121,10 @@ struct DispatchLoop {
     /// The last log index that the driver has seen.
     applied_index: u64,
     pollers: Pollers,
-    readiness_waiters: Vec<waiters::PendingWaiter>,
+    readiness_feed: watch::Sender<ReadinessFeed>,
+    local_polls: Arc<WaitingPolls>,
+    /// For each topic whose retries this node's polls leave to other nodes, the end of that head start.
+    yields_until: HashMap<TopicName, Uptime>,
     /// Polls that ask for work, each with its request to open a session. They are served after the streams.
     pending_polls: Vec<(Hello, oneshot::Sender<PolledWorkGuard>)>,
     /// The number of calls that have renewed a lease without a stream.
@@ -133,7 +139,11 @@ struct DispatchLoop {
 }
 
 impl DispatchLoop {
-    fn new(context: DispatchContext, handle: DispatcherHandle) -> DispatchLoop {
+    fn new(
+        context: DispatchContext,
+        handle: DispatcherHandle,
+        readiness_feed: watch::Sender<ReadinessFeed>,
+    ) -> DispatchLoop {
         let config = Config {
             lateness_threshold: duration_to_delay(context.lateness_threshold),
             lateness_excluded_namespace: Some(canary::NAMESPACE.into()),
@@ -173,7 +183,9 @@ impl DispatchLoop {
             actions: Vec::new(),
             applied_index: 0,
             pollers: Pollers::default(),
-            readiness_waiters: Vec::new(),
+            readiness_feed,
+            local_polls: Arc::default(),
+            yields_until: HashMap::new(),
             pending_polls: Vec::new(),
             unary_renewal_count: 0,
             lanes_in_grace: HashMap::new(),
@@ -275,7 +287,7 @@ impl DispatchLoop {
         {
             let _ = reply.send(self.take_work(hello, decisions)?);
         }
-        self.notify_waiters(decisions)
+        self.hand_off_and_publish(decisions)
     }
 
     /// Performs the dispatcher's next actions, if this node certainly leads. `taken` collects the deliveries of a poll.

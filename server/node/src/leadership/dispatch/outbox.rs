@@ -70,7 +70,10 @@ fn item_count(message: &SessionMessage) -> usize {
         SessionMessage::Deliveries(deliveries) => deliveries.len(),
         SessionMessage::OutcomeResults(results) => results.len(),
         SessionMessage::LeasesExtended(extended) => extended.extended.len() + extended.lost.len(),
-        SessionMessage::ShardsAssigned { .. } | SessionMessage::GoAway { .. } => 1,
+        SessionMessage::ShardsAssigned { .. }
+        | SessionMessage::IdleWanted
+        | SessionMessage::IdleDemand(_)
+        | SessionMessage::GoAway { .. } => 1,
     }
 }
 

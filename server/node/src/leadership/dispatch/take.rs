@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use leader::rows::StoreAsRowSource;
-use scheduler::dispatcher::{Delivery, Hello, SessionId};
+use scheduler::dispatcher::{Delivery, Hello, IdleDemand, SessionId};
 use scheduler::store::StoreError;
 
 use super::inputs::PendingProposals;
@@ -15,6 +15,8 @@ use crate::replica::machine::StoreReadAdapter;
 pub struct PolledWorkGuard {
     pub partition: u32,
     pub deliveries: Vec<Delivery>,
+    /// The response, if the poll was a report of occupancy.
+    pub idle_demand: Option<IdleDemand>,
     pub(super) session: SessionId,
     /// `None` if there is nothing to return.
     return_to: Option<DispatcherHandle>,
@@ -56,8 +58,13 @@ impl DispatchLoop {
             .dispatcher
             .open_session(self.now(), hello, &StoreAsRowSource(&StoreReadAdapter(&store)))?
             .session;
-        let mut work =
-            PolledWorkGuard { partition: self.context.partition, deliveries: Vec::new(), session, return_to: None };
+        let mut work = PolledWorkGuard {
+            partition: self.context.partition,
+            deliveries: Vec::new(),
+            idle_demand: None,
+            session,
+            return_to: None,
+        };
         self.dispatch(pending_proposals, Some(&mut work))?;
         // Note the lanes that a new leader holds back in its grace period, while it waits for executors to report their
         // leases. The dispatcher forgets them when the poll ends.
@@ -80,10 +87,15 @@ mod tests {
     /// The work would otherwise wait for its lease to expire, and lose an attempt.
     #[tokio::test]
     async fn only_unconfirmed_work_returns_even_while_the_dispatcher_is_full() {
-        let (handle, mut events) = DispatcherHandle::new(1);
+        let (handle, mut events) = DispatcherHandle::new(1, tokio::sync::watch::Sender::default().subscribe());
         handle.send(0, DispatchEvent::Drain(SessionId(1))).await.expect("there is room for one");
-        let work =
-            |session| PolledWorkGuard { partition: 0, deliveries: vec![], session, return_to: Some(handle.clone()) };
+        let work = |session| PolledWorkGuard {
+            partition: 0,
+            deliveries: vec![],
+            idle_demand: None,
+            session,
+            return_to: Some(handle.clone()),
+        };
         work(SessionId(2)).keep_leases();
         drop(work(SessionId(3)));
         assert!(matches!(events.recv().await, Some(DispatchEvent::Drain(SessionId(1)))));

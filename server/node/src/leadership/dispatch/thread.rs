@@ -1,6 +1,6 @@
 //! Starts and stops the dispatcher's thread.
 
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use super::{DispatchContext, DispatchLoop, DispatcherHandle};
 
@@ -19,14 +19,15 @@ pub struct DispatcherThread {
 impl DispatcherThread {
     /// Starts the dispatcher's thread.
     pub fn start(context: DispatchContext) -> std::io::Result<DispatcherThread> {
-        let (handle, inbox) = DispatcherHandle::new(EVENTS_MAX);
+        let readiness_feed = watch::Sender::default();
+        let (handle, inbox) = DispatcherHandle::new(EVENTS_MAX, readiness_feed.subscribe());
         let (stop, stopped) = oneshot::channel();
         let (alive, ended) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
         let own_handle = handle.clone();
         std::thread::Builder::new().name(format!("dispatch-{}", context.partition)).spawn(move || {
             let _alive: oneshot::Sender<()> = alive;
-            runtime.block_on(DispatchLoop::new(context, own_handle).run(inbox, stopped));
+            runtime.block_on(DispatchLoop::new(context, own_handle, readiness_feed).run(inbox, stopped));
         })?;
         Ok(DispatcherThread { handle, stop, ended })
     }
