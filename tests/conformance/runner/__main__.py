@@ -92,11 +92,11 @@ async def run_lane(queue, cluster, drivers):
 
 
 async def run_all(selected, names, directory):
-    """Returns the number of failures. The scenarios that kill nodes run last, one at a time."""
+    """Returns the number of failures. The scenarios that affect nodes run last, one at a time."""
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, asyncio.current_task().cancel)
     numbered = list(enumerate(selected))
-    shared = ((number, scenario) for number, scenario in numbered if not scenario.kills_nodes)
-    alone = ((number, scenario) for number, scenario in numbered if scenario.kills_nodes)
+    shared = ((number, scenario) for number, scenario in numbered if not scenario.affects_nodes)
+    alone = ((number, scenario) for number, scenario in numbered if scenario.affects_nodes)
     async with contextlib.AsyncExitStack() as stack:
         lanes = [
             [await stack.enter_async_context(Driver(name, directory / f"{name}-{lane}.log")) for name in names]

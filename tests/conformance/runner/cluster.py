@@ -10,7 +10,7 @@ import ssl
 import subprocess
 import tempfile
 import tomllib
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import not_found
@@ -27,12 +27,14 @@ SETTINGS = [
 
 
 class Cluster:
-    """The nodes. `kill`, `start`, `serve_not_found` and `restore` are the steps `nodes.*`."""
+    """The nodes. `kill`, `start`, `skip_time`, `serve_not_found` and `restore` are the steps `nodes.*`."""
 
     def __init__(self, directory):
         self._directory = directory
         self._processes = {}
         self._name = "shop"
+        # The clocks start in the past, so that they can skip time.
+        self._seconds_behind = 3600
         self._lock, first = reserve_ports()
         self.ports = {node: first + 3 * node for node in NODES}
         # Idle connections are reused, because a TLS handshake costs more than a call.
@@ -69,6 +71,16 @@ class Cluster:
         if len(self._processes) > 1:
             await self._wait_for_leaders()
 
+    async def skip_time(self, seconds: int) -> None:
+        """Advances the clocks of the nodes."""
+        self._seconds_behind -= seconds
+        # The call must not be repeated, and a node may have closed its idle connections.
+        self._idle = {node: [] for node in NODES}
+        calls = (self._request(node, "POST", "/v1/clock/advance", {"by": f"{seconds}s"}) for node in self._processes)
+        for status, answer in await asyncio.gather(*calls):
+            if status >= 300:
+                raise Failure(f"a clock did not advance: {answer}")
+
     async def serve_not_found(self, requests: int) -> None:
         """Responds with 404 to this many requests, in place of the nodes, which must have been killed."""
         folder = self._directory / "shop/node-1"
@@ -82,7 +94,8 @@ class Cluster:
         await self._run("bosingak", f"--access={self.access}", "cluster", "backup", backup)
         await self._kill(NODES)
         self._name += "-2"
-        common = [f"--from={backup}", f"--cluster={self._name}", "--placed", f"--time={datetime.now(UTC).isoformat()}"]
+        now = datetime.now(UTC) - timedelta(seconds=self._seconds_behind)
+        common = [f"--from={backup}", f"--cluster={self._name}", "--placed", f"--time={now.isoformat()}"]
         for node in NODES:
             shutil.rmtree(self._directory / f"data-{node}")
             await self._run("bosingakd", "restore", f"--data=data-{node}", *common, *self._options(node))
@@ -101,7 +114,7 @@ class Cluster:
         return answer
 
     def _options(self, node):
-        settings = [*SETTINGS, f"cluster.name={self._name}"]
+        settings = [*SETTINGS, f"cluster.name={self._name}", f"clock.behind={self._seconds_behind}s"]
         return [f"--config=shop/node-{node}/bosingakd.toml", *(f"--set={one}" for one in settings)]
 
     async def _run(self, name, *arguments):

@@ -16,6 +16,7 @@ The fields of a step:
   (`runner/server.py`)
 - `do = "proxy.OP"`: injects a network fault (`runner/proxy.py`), after a `client.connect` with `proxy = true`
 - `do = "nodes.kill"`, `"nodes.start"`: kills or restarts `nodes`, once for all drivers
+- `do = "nodes.skip_time"`: advances the clocks of the nodes by `seconds`
 - `do = "nodes.serve_not_found"`: responds with 404 to some `requests`, in place of the killed nodes
 - `do = "nodes.restore"`: replaces the cluster by one that is restored from its backup
 - `expect`: the fields that the result must have; an error that is not expected fails the step
@@ -93,7 +94,7 @@ class Scenario:
         return self.drivers <= drivers if self.shared_namespace else bool(self.drivers & drivers)
 
     @property
-    def kills_nodes(self):
+    def affects_nodes(self):
         return any(step.target == "nodes" for step in self.steps)
 
 

@@ -58,31 +58,38 @@ class Server:
         await self._call("POST", "work/poll", poll)
         return await self.list()
 
-    async def snooze(self, times: int) -> None:
-        """Polls like a worker that snoozes each job for a moment, until that has happened so many times."""
+    async def report(self, occupancy: str) -> dict[str, object]:
+        """Reports an occupancy like another worker. Returns the server's demand, and the ids that it delivers."""
+        poll = {"executor": "other", "topics": [TOPIC], "max": 1, "acceptsOffers": True, "reportsOccupancy": True}
+        response = await self._call("POST", "work/poll", poll | {"occupancy": f"OCCUPANCY_{occupancy}"})
+        return {
+            "demand": response.get("idleDemand", "").removeprefix("IDLE_DEMAND_"),
+            "ids": [delivery["id"] for delivery in response["deliveries"]],
+        }
 
-        async def snooze_once() -> None:
-            poll = {"executor": "snoozes", "topics": [TOPIC], "max": 1, "wait": "0.5s"}
-            deliveries = (await self._call("POST", "work/poll", poll))["deliveries"]
-            if not deliveries:
-                raise Failure("no job was delivered")
-            lease = {field: deliveries[0][field] for field in ("id", "generation", "token", "attempt", "partition")}
-            report = {"executor": "snoozes", "outcomes": [lease | {"snooze": {"after": "0.001s"}}]}
-            await until(lambda: self._call("POST", "work/complete", report))
+    async def report_until_spared(self) -> None:
+        """Reports like another busy worker, until the server has chosen the driver's worker for an overdue job."""
 
-        for _ in range(times):
-            await until(snooze_once)
+        async def check() -> None:
+            await self.wait(2)
+            demand = (await self.report("BUSY"))["demand"]
+            if demand == "DRAIN":
+                # The server chooses again after five seconds without a report.
+                await self.wait(5)
+            if demand != "WANTED":
+                raise Failure(f"the other worker got the demand {demand!r}")
+
+        await until(check)
+
+    async def probe(self, seconds: int) -> dict[str, object]:
+        """Schedules a new job, and returns it after this time."""
+        id = uuid.uuid4().hex
+        await self.schedule(ids=[id])
+        await self.wait(seconds)
+        return await self.get(id)
 
     async def retry_now(self, id):
         await self._call("POST", f"triggers/{quote(id, safe='')}/retry-now", {"requestId": uuid.uuid4().hex})
-
-    async def end_snooze(self, id):
-        """Like `retry_now`, but the snooze may already have ended."""
-        try:
-            await self.retry_now(id)
-        except Failure as failure:
-            if "NOT_RETRYING" not in str(failure):
-                raise
 
     async def cancel(self, id):
         await self._call("POST", f"triggers/{quote(id, safe='')}/cancel", {"requestId": uuid.uuid4().hex})
