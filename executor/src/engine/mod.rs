@@ -101,8 +101,8 @@ pub struct Engine {
     occupancy: OccupancyReports,
     /// The activity of the rest of the process. The driver sets it before each advance.
     pub(crate) other_engines: Activity,
-    /// The time at which reports without a result stop keeping the engine busy. It needs no timer, because the lookup of
-    /// leaders advances the engine regularly.
+    /// The time at which reports without a result stop keeping the engine busy. It needs no timer, because the lookup
+    /// of leaders advances the engine regularly.
     results_awaited_until: Duration,
     /// The topics whose deliveries ignore `run_alone`.
     run_alone_exempt_topics: BTreeSet<String>,
