@@ -85,7 +85,9 @@ impl Engine {
 
     pub(super) fn on_idle_demand(&mut self, partition: u32, demand: IdleDemand) {
         self.partitions.entry(partition).or_default().wants_occupancy = demand != IdleDemand::Unspecified;
-        if self.occupancy.unanswered.take_if(|(asked, _)| *asked == partition).is_some() {
+        // Each partition may choose another executor for a drain, so only the lowest one counts.
+        let is_lowest = !self.partitions.range(..partition).any(|(_, lower)| lower.wants_occupancy);
+        if self.occupancy.unanswered.take_if(|(asked, _)| *asked == partition).is_some() && is_lowest {
             self.occupancy.last_demand = demand;
         }
     }

@@ -117,3 +117,17 @@ fn a_handler_is_ignored_after_ten_minutes_if_another_is_free() {
         assert_eq!(script.logged(), [report]);
     }
 }
+
+#[test]
+fn only_the_lowest_partition_decides_on_a_drain() {
+    use IdleDemand::{Drain, Unspecified, Wanted};
+    for (lowest, next, drains) in [(Wanted, Drain, false), (Drain, Wanted, true), (Unspecified, Drain, true)] {
+        let mut script = Script::with_two_partitions(4);
+        script.announce(1);
+        script.announce(2);
+        script.demand(1, lowest);
+        script.demand(2, next);
+        script.deliver(2, "x", 1, 1);
+        assert_eq!(script.logged().contains(&"start x attempt 1".into()), !drains, "{lowest:?}, {next:?}");
+    }
+}

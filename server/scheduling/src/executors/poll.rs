@@ -142,26 +142,30 @@ struct LongPoll<'a> {
 
 impl LongPoll<'_> {
     /// Passes a worker's report to the lowest partition that wants it, so that only one partition drains a worker. An
-    /// idle worker goes on to further partitions until it has a job.
+    /// idle worker goes on to further partitions until it has a job, but their demands do not count.
     async fn report_occupancy(&mut self, occupancy: Occupancy) -> Result<Option<v1::IdleDemand>, Error> {
         let mut demand = v1::IdleDemand::Unspecified;
-        let mut first = 0;
-        while let Some(partition) = self.topics.next_partition_wanting_idle_executor(first) {
+        let blind_asks = self.watches.permit_blind_asks();
+        for partition in 0..self.poller.handler.node.partitions().len() {
+            if !self.topics.wants_idle_executor_in(partition).unwrap_or(blind_asks.is_some()) {
+                continue;
+            }
             let part = self.poller.take_work(partition, 1, DELIVERY_BYTES_MAX).await;
-            demand = demand.max(part.idle_demand);
+            if demand == v1::IdleDemand::Unspecified {
+                demand = part.idle_demand;
+            }
             self.add_part(part);
             self.check_failures()?;
             if !self.deliveries.is_empty() || (occupancy == Occupancy::Busy && demand != v1::IdleDemand::Unspecified) {
                 // Partitions that were not asked may want reports too.
                 return Ok(Some(demand.max(v1::IdleDemand::Wanted)));
             }
-            first = partition + 1;
         }
         Ok((demand != v1::IdleDemand::Unspecified).then_some(demand))
     }
 
     fn is_idle_wanted(&self) -> bool {
-        self.poller.hello.reports_occupancy && self.topics.next_partition_wanting_idle_executor(0).is_some()
+        self.poller.hello.reports_occupancy && self.topics.wants_idle_executor()
     }
 
     fn hints(&self) -> Vec<ReadinessHint> {

@@ -192,11 +192,14 @@ impl PolledTopics {
         combined
     }
 
-    /// Returns the lowest partition, from `first` on, in which jobs wait to run alone.
-    pub fn next_partition_wanting_idle_executor(&self, first: usize) -> Option<usize> {
-        let offset_in =
-            |watch: &Arc<TopicWatch>| watch.hints.borrow()[first..].iter().position(TopicHint::wants_idle_executor);
-        Some(first + self.watches.iter().filter_map(offset_in).min()?)
+    /// Returns whether jobs wait to run alone in any partition.
+    pub fn wants_idle_executor(&self) -> bool {
+        self.watches.iter().any(|watch| watch.hints.borrow().iter().any(TopicHint::wants_idle_executor))
+    }
+
+    /// Returns whether they do in this partition, if that is known.
+    pub fn wants_idle_executor_in(&self, partition: usize) -> Option<bool> {
+        self.watches.iter().map(|watch| Some(watch.hints.borrow()[partition].readiness?.wants_idle_executor)).max()?
     }
 
     /// Returns a topic and a partition that are known to have work.
