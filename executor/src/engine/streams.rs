@@ -209,6 +209,7 @@ impl Engine {
         // 0 identifies no process, so the server concludes nothing from an incomplete list.
         let instance = if held.len() <= HELLO_LEASES_MAX { instance } else { 0 };
         held.truncate(HELLO_LEASES_MAX);
+        let exempt_topics = self.settings.topics.iter().filter(|topic| self.run_alone_exempt_topics.contains(*topic));
         Hello {
             executor: self.settings.name.clone(),
             namespace: self.settings.namespace.clone(),
@@ -227,7 +228,7 @@ impl Engine {
             accepts_offers: true,
             handlers: self.settings.concurrency as u32,
             reports_occupancy: true,
-            run_alone_exempt_topics: self.run_alone_exempt_topics.iter().cloned().collect(),
+            run_alone_exempt_topics: exempt_topics.cloned().collect(),
         }
     }
 

@@ -86,7 +86,7 @@ mod tests {
         "reason", "note", "operator", "shard_key", "key", "error", "error_contains", "error_group", "account",
         // These change nothing.
         "page_token", "traceparent", "tzdb_version", "executor", "client", "after", "tokens", "record",
-        "warnings",
+        "warnings", "run_alone_exempt_topics",
     ];
 
     fn hidden_in(message: &MessageDescriptor, seen: &mut BTreeSet<String>, hidden: &mut BTreeSet<String>) {

@@ -130,6 +130,7 @@ impl ExecutorHandler {
             return self.open_session(hello, inbound, may_forward).await;
         }
         caller.check_subscription_access(&hello.namespace, &hello.topics)?;
+        caller.check_subscription_access(&hello.namespace, &hello.run_alone_exempt_topics)?;
         self.remove_forbidden_leases(&caller, &mut hello.held).await;
         let (inbound, refusals) = self.filter_stream_by_scope(caller, inbound);
         Ok(refusals.merge_into(self.open_session(hello, inbound, may_forward).await?))
