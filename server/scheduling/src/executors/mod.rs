@@ -35,7 +35,6 @@ mod topic_watches;
 use std::sync::Arc;
 
 use node::Node;
-use node::leadership::dispatch::WorkerReport;
 
 use crate::triggers::TriggerHandler;
 use cut_off::CutOffRejector;
@@ -59,7 +58,7 @@ impl ExecutorHandler {
     pub fn new(node: Node, triggers: TriggerHandler) -> ExecutorHandler {
         node.queries().register::<readiness::ReadinessChangesQuery>();
         node.queries().register::<readiness_by_set::SetReadinessQuery>();
-        node.queries().register::<WorkerReport>();
+        node.queries().register::<readiness::WorkersQuery>();
         ExecutorHandler {
             output_budgets: outputs::OutputBudgets::new(&node),
             polling_workers: Arc::new(PollingWorkers::new(node.partitions().len())),

@@ -1,11 +1,11 @@
-//! The query with which a node waits for changes in a partition's *readiness*: whether a topic has no work, work that a
+//! The queries with which a node follows a partition's *readiness*: whether a topic has no work, work that a
 //! limit holds back, or work that can be delivered.
 
 use std::time::Duration;
 
 use node::cluster::queries::Query;
 use node::error::Error;
-use node::leadership::dispatch::{ReadinessFeed, TopicReadiness};
+use node::leadership::dispatch::{DispatchEvent, ReadinessFeed, TopicReadiness, WorkerReport};
 use node::partition::Replica;
 use scheduler::dispatcher::{Readiness, TopicName};
 use tokio::sync::watch;
@@ -83,6 +83,27 @@ impl Query for ReadinessChangesQuery {
             None => feed.topics().map(ReadinessNotice::new).collect(),
         };
         Ok(ReadinessChanges { cursor: feed.cursor(), has_all_topics, topics })
+    }
+}
+
+/// Tells the leader which topics are polled, and by whom.
+#[derive(prost::Message)]
+pub(super) struct WorkersQuery {
+    #[prost(message, required, tag = "1")]
+    pub report: WorkerReport,
+}
+
+impl Query for WorkersQuery {
+    const NAME: &'static str = "work.workers";
+    const LEADER_ONLY: bool = true;
+    type Response = ();
+
+    async fn run(&self, replica: &Replica) -> Result<(), Error> {
+        replica
+            .wait_for_dispatcher()
+            .await?
+            .send(replica.number(), DispatchEvent::WorkersReported(self.report.clone()))
+            .await
     }
 }
 

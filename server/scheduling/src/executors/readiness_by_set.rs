@@ -11,7 +11,7 @@ use node::partition::{Partition, Replica};
 use scheduler::dispatcher::TopicName;
 use tokio::time::Instant;
 
-use super::readiness::{self, QUERY_TIMEOUT};
+use super::readiness::{self, QUERY_TIMEOUT, WorkersQuery};
 use super::topic_watches::TopicWatches;
 
 /// How long a set is followed after each report of its workers.
@@ -50,7 +50,7 @@ impl Query for SetReadinessQuery {
             topics: self.topics.clone(),
             workers: self.workers.clone(),
         };
-        WorkerReport { groups: vec![group], is_cut: false }.run(replica).await?;
+        WorkersQuery { report: WorkerReport { groups: vec![group], is_cut: false } }.run(replica).await?;
         let topics = self.topic_names();
         let reports_occupancy = false;
         let current = |feed: &ReadinessFeed| {

@@ -9,7 +9,7 @@ use futures::future::{join, join_all};
 use futures::stream::{FuturesUnordered, StreamExt};
 use node::Node;
 use node::call::CallContext;
-use node::leadership::dispatch::{DispatchEvent, WorkerReport};
+use node::leadership::dispatch::DispatchEvent;
 use node::partition::Partition;
 use node::time::clock::sleep_until_process_wide_tick;
 use node::wire::status::Reason;
@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::polling_workers::PollingWorkers;
-use super::readiness::{QUERY_TIMEOUT, ReadinessChangesQuery};
+use super::readiness::{QUERY_TIMEOUT, ReadinessChangesQuery, WorkersQuery};
 use super::readiness_by_set;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
@@ -47,24 +47,24 @@ pub(super) async fn run(node: Node, workers: Arc<PollingWorkers>) {
     }
 }
 
-async fn write_reports(workers: &PollingWorkers, reports: watch::Sender<Arc<WorkerReport>>) {
+async fn write_reports(workers: &PollingWorkers, reports: watch::Sender<Arc<WorkersQuery>>) {
     let mut is_early = true;
     while workers.retain_recent() {
         let now = Instant::now();
-        let report = Arc::new(workers.report());
+        let report = workers.report();
         let listed = || report.groups.iter().flat_map(|group| &group.workers);
         // An early report may precede workers that start together, so the next one follows soon.
         let are_all_waiting = !is_early && listed().all(|worker| worker.time_without_poll_ms == 0);
         let interval = if are_all_waiting { WAITING_REPORT_INTERVAL } else { REPORT_INTERVAL };
         let pause = REPORT_INTERVAL.min(REPORT_PAUSE_PER_WORKER * listed().count() as u32);
-        reports.send_replace(report);
+        reports.send_replace(Arc::new(WorkersQuery { report }));
         sleep(pause).await;
         is_early = timeout_at(now + interval, workers.report_wanted.notified()).await.is_ok();
     }
 }
 
 /// Sends each report to the partition, and the latest one again to a new leader.
-async fn send_reports(node: &Node, partition: &Partition, mut reports: watch::Receiver<Arc<WorkerReport>>) {
+async fn send_reports(node: &Node, partition: &Partition, mut reports: watch::Receiver<Arc<WorkersQuery>>) {
     let mut leadership = partition.raft_group().watch_leadership();
     loop {
         let term = leadership.borrow().term;

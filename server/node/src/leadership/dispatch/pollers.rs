@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use scheduler::dispatcher::{Delivery, LateTrigger, SessionId, SessionStatus, Status, Topic, WaitCause};
+use scheduler::dispatcher::{Delivery, LateTrigger, SessionId, SessionStatus, Status, Topic, TopicName, WaitCause};
 use scheduler::lane::{LaneId, Position};
 
 use crate::leadership::activity::BACKLOG_SAMPLE_INTERVAL_MS;
@@ -49,9 +49,6 @@ pub struct PollerName {
     /// The name that it gives in its calls.
     pub executor: Arc<str>,
 }
-
-/// A namespace and the name of a topic.
-pub type TopicName = (Arc<str>, Arc<str>);
 
 /// A call that shows that a worker is alive.
 #[derive(Clone, Debug)]

@@ -5,11 +5,11 @@
 
 use std::time::Instant;
 
-use scheduler::dispatcher::{LaneStatus, Status, WaitCause};
+use scheduler::dispatcher::{LaneStatus, Status, TopicName, WaitCause};
 use scheduler::lane::{LaneId, Position, TopicId};
 use scheduler::time::Timestamp;
 
-use super::pollers::{TopicName, UnlistedWorkers};
+use super::pollers::UnlistedWorkers;
 use super::{ActivityRequest, DeliveryState, DispatchLoop, ShareReports};
 use crate::leadership::targets::LatenessTargets;
 use crate::metrics::lateness::LatenessHistogram;

@@ -6,10 +6,7 @@ use std::time::{Duration, Instant};
 
 use scheduler::time::Now;
 
-use super::{DispatchEvent, DispatchLoop, PollerName};
-use crate::cluster::queries::Query;
-use crate::error::Error;
-use crate::partition::Replica;
+use super::{DispatchLoop, PollerName};
 
 #[derive(Clone, prost::Message)]
 pub struct WorkerReport {
@@ -43,16 +40,6 @@ pub struct PollingWorker {
     /// The polls that it has recently listed as lost. Any partition may have to take their work back.
     #[prost(uint64, repeated, tag = "4")]
     pub lost_poll_ids: Vec<u64>,
-}
-
-impl Query for WorkerReport {
-    const NAME: &'static str = "work.workers";
-    const LEADER_ONLY: bool = true;
-    type Response = ();
-
-    async fn run(&self, replica: &Replica) -> Result<(), Error> {
-        replica.wait_for_dispatcher().await?.send(replica.number(), DispatchEvent::WorkersReported(self.clone())).await
-    }
 }
 
 impl DispatchLoop {
