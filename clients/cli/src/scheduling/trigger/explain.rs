@@ -108,6 +108,14 @@ async fn explain_unblocked(client: &Client, trigger: &Trigger) -> Result<Vec<Fin
             is_due,
         ));
     }
+    if is_due && is_waiting_for_delivery(trigger) && trigger.expired_leases > 0 {
+        let condition = if trigger.expired_leases == 1 { "if this is its last attempt, " } else { "" };
+        let text = format!(
+            "it may have crashed a worker, so {condition}it waits for an idle one to run alone; \
+             after five minutes, one worker is drained"
+        );
+        findings.push(Finding { text, remedy_command: String::new() });
+    }
     if trigger.blocks_others {
         let text = "other triggers wait until it is requeued or dropped; a drop cancels those that depend on it".into();
         findings.push(Finding { text, remedy_command: command_line(trigger, "dead-letter drop") });
