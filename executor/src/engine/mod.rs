@@ -296,7 +296,7 @@ impl Engine {
             Some(Message::GoAway(GoAway { leader, .. })) => {
                 self.close_stream(now, partition, (!leader.is_empty()).then_some(&leader), actions);
             }
-            Some(Message::IdleWanted(_)) => self.partitions.entry(partition).or_default().wants_occupancy = true,
+            Some(Message::IdleWanted(wanted)) => self.on_idle_wanted(partition, wanted),
             Some(Message::IdleDemand(demand)) => self.on_idle_demand(partition, demand.try_into().unwrap_or_default()),
             // Assignments of shards are only informative, and messages of a later protocol are ignored.
             Some(Message::Assignment(_)) | None => {}

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use proto::v1::work_request::Message;
-use proto::v1::{IdleDemand, Occupancy};
+use proto::v1::{IdleDemand, IdleWanted, Occupancy};
 
 use super::partition::work_request_of;
 use super::{Action, Engine};
@@ -83,10 +83,23 @@ impl Engine {
         running < self.settings.concurrency && !self.other_engines.is_busy && !self.activity(now).is_busy
     }
 
+    /// Returns the partitions that want reports, in order. If any of them have overdue jobs, returns only those.
+    fn partitions_for_report(&self) -> Vec<u32> {
+        let wanting = self.partitions.iter().filter(|(_, partition)| partition.wants_occupancy);
+        let is_any_overdue = wanting.clone().any(|(_, partition)| partition.has_overdue_jobs);
+        wanting.filter(|(_, partition)| partition.has_overdue_jobs == is_any_overdue).map(|(id, _)| *id).collect()
+    }
+
+    pub(super) fn on_idle_wanted(&mut self, partition: u32, wanted: IdleWanted) {
+        let partition = self.partitions.entry(partition).or_default();
+        partition.wants_occupancy = true;
+        partition.has_overdue_jobs = wanted.overdue;
+    }
+
     pub(super) fn on_idle_demand(&mut self, partition: u32, demand: IdleDemand) {
         self.partitions.entry(partition).or_default().wants_occupancy = demand != IdleDemand::Unspecified;
         // Each partition may choose another executor for a drain, so only the lowest one counts.
-        let is_lowest = !self.partitions.range(..partition).any(|(_, lower)| lower.wants_occupancy);
+        let is_lowest = self.partitions_for_report().iter().all(|&other| partition <= other);
         if self.occupancy.unanswered.take_if(|(asked, _)| *asked == partition).is_some() && is_lowest {
             self.occupancy.last_demand = demand;
         }
@@ -102,9 +115,10 @@ impl Engine {
     }
 
     pub(super) fn report_occupancy_if_due(&mut self, now: Duration, actions: &mut Vec<Action>) {
+        let wanting = self.partitions_for_report();
         let first_stream_from = |start: u32| {
-            let (id, partition) = self.partitions.range(start..).find(|(_, partition)| partition.wants_occupancy)?;
-            Some((*id, partition.connection.established_stream()?))
+            let id = wanting.iter().find(|&&id| id >= start)?;
+            Some((*id, self.partitions[id].connection.established_stream()?))
         };
         let Some(lowest) = first_stream_from(0) else {
             self.occupancy = OccupancyReports::default();

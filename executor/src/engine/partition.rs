@@ -33,6 +33,8 @@ pub(super) struct PartitionState {
     pub drain_unconfirmed_until: Option<Duration>,
     /// Whether the server has announced on this stream that jobs wait to run alone.
     pub wants_occupancy: bool,
+    /// Whether it last announced that jobs have waited too long to run alone.
+    pub has_overdue_jobs: bool,
     /// The leases to extend with the next flush. The index is the value of the request's flag `not_started`, which
     /// means that the handlers have not started, so the maximum run time does not count yet.
     pending_extensions: [Vec<HeldLease>; 2],

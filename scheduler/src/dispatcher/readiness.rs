@@ -9,7 +9,7 @@ use super::types::{Hello, RowSource, TopicName, WaitCause};
 use super::{Dispatcher, TopicState};
 use crate::lane::TopicId;
 use crate::store::StoreError;
-use crate::time::Uptime;
+use crate::time::{Now, Uptime};
 
 /// Whether a partition has work for a poll of some topics. A lower value is more urgent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,6 +63,11 @@ impl Dispatcher {
     /// Returns whether a topic's workers should report their [`Occupancy`](super::Occupancy).
     pub fn wants_idle_executor(&self, (namespace, name): &TopicName) -> bool {
         self.topics.find_by_name(namespace, name).is_some_and(TopicState::wants_idle_executor)
+    }
+
+    /// Returns whether one of them should be drained, because jobs have waited too long to run alone.
+    pub fn wants_drain(&self, now: Now, (namespace, name): &TopicName) -> bool {
+        self.topics.find_by_name(namespace, name).is_some_and(|topic| topic.wants_drain(now))
     }
 
     /// Returns whether retries of a topic may be waiting.

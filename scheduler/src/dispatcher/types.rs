@@ -550,8 +550,8 @@ pub enum Action {
         /// The lease that it has lost.
         lease: ExecutorLeaseRef,
     },
-    /// Ask an executor to report its [`Occupancy`].
-    SendIdleWanted { session: SessionId },
+    /// Ask an executor to report its [`Occupancy`]. Partitions with overdue jobs get the reports first.
+    SendIdleWanted { session: SessionId, is_overdue: bool },
     /// Respond to such a report.
     SendIdleDemand { session: SessionId, demand: IdleDemand },
     /// Notify an executor of how many of a topic's shards it owns.

@@ -24,7 +24,7 @@ fn with_suspects(count: usize) -> (World, TopicId, [SessionId; 2]) {
     w.advance(2_000);
     let sessions = ["a", "b"].map(|executor| w.open_with(hello(&w, executor)).session);
     (0..3).for_each(|_| assert_eq!(w.poll(), []));
-    assert_eq!(w.asked_for_occupancy, sessions);
+    assert_eq!(w.asked_for_occupancy, sessions.map(|session| (session, false)));
     (w, topic, sessions)
 }
 
@@ -61,7 +61,7 @@ fn a_released_suspect_waits_again_and_no_floor_passes_it() {
     w.report(a, &jobs, release());
     w.d.raise_floors();
     (0..2).for_each(|_| assert_eq!(w.settle(), []));
-    assert_eq!(w.asked_for_occupancy, [a, b, a]);
+    assert_eq!(w.asked_for_occupancy[2..], [(a, false)]);
     assert_eq!(report(&mut w, b, Idle).0[0].row, jobs[0].row);
 }
 
@@ -97,6 +97,7 @@ fn one_executor_drains_after_five_minutes_and_another_if_that_does_not_finish() 
             w.wait(1_000);
         }
     }
+    assert_eq!(w.asked_for_occupancy[2..], [(a, true), (b, true)]);
     let (jobs, _) = report(&mut w, b, Idle);
     assert_eq!(report_busy(&mut w, [a, b]), [Wanted, Drain], "a would go on to the next partition, and drain too");
     w.complete(b, &jobs);

@@ -37,7 +37,7 @@ pub struct World {
     pub assigned: Vec<(SessionId, Arc<str>, u32)>,
     /// The revocations sent, in order.
     pub revoked: Vec<(SessionId, ExecutorLeaseRef)>,
-    pub asked_for_occupancy: Vec<SessionId>,
+    pub asked_for_occupancy: Vec<(SessionId, bool)>,
     pub idle_demands: Vec<IdleDemand>,
 }
 
@@ -221,7 +221,7 @@ impl World {
                 Action::SendVerdicts { to, results } => {
                     self.results.extend(results.into_iter().map(|result| (to, result)))
                 }
-                Action::SendIdleWanted { session } => self.asked_for_occupancy.push(session),
+                Action::SendIdleWanted { session, is_overdue } => self.asked_for_occupancy.push((session, is_overdue)),
                 Action::SendIdleDemand { demand, .. } => self.idle_demands.push(demand),
                 Action::Revoke { session, lease } => self.revoked.push((session, lease)),
                 Action::SendShardAssignment { session, topic, owned_shards: owned, .. } => {

@@ -16,7 +16,7 @@ impl Script {
     }
 
     fn announce(&mut self, stream: StreamId) {
-        self.message(stream, work_response::Message::IdleWanted(IdleWanted {}));
+        self.message(stream, work_response::Message::IdleWanted(IdleWanted::default()));
     }
 
     fn demand(&mut self, stream: StreamId, demand: IdleDemand) {
@@ -130,4 +130,15 @@ fn only_the_lowest_partition_decides_on_a_drain() {
         script.deliver(2, "x", 1, 1);
         assert_eq!(script.logged().contains(&"start x attempt 1".into()), !drains, "{lowest:?}, {next:?}");
     }
+}
+
+#[test]
+fn a_partition_with_overdue_jobs_gets_the_reports_before_a_lower_one() {
+    let mut script = Script::with_two_partitions(4);
+    script.start_export();
+    script.announce(1);
+    script.demand(1, IdleDemand::Wanted);
+    script.message(2, work_response::Message::IdleWanted(IdleWanted { overdue: true }));
+    script.advance(S);
+    assert_eq!(script.logged(), ["send 1 Busy", "send 2 Busy"]);
 }

@@ -3,7 +3,7 @@
 //! A suspect is set aside in its lane, where it holds back no other job and counts against no limit. The topic's
 //! executors are then asked to report their [`Occupancy`], and each idle one gets one suspect. If a suspect waits too
 //! long, one executor is *drained*: it starts no other work. Executors send their reports to the lowest partition that
-//! wants them, so partitions need not agree on that executor.
+//! wants them, preferring those with overdue suspects. So partitions need not agree on that executor.
 
 use std::sync::Arc;
 
@@ -60,6 +60,7 @@ impl Dispatcher {
             if !topic.has_overdue_suspect(now) {
                 topic.drain.take_if(|drain| drain.reported_at.after(SILENCE_MAX) <= now.uptime);
             }
+            let is_overdue = topic.wants_drain(now);
             let name = topic.info.name.clone();
             let members: Vec<SessionId> = topic.shards.members().iter().map(|member| member.session).collect();
             for session in members {
@@ -68,8 +69,9 @@ impl Dispatcher {
                     while self.sessions.free_credit(session) > 0
                         && self.deliver_suspect(now, id, session, source, actions)?.is_some()
                     {}
-                } else if !state.is_poll && !std::mem::replace(&mut state.was_asked_for_occupancy, true) {
-                    actions.push(Action::SendIdleWanted { session });
+                } else if !state.is_poll && state.announced_overdue < Some(is_overdue) {
+                    state.announced_overdue = Some(is_overdue);
+                    actions.push(Action::SendIdleWanted { session, is_overdue });
                 }
             }
         }
@@ -94,6 +96,7 @@ impl Dispatcher {
                 && state.reports_occupancy_for(&topic.info.name)
         });
         let mut demand = IdleDemand::None;
+        let mut wants_drain = false;
         for id in topic_ids {
             let is_overdue = self.topics.get(&id).is_some_and(|topic| topic.has_overdue_suspect(now));
             let suspect = if takes_suspect { self.deliver_suspect(now, id, session, source, actions)? } else { None };
@@ -103,9 +106,10 @@ impl Dispatcher {
                 topic.consider_for_drain(now.uptime, &executor, suspect);
             }
             demand = demand.max(topic.demand_on(now, &executor, &self.leases));
+            wants_drain |= topic.wants_drain(now);
         }
         if let Some(state) = self.sessions.get_mut(session) {
-            state.was_asked_for_occupancy = demand != IdleDemand::None;
+            state.announced_overdue.take_if(|announced| demand == IdleDemand::None || *announced != wants_drain);
         }
         self.sessions.flush_deliveries(actions);
         actions.push(Action::SendIdleDemand { session, demand });
@@ -150,6 +154,10 @@ impl TopicState {
     /// Returns whether the topic's executors should report their occupancy.
     pub(in crate::dispatcher) fn wants_idle_executor(&self) -> bool {
         !self.info.settings.paused && (self.drain.is_some() || self.first_suspects().next().is_some())
+    }
+
+    pub(in crate::dispatcher) fn wants_drain(&self, now: Now) -> bool {
+        self.wants_idle_executor() && (self.drain.is_some() || self.has_overdue_suspect(now))
     }
 
     /// Returns until when the room under the topic's limits is kept for a suspect.

@@ -24,8 +24,8 @@ pub struct Session {
     pub accepts_offers: bool,
     pub reports_occupancy: bool,
     pub run_alone_exempt_topics: Vec<Arc<str>>,
-    /// Whether it knows that jobs wait to run alone.
-    pub was_asked_for_occupancy: bool,
+    /// If it knows that jobs wait to run alone: whether it was told that they are overdue.
+    pub announced_overdue: Option<bool>,
     /// The number of jobs that the executor can run at once, or 0 if that is unknown.
     pub handler_count: u32,
     /// The number by which the executor identifies its process or this poll, or 0 if it gives none.

@@ -141,7 +141,7 @@ impl BuiltInExecutor {
                     Some(SessionMessage::Deliveries(deliveries)) => running.extend(deliveries.into_iter().map(|delivery| run_delivery(delivery, handler))),
                     Some(SessionMessage::OutcomeResults(results)) => results.iter().for_each(on_outcome_result),
                     Some(SessionMessage::ShardsAssigned { .. } | SessionMessage::LeasesExtended(_)) => {}
-                    Some(SessionMessage::IdleWanted | SessionMessage::IdleDemand(_)) => {}
+                    Some(SessionMessage::IdleWanted { .. } | SessionMessage::IdleDemand(_)) => {}
                     Some(SessionMessage::GoAway { .. }) | None => return,
                 },
                 Some(first) = running.next() => {

@@ -146,10 +146,7 @@ impl LongPoll<'_> {
     async fn report_occupancy(&mut self, occupancy: Occupancy) -> Result<Option<v1::IdleDemand>, Error> {
         let mut demand = v1::IdleDemand::Unspecified;
         let blind_asks = self.watches.permit_blind_asks();
-        for partition in 0..self.poller.handler.node.partitions().len() {
-            if !self.topics.wants_idle_executor_in(partition).unwrap_or(blind_asks.is_some()) {
-                continue;
-            }
+        for partition in self.topics.partitions_for_report(blind_asks.is_some()) {
             let part = self.poller.take_work(partition, 1, DELIVERY_BYTES_MAX).await;
             if demand == v1::IdleDemand::Unspecified {
                 demand = part.idle_demand;

@@ -242,4 +242,17 @@ mod tests {
         assert!(next.is_first_of_node);
         assert_eq!(next.topics().hints(true)[0].readiness, None);
     }
+
+    #[tokio::test]
+    async fn reports_of_occupancy_go_to_overdue_jobs_first() {
+        let workers = PollingWorkers::new(3);
+        let poll = workers.begin_poll(&hello("w", &["mail"]));
+        let waiting = TopicReadiness { wants_idle_executor: true, ..TopicReadiness::default() };
+        let topic = ("".into(), "mail".into());
+        workers.watches.set_hint(0, &topic, Some(waiting));
+        assert_eq!(poll.topics().partitions_for_report(false), [0]);
+        assert_eq!(poll.topics().partitions_for_report(true), [0, 1, 2]);
+        workers.watches.set_hint(2, &topic, Some(TopicReadiness { wants_drain: true, ..waiting }));
+        assert_eq!(poll.topics().partitions_for_report(true), [2]);
+    }
 }

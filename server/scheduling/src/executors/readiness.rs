@@ -47,6 +47,8 @@ pub(super) struct ReadinessNotice {
     wants_idle_executor: bool,
     #[prost(bool, tag = "5")]
     prefers_other_nodes: bool,
+    #[prost(bool, tag = "6")]
+    wants_drain: bool,
 }
 
 impl ReadinessNotice {
@@ -57,14 +59,18 @@ impl ReadinessNotice {
             work: encode(Some(readiness.work)),
             wants_idle_executor: readiness.wants_idle_executor,
             prefers_other_nodes: readiness.prefers_other_nodes,
+            wants_drain: readiness.wants_drain,
         }
     }
 
     /// Returns the topic, and its readiness for the polls of this node.
     pub fn parse(self, is_at_leader: bool) -> (TopicName, TopicReadiness) {
-        let ReadinessNotice { namespace, topic, work, wants_idle_executor, prefers_other_nodes } = self;
+        let ReadinessNotice { namespace, topic, work, wants_idle_executor, wants_drain, prefers_other_nodes } = self;
         let work = decode(work).filter(|_| !(is_at_leader && prefers_other_nodes)).unwrap_or_default();
-        ((namespace.into(), topic.into()), TopicReadiness { work, wants_idle_executor, prefers_other_nodes })
+        (
+            (namespace.into(), topic.into()),
+            TopicReadiness { work, wants_idle_executor, wants_drain, prefers_other_nodes },
+        )
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) fn encode_session_message(partition: u32, outbound: SessionMessage) -
             // The leases that the executor no longer holds.
             lost: extended.lost.into_iter().map(convert::lease_to_proto_without_progress).collect(),
         }),
-        SessionMessage::IdleWanted => Message::IdleWanted(v1::IdleWanted {}),
+        SessionMessage::IdleWanted { is_overdue } => Message::IdleWanted(v1::IdleWanted { overdue: is_overdue }),
         SessionMessage::IdleDemand(demand) => Message::IdleDemand(convert::idle_demand_to_proto(demand).into()),
         SessionMessage::GoAway { reason, leader } => return vec![encode_go_away(reason, leader)],
     };

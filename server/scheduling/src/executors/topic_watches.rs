@@ -197,9 +197,17 @@ impl PolledTopics {
         self.watches.iter().any(|watch| watch.hints.borrow().iter().any(TopicHint::wants_idle_executor))
     }
 
-    /// Returns whether they do in this partition, if that is known.
-    pub fn wants_idle_executor_in(&self, partition: usize) -> Option<bool> {
-        self.watches.iter().map(|watch| Some(watch.hints.borrow()[partition].readiness?.wants_idle_executor)).max()?
+    /// Returns the partitions that want reports of occupancy. If any of them want a drain, returns only those.
+    pub fn partitions_for_report(&self, includes_unknown: bool) -> Vec<usize> {
+        let partitions_where = |test: &dyn Fn(Option<TopicReadiness>) -> bool| -> Vec<usize> {
+            let passes = |&index: &usize| self.watches.iter().any(|watch| test(watch.hints.borrow()[index].readiness));
+            (0..self.last_ask_numbers.len()).filter(passes).collect()
+        };
+        let overdue = partitions_where(&|hint| hint.is_some_and(|readiness| readiness.wants_drain));
+        if !overdue.is_empty() {
+            return overdue;
+        }
+        partitions_where(&|hint| hint.map_or(includes_unknown, |readiness| readiness.wants_idle_executor))
     }
 
     /// Returns a topic and a partition that are known to have work.

@@ -490,9 +490,9 @@ impl World {
                     self.answer_caller(number, call.caller, call.number, call.attempt, wire::aborted(result));
                 }
             }
-            Action::SendIdleWanted { session } => {
+            Action::SendIdleWanted { session, is_overdue } => {
                 if let Some(&stream) = desk.sessions.get(&session) {
-                    self.send_down(stream, Message::IdleWanted(v1::IdleWanted {}));
+                    self.send_down(stream, Message::IdleWanted(v1::IdleWanted { overdue: is_overdue }));
                 }
             }
             Action::SendIdleDemand { session, demand } => {

@@ -85,7 +85,9 @@ impl DispatchLoop {
                     SessionMessage::LeasesExtended(ExtendResult { extended: Vec::new(), lost: vec![lease] }),
                 );
             }
-            Action::SendIdleWanted { session } => self.send_to_session(session, SessionMessage::IdleWanted),
+            Action::SendIdleWanted { session, is_overdue } => {
+                self.send_to_session(session, SessionMessage::IdleWanted { is_overdue })
+            }
             Action::SendIdleDemand { session, demand } => match polled_work.filter(|work| work.session == session) {
                 Some(polled_work) => polled_work.idle_demand = Some(demand),
                 None => self.send_to_session(session, SessionMessage::IdleDemand(demand)),

@@ -60,6 +60,7 @@ impl DispatchLoop {
             let readiness = TopicReadiness {
                 work,
                 wants_idle_executor: self.driver.dispatcher.wants_idle_executor(&topic),
+                wants_drain: self.driver.dispatcher.wants_drain(self.now(), &topic),
                 prefers_other_nodes: self.yields_until.contains_key(&topic),
             };
             self.readiness_feed.send_if_modified(|feed| feed.set(topic, readiness));

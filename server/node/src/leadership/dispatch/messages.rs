@@ -37,7 +37,9 @@ pub enum SessionMessage {
     /// The result of a lease extension.
     LeasesExtended(ExtendResult),
     /// Jobs wait to run alone, so the executor should report its occupancy.
-    IdleWanted,
+    IdleWanted {
+        is_overdue: bool,
+    },
     /// The response to such a report.
     IdleDemand(IdleDemand),
     /// The session has ended.

@@ -71,7 +71,7 @@ fn item_count(message: &SessionMessage) -> usize {
         SessionMessage::OutcomeResults(results) => results.len(),
         SessionMessage::LeasesExtended(extended) => extended.extended.len() + extended.lost.len(),
         SessionMessage::ShardsAssigned { .. }
-        | SessionMessage::IdleWanted
+        | SessionMessage::IdleWanted { .. }
         | SessionMessage::IdleDemand(_)
         | SessionMessage::GoAway { .. } => 1,
     }

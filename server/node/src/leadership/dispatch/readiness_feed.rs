@@ -15,6 +15,8 @@ pub struct TopicReadiness {
     pub work: Readiness,
     /// Whether jobs wait to run alone.
     pub wants_idle_executor: bool,
+    /// Whether they have waited too long.
+    pub wants_drain: bool,
     /// Whether the polls at the leader should leave the work to those at other nodes for now.
     pub prefers_other_nodes: bool,
 }
