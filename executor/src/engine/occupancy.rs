@@ -12,7 +12,7 @@ const IDLE_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval of a busy executor's reports, and the longest wait for a response.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What the engines of one process know about each other.
+/// The state that an engine shares with the other engines of its process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Activity {
     /// A crash now could cost a job an attempt.

@@ -157,7 +157,7 @@ pub struct World {
     jobs: Vec<Job>,
     /// The time until an executor is idle and claims a suspect. With `None`, executors accept no offers.
     pub idle_after_ms: Option<u64>,
-    /// What executors report, about four times a second. With `None`, they are those of an earlier release.
+    /// The occupancy that executors report about four times a second. `None` models an earlier release.
     pub occupancy: Option<Occupancy>,
     suspects: Vec<Suspect>,
     scheduled: u64,

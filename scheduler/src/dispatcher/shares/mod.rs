@@ -353,7 +353,7 @@ impl Dispatcher {
 pub(super) struct ShareTracker {
     /// The topics that have a [`LimitShare`].
     topic_ids: BTreeSet<TopicId>,
-    /// Those of them whose reports must be sent.
+    /// The topics whose reports must be sent.
     unreported_ids: BTreeSet<TopicId>,
     /// When a share or a report on it may change without an event.
     next_change: Option<Uptime>,

@@ -146,7 +146,8 @@ mod tests {
 
     #[test]
     fn an_exhausted_partition_is_asked_again_only_for_new_work_or_after_a_wakeup() {
-        let ([hint], mut selection) = (hints([Some(Ready(1))]), PartitionSelection::new(1));
+        let [hint] = hints([Some(Ready(1))]);
+        let mut selection = PartitionSelection::new(1);
         selection.mark_exhausted(0, hint);
         assert!(!selection.should_ask(0, hint));
         selection.woken_for_partition = Some(0);

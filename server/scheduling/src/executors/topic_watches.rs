@@ -21,7 +21,7 @@ const WAKE_AGAIN_DELAY_MAX: Duration = Duration::from_millis(100);
 /// The most polls that ask without a hint at once. Thousands would delay the very reports that they lack.
 const BLIND_POLLS_MAX: usize = 8;
 
-/// The topics for which one partition has something.
+/// The topics that have waiting work in one partition.
 type ReadyTopics = HashMap<TopicName, TopicReadiness>;
 
 /// The watches of one node.
@@ -166,7 +166,7 @@ async fn wake_polls_repeatedly(name: TopicName, mut hints: watch::Receiver<Vec<T
     }
 }
 
-/// What all polls for one set of topics share.
+/// The shared state of all polls for one set of topics.
 pub(super) struct PolledTopics {
     watches: Vec<Arc<TopicWatch>>,
     /// For each partition, the value of `ask_count` when a poll last asked it.

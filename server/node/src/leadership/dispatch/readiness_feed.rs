@@ -9,7 +9,7 @@ use scheduler::dispatcher::{Readiness, TopicName};
 /// The number of changes that are kept. A node that is further behind gets all topics again.
 const CHANGES_MAX: usize = 1_024;
 
-/// What one partition has for the polls of one topic. The default is nothing.
+/// The readiness of one topic in one partition. The default means that no work waits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TopicReadiness {
     pub work: Readiness,
@@ -29,7 +29,7 @@ impl TopicReadiness {
 }
 
 pub struct ReadinessFeed {
-    /// The topics that have something.
+    /// The topics whose readiness is not the default.
     topics: HashMap<TopicName, TopicReadiness>,
     changes: VecDeque<(TopicName, TopicReadiness)>,
     /// Grows with each change. It starts at random, so that a cursor of another dispatcher is not taken for ours.
@@ -51,7 +51,7 @@ impl ReadinessFeed {
         self.topics.get(topic).copied().unwrap_or_default()
     }
 
-    /// Returns the topics that have something.
+    /// Returns the topics whose readiness is not the default.
     pub fn topics(&self) -> impl Iterator<Item = (&TopicName, &TopicReadiness)> {
         self.topics.iter()
     }
