@@ -2,7 +2,7 @@
 //
 //     node gift-page.mjs BASE-URL DIGITS LETTERS
 //
-// BASE-URL serves the gifts of server/pages/tests/support; DIGITS and LETTERS are the numbers of its vouchers.
+// BASE-URL serves the gifts of commerce/pages/tests/support; DIGITS and LETTERS are the numbers of its vouchers.
 // What it needs beside them is said in look.mjs.
 
 import assert from 'node:assert/strict';

@@ -102,8 +102,11 @@ mod tests {
     fn every_new_target_is_a_module() {
         for (_, target) in moved_targets() {
             let (library, module) = target.split_once("::").expect("a module");
-            let folder =
-                if library == "raft" { "../raft" } else { library.strip_prefix("server_").unwrap_or_default() };
+            let folder = match library {
+                "raft" => "../raft",
+                "server_commerce" => "../commerce/server",
+                _ => library.strip_prefix("server_").unwrap_or_default(),
+            };
             let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder).join("src").join(module.replace("::", "/"));
             assert!(path.is_dir() || path.with_extension("rs").is_file(), "{target}");
         }

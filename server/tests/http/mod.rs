@@ -24,6 +24,6 @@ mod refusals;
 mod released;
 pub mod support;
 mod three_nodes;
-#[path = "../../pages/tests/tools/mod.rs"]
+#[path = "../../../commerce/pages/tests/tools/mod.rs"]
 pub mod tools;
 pub mod watch;

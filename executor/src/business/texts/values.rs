@@ -209,7 +209,7 @@ fn format_time(at: &OptionalTime, language: Language, date_format: DateFormat) -
 }
 
 /// Formats a deadline. 00:00 is written as 24:00 of the previous day, so that readers do not expect one more day. The
-/// gift's page does the same (`server/pages/src/dates.rs`).
+/// gift's page does the same (`commerce/pages/src/dates.rs`).
 fn format_deadline(at: &OptionalTime, language: Language, date_format: DateFormat) -> String {
     let Some(at) = at else { return String::new() };
     match at.yesterday() {

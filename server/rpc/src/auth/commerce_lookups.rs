@@ -11,7 +11,7 @@ use super::caller::Caller;
 use super::session_token::SessionToken;
 
 /// Access to users, their sign-in sessions, and vouchers. This is a trait, because it is implemented in
-/// `server/commerce`, which depends on this crate.
+/// `commerce/server`, which depends on this crate.
 #[tonic::async_trait]
 pub trait CommerceLookups: Send + Sync {
     /// Fails if the session of a token has ended.

@@ -1,6 +1,6 @@
 //! The web console in Chromium, on real nodes. The cases are in `tests/browser/console`.
 
-#[path = "../../../../server/pages/tests/tools/mod.rs"]
+#[path = "../../../../commerce/pages/tests/tools/mod.rs"]
 mod tools;
 
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The leader's work on prepared gifts, as in `server/commerce/src/gift/{prepare,settle}.rs`.
+//! The leader's work on prepared gifts, as in `commerce/server/src/gift/{prepare,settle}.rs`.
 //!
 //! Every second gift is prepared as soon as it is paid, so that edits and cancellations meet prepared gifts. Settling
 //! is slow, so that recipients meet unsettled ones.
