@@ -57,24 +57,39 @@
 pub mod audit;
 pub mod calendar;
 pub mod debounce;
+#[path = "../../commerce/rules/src/gift/mod.rs"]
 pub mod gift;
+#[path = "../../commerce/rules/src/gifticon/mod.rs"]
 pub mod gifticon;
+#[path = "../../commerce/rules/src/ledger/mod.rs"]
 pub mod ledger;
+#[path = "../../commerce/rules/src/notification/mod.rs"]
 pub mod notification;
+#[path = "../../commerce/rules/src/payment/mod.rs"]
 pub mod payment;
+#[path = "../../commerce/rules/src/product/mod.rs"]
 pub mod product;
+#[path = "../../commerce/rules/src/recovery.rs"]
 pub mod recovery;
+#[path = "../../commerce/rules/src/redemption.rs"]
 pub mod redemption;
+#[path = "../../commerce/rules/src/review.rs"]
 pub mod review;
+#[path = "../../commerce/rules/src/sale/mod.rs"]
 pub mod sale;
 pub mod series;
 pub mod shifts;
+#[path = "../../commerce/rules/src/shop/mod.rs"]
 pub mod shop;
+#[path = "../../commerce/rules/src/split.rs"]
 pub mod split;
+#[path = "../../commerce/rules/src/users/mod.rs"]
 pub mod users;
+#[path = "../../commerce/rules/src/wallet/mod.rs"]
 pub mod wallet;
 
 mod base;
+#[path = "../../commerce/rules/src/routing/mod.rs"]
 mod routing;
 
 pub use base::business::{Business, BusinessCommand, CommandOutcome};

@@ -7,15 +7,23 @@
 
 pub(crate) mod business;
 pub(crate) mod context;
+#[path = "../../../commerce/rules/src/base/event.rs"]
 pub(crate) mod event;
+#[path = "../../../commerce/rules/src/base/gift_state.rs"]
 pub(crate) mod gift_state;
+#[path = "../../../commerce/rules/src/base/idempotency.rs"]
 pub(crate) mod idempotency;
+#[path = "../../../commerce/rules/src/base/keys.rs"]
 pub mod keys;
 pub mod refusal;
+#[path = "../../../commerce/rules/src/base/secret.rs"]
 pub mod secret;
 pub mod stored;
+#[path = "../../../commerce/rules/src/base/subject.rs"]
 pub mod subject;
 pub mod tag_id;
 pub mod text;
+#[path = "../../../commerce/rules/src/base/triggers.rs"]
 pub mod triggers;
+#[path = "../../../commerce/rules/src/base/user_id.rs"]
 pub(crate) mod user_id;

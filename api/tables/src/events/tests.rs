@@ -62,7 +62,7 @@ fn written(path: &Path) -> Vec<String> {
 
 #[test]
 fn the_table_has_every_text_that_the_domain_writes() {
-    let domain = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../domain/src");
+    let domain = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../commerce/rules/src");
     let mut texts: Vec<_> = ["gift", "sale", "payment"].iter().flat_map(|name| written(&domain.join(name))).collect();
     assert!(texts.len() > 80, "only {} texts were found: update WRITERS", texts.len());
     texts.retain(|text| !FRAGMENTS.contains(&text.as_str()));
