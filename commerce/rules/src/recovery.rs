@@ -5,14 +5,13 @@
 
 use std::ops::ControlFlow;
 
+use domain::{Business, CommandOutcome, Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_2;
 
-use crate::base::business::{Business, CommandOutcome};
-use crate::base::context::Context;
-use crate::base::{keys, stored};
+use crate::base::keys;
 use crate::gift::prepared::{self, PreparedGift};
 use crate::gift::{self, Gift, GiftSecrets, State};
 

@@ -13,12 +13,10 @@
 //! The return of an unknown use is applied as a success, and reported as an error. A rejected command writes nothing,
 //! and the return must be stored to block a use that arrives later.
 
+use domain::{Context, Detail, Refusal};
 use prost::Message;
 use scheduler::domain::DomainError;
 use sha2::{Digest, Sha256};
-
-use crate::base::context::Context;
-use crate::base::refusal::{Detail, Refusal};
 
 /// The number of returns, of known and unknown uses together, after which a shop can no longer use a code.
 const RETURNS_MAX: u32 = 100;

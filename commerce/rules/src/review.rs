@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use domain::stored;
 use scheduler::store::{Read, StoreError};
 
-use crate::base::{keys, stored};
+use crate::base::keys;
 
 /// A list of records that need manual review.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,15 +1,16 @@
-//! The rules by which the businesses' tables are divided when a restore splits a partition ([`scheduler::split`]).
+//! The rules by which the tables of commerce are divided when a restore splits a partition ([`scheduler::split`]).
 //!
-//! All rows of a gift, a sale, a shop, a wallet, a user, a series or a debounce id have that record's hash slot, and so
-//! do its triggers. Recipients' gift URLs, redemption codes and session tokens contain the slot. So they stay together
-//! in any number of partitions.
+//! All rows of a gift, a sale, a shop, a wallet or a user have that record's hash slot, and so do its triggers.
+//! Recipients' gift URLs, redemption codes and session tokens contain the slot. So they stay together in any number of
+//! partitions.
 //!
 //! The partition that is split is the *parent*, and the new partitions are its *children*.
 
+use domain::stored;
 use scheduler::split::{ChildPartitions, RowOwner, Split};
 use scheduler::store::{Read, StoreError};
 
-use crate::base::{keys, stored, subject};
+use crate::base::{keys, subject};
 use crate::gift::prepared::UnsettledGift;
 use crate::users::PendingErasure;
 use crate::wallet::Wallet;
@@ -71,8 +72,7 @@ fn rule_for_table(tag: u8) -> Option<SplitRule> {
         PRODUCT | GIFT | GIFT_NEEDING_REVIEW | NOTIFICATIONS | GIFT_WITH_UNKNOWN_PAYMENT | PREPARED_GIFT | SHOP | TERMINAL
         | SALE | ITEM | ITEM_COUNTS | ORDER | UNPAID_ORDER | BUYER_UNITS | SEAT | ORDER_NEEDING_REVIEW | ORDER_WITH_UNKNOWN_PAYMENT
         | LINE_COUNTERS | PLACE_IN_LINE | LINE_LEAVERS
-        | WALLET | WALLET_IDEMPOTENCY_RECORD | WALLET_HISTORY
-        | SERIES | SERIES_THAT_KEEPS_SKIPPING | DEBOUNCE => SplitRule::BySlot(IdLocation::Key),
+        | WALLET | WALLET_IDEMPOTENCY_RECORD | WALLET_HISTORY => SplitRule::BySlot(IdLocation::Key),
         PAYMENT | ARCHIVED_PAYMENT | IDEMPOTENCY_RECORD | ARCHIVED_VOUCHER_USE
         | VOUCHER_USE_REQUEST_ID => SplitRule::BySlot(IdLocation::SubjectInKey),
         GIFT_OF_SENDER | GIFT_OF_LINK | GIFT_OF_CODE => SplitRule::BySlot(IdLocation::GiftInValue),
@@ -82,15 +82,12 @@ fn rule_for_table(tag: u8) -> Option<SplitRule> {
         USER_OF_LOGIN => SplitRule::BySlot(IdLocation::UserInValue),
         PENDING_ERASURE => SplitRule::BySlot(IdLocation::ErasedUser),
         UNSETTLED_GIFT => SplitRule::BySlot(IdLocation::UnsettledGift),
-        CALENDAR | CALENDAR_CHANGE_COUNT | GIFT_INDEXING_AND_ERASURE_CURSORS => SplitRule::Copied,
+        GIFT_INDEXING_AND_ERASURE_CURSORS => SplitRule::Copied,
         // These are only read as sums over all partitions. The journal could not be divided anyway: its entry for a
         // wallet does not name the user.
-        LEDGER_JOURNAL | LEDGER_DAY_TOTAL | SEND_OUTCOME_COUNTER | PAYMENT_OUTCOME_COUNTER | SERIES_NOT_RUN_COUNTER => SplitRule::LeftWithParent,
+        LEDGER_JOURNAL | LEDGER_DAY_TOTAL | SEND_OUTCOME_COUNTER | PAYMENT_OUTCOME_COUNTER => SplitRule::LeftWithParent,
         // These belong to partition 0.
-        AUDIT | LAST_BACKUP | GIFT_RETENTION => SplitRule::LeftWithParent,
-        // A bulk shift moves the due times of many triggers, and is recorded with the token of its preview. Those
-        // tokens are for the former number of partitions, so new previews ignore the recorded shifts.
-        BULK_SHIFTS => SplitRule::LeftWithParent,
+        LAST_BACKUP | GIFT_RETENTION => SplitRule::LeftWithParent,
         WALLET_TOTAL => SplitRule::WalletTotal,
         _ => return None,
     })
@@ -109,7 +106,7 @@ fn split_table(split: &mut Split<'_>, tag: u8) -> Result<(), StoreError> {
             let wallet: Wallet = stored::decode("wallet", value)?;
             split.add_to_counter(child, &keys::wallet_total(&keys::namespace_of(key)), wallet.balance_won.cast_signed())
         }),
-        None => split.require_empty(tag),
+        None => domain::split::split_table(split, tag),
     }
 }
 
@@ -215,11 +212,11 @@ mod tests {
             keys::ledger_day_total(NS, 1, 2),
             keys::send_outcome_counter(NS, "SENT"),
             keys::payment_outcome_counter(NS, "toss", "captured"),
-            keys::series_not_run_counter(NS, "overlap"),
-            keys::audit(5, 9),
+            domain::keys::series_not_run_counter(NS, "overlap"),
+            domain::keys::audit(5, 9),
             vec![keys::LAST_BACKUP],
             keys::gift_retention(NS),
-            keys::bulk_shifts(NS),
+            domain::keys::bulk_shifts(NS),
         ];
         let gift = vec![
             keys::gift(NS, "gift"),
@@ -265,9 +262,9 @@ mod tests {
             keys::terminal(NS, "a=b", "till"),
             keys::wallet_idempotency_record(NS, "a=b", "1 0 charge"),
             keys::wallet_history(NS, "a=b", 9),
-            keys::series(NS, "a=b"),
-            keys::series_that_keeps_skipping(NS, "a=b"),
-            keys::debounce(NS, "a=b"),
+            domain::keys::series(NS, "a=b"),
+            domain::keys::series_that_keeps_skipping(NS, "a=b"),
+            domain::keys::debounce(NS, "a=b"),
         ];
         let wallet = vec![
             (keys::wallet(NS, "a=b"), stored::encode(&Wallet { balance_won: 700, ..Wallet::default() })),
@@ -294,8 +291,8 @@ mod tests {
     #[test]
     fn every_table_has_a_rule_that_keeps_its_rows_with_their_record() {
         let copied = [
-            (keys::calendar(NS, "office"), vec![1]),
-            (keys::calendar_change_count(NS), vec![2]),
+            (domain::keys::calendar(NS, "office"), vec![1]),
+            (domain::keys::calendar_change_count(NS), vec![2]),
             (vec![keys::GIFT_INDEXING_AND_ERASURE_CURSORS], vec![3]),
         ];
         let parent = store(own_rows().concat().into_iter().chain(copied.clone()));
@@ -303,6 +300,8 @@ mod tests {
         let tables = golden::table_tags(include_str!("base/keys.rs"));
         for (name, tag) in &tables {
             assert!(rule_for_table(*tag).is_some(), "the table {name} needs a rule in split.rs");
+        }
+        for (name, tag) in tables.iter().chain(&golden::table_tags(include_str!("../../../domain/src/base/keys.rs"))) {
             assert!(examples.contains(tag), "the table {name} needs a row in this test");
         }
         assert_eq!(tables.len(), (0..=u8::MAX).filter_map(rule_for_table).count());

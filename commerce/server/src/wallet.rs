@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use domain::wallet::{self, Command, Cursor, Movement, MovementKind, Wallet, WalletBusiness};
+use commerce_rules::wallet::{self, Command, Cursor, Movement, MovementKind, Wallet, WalletBusiness};
 use node::Node;
 use node::error::{Error, invalid_field_from_refusal};
 use node::metrics::gauges::MetricsPage;
@@ -61,7 +61,7 @@ impl LeaderHandler<v1::GetWalletRequest> for WalletHandler {
         message: v1::GetWalletRequest,
     ) -> Result<v1::GetWalletResponse, Error> {
         require_wallets_enabled(&self.node)?;
-        domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
+        commerce_rules::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
         let stored = leader
             .replica
             .read_few_rows_linearizable(|rows| wallet::get(rows, leader.namespace, &message.user_id))
@@ -104,7 +104,7 @@ impl LeaderHandler<v1::ListMovementsRequest> for WalletHandler {
         message: v1::ListMovementsRequest,
     ) -> Result<v1::ListMovementsResponse, Error> {
         require_wallets_enabled(&self.node)?;
-        domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
+        commerce_rules::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
         let mut v = Violations::new();
         let size = v.check_page_size("page_size", message.page_size);
         let after =

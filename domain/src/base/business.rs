@@ -1,12 +1,10 @@
-//! The trait that a business implements, and the envelopes of its commands and answers. `registry.rs` lists the
-//! implementations.
+//! The trait that a business implements, and the envelopes of its commands and answers.
 
 use bytes::Bytes;
 use prost::Message;
 use scheduler::domain::DomainError;
 
 use crate::base::context::Context;
-use crate::base::stored;
 
 /// A domain module with its own commands, answers and rows. The server has its handlers in a folder of the same name.
 pub trait Business {
@@ -54,17 +52,17 @@ pub struct CommandOutcome<A> {
 
 impl<A> CommandOutcome<A> {
     /// Returns an answer that the current entry decided.
-    pub(crate) fn applied(answer: A) -> CommandOutcome<A> {
+    pub fn applied(answer: A) -> CommandOutcome<A> {
         CommandOutcome { answer, replayed: false, log_index: 0, decided_at_ms: 0 }
     }
 
     /// Returns an answer to a request that had nothing left to do.
-    pub(crate) fn replayed(answer: A) -> CommandOutcome<A> {
+    pub fn replayed(answer: A) -> CommandOutcome<A> {
         CommandOutcome { replayed: true, ..CommandOutcome::applied(answer) }
     }
 
     /// Converts the answer and keeps the other fields.
-    pub(crate) fn map<B>(self, convert: impl FnOnce(A) -> B) -> CommandOutcome<B> {
+    pub fn map<B>(self, convert: impl FnOnce(A) -> B) -> CommandOutcome<B> {
         CommandOutcome {
             answer: convert(self.answer),
             replayed: self.replayed,
@@ -91,9 +89,37 @@ impl BusinessCommand {
         BusinessCommand { business: B::ID_IN_LOG, command: command.encode_to_vec().into() }
     }
 
-    /// Returns the encoded [`Command`](crate::Command) that holds this one.
-    pub(crate) fn encode_as_log_command(&self) -> Vec<u8> {
-        // 28 is the field number of the variant of the domain's `Command` that holds a `BusinessCommand`.
-        stored::encode_command(28, self)
+    /// Returns the body of the scheduler's command that holds this one.
+    pub fn encode_as_log_command(&self) -> Vec<u8> {
+        LogCommand { envelope: Some(self.clone()) }.encode_to_vec()
+    }
+}
+
+/// The body of a command in the log. Lower field numbers belong to commands of commerce that predate [`Business`].
+#[derive(prost::Message)]
+pub(crate) struct LogCommand {
+    #[prost(message, optional, tag = "28")]
+    pub envelope: Option<BusinessCommand>,
+}
+
+/// The reply to a [`BusinessCommand`]. The missing field numbers belong to the older commands of commerce.
+#[derive(prost::Message)]
+pub struct BusinessReply {
+    #[prost(bool, tag = "4")]
+    pub replayed: bool,
+    #[prost(uint64, tag = "6")]
+    pub log_index: u64,
+    #[prost(uint64, tag = "7")]
+    pub decided_at_ms: u64,
+    /// The encoded [`Business::Answer`].
+    #[prost(bytes = "bytes", tag = "11")]
+    pub answer: Bytes,
+}
+
+impl<A: Message + Default> CommandOutcome<A> {
+    /// Decodes a [`BusinessReply`]. This can fail if another business or an incompatible build answered.
+    pub fn decode_reply(reply: Bytes) -> Result<CommandOutcome<A>, prost::DecodeError> {
+        let BusinessReply { replayed, log_index, decided_at_ms, answer } = BusinessReply::decode(reply)?;
+        Ok(CommandOutcome { answer: A::decode(answer)?, replayed, log_index, decided_at_ms })
     }
 }

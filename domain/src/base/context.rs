@@ -19,8 +19,8 @@ use crate::base::{stored, text};
 pub struct Context<'a, 'c, 's, 'o> {
     cx: &'a mut DomainContext<'c, 's, 'o>,
     namespace: &'a str,
-    /// The number of ledger movements that this command has posted.
-    pub(crate) ledger_movement_count: u32,
+    /// The number of calls of [`Context::next_row_number`].
+    numbered_rows: u32,
     /// Set while a dead letter is handled, which cannot be rejected. A trigger that cannot be scheduled then leads to
     /// manual review.
     cannot_reject: bool,
@@ -31,27 +31,27 @@ pub struct Context<'a, 'c, 's, 'o> {
 impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     /// Creates the context of a command in `namespace`.
     pub fn new(cx: &'a mut DomainContext<'c, 's, 'o>, namespace: &'a str) -> Self {
-        Context { cx, namespace, ledger_movement_count: 0, cannot_reject: false, skipped_triggers: 0 }
+        Context { cx, namespace, numbered_rows: 0, cannot_reject: false, skipped_triggers: 0 }
     }
 
     /// Creates the context for handling a dead letter. That cannot be rejected, so a trigger that cannot be scheduled
     /// is skipped. [`Context::take_skipped_trigger_flag`] reports this.
-    pub(crate) fn for_dead_letter(cx: &'a mut DomainContext<'c, 's, 'o>, namespace: &'a str) -> Self {
+    pub fn for_dead_letter(cx: &'a mut DomainContext<'c, 's, 'o>, namespace: &'a str) -> Self {
         Context { cannot_reject: true, ..Context::new(cx, namespace) }
     }
 
     /// Returns the context of the same command in another namespace.
-    pub(crate) fn in_namespace<'n>(&'n mut self, namespace: &'n str) -> Context<'n, 'c, 's, 'o> {
+    pub fn in_namespace<'n>(&'n mut self, namespace: &'n str) -> Context<'n, 'c, 's, 'o> {
         Context::new(self.cx, namespace)
     }
 
     /// Returns whether a trigger was skipped since the last call.
-    pub(crate) fn take_skipped_trigger_flag(&mut self) -> bool {
+    pub fn take_skipped_trigger_flag(&mut self) -> bool {
         std::mem::take(&mut self.skipped_triggers) > 0
     }
 
     /// Returns the number of triggers skipped since the last [`Context::take_skipped_trigger_flag`].
-    pub(crate) fn skipped_trigger_count(&self) -> u32 {
+    pub fn skipped_trigger_count(&self) -> u32 {
         self.skipped_triggers
     }
 
@@ -75,33 +75,33 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Returns whether feature level 2, which corrects rules of the first release, is in force.
-    pub(crate) fn has_feature_level_2(&self) -> bool {
+    pub fn has_feature_level_2(&self) -> bool {
         self.feature_level() >= LEVEL_0_2
     }
 
     /// Returns whether feature level 3, or a later one, is in force.
-    pub(crate) fn has_feature_level_3(&self) -> bool {
+    pub fn has_feature_level_3(&self) -> bool {
         self.feature_level() >= LEVEL_0_3
     }
 
     /// Returns whether feature level 4, or a later one, is in force.
-    pub(crate) fn has_feature_level_4(&self) -> bool {
+    pub fn has_feature_level_4(&self) -> bool {
         self.feature_level() >= LEVEL_0_4
     }
 
     /// Returns whether feature level 5, or a later one, is in force.
-    pub(crate) fn has_feature_level_5(&self) -> bool {
+    pub fn has_feature_level_5(&self) -> bool {
         self.feature_level() >= LEVEL_0_5
     }
 
     /// Returns whether feature level 6, or a later one, is in force.
-    pub(crate) fn has_feature_level_6(&self) -> bool {
+    pub fn has_feature_level_6(&self) -> bool {
         self.feature_level() >= LEVEL_0_6
     }
 
     /// Cuts a name or note to its stored length. The server's limit `chars_max` counts visible characters, which can
     /// have several code points. From feature level 2, a text within that limit stays whole.
-    pub(crate) fn truncate_text(&self, text: String, chars_max: usize) -> String {
+    pub fn truncate_text(&self, text: String, chars_max: usize) -> String {
         let code_points_per_char = if self.has_feature_level_2() { text::CODE_POINTS_PER_CHAR_MAX } else { 1 };
         text::truncate(text, chars_max * code_points_per_char)
     }
@@ -111,21 +111,23 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         self.cx.generation()
     }
 
+    /// Returns 0, 1, 2 and so on, to tell apart the rows of this command that have its generation in their keys.
+    pub fn next_row_number(&mut self) -> u32 {
+        self.numbered_rows += 1;
+        self.numbered_rows - 1
+    }
+
     /// Reads and decodes a record. `row_name` names its kind in the error for a damaged row.
-    pub(crate) fn get<M: Message + Default>(
-        &self,
-        row_name: &'static str,
-        key: &[u8],
-    ) -> Result<Option<M>, DomainError> {
+    pub fn get<M: Message + Default>(&self, row_name: &'static str, key: &[u8]) -> Result<Option<M>, DomainError> {
         stored::decode_optional(row_name, self.cx.get(key)?)
     }
 
-    pub(crate) fn get_raw(&self, key: &[u8]) -> Result<Option<Bytes>, DomainError> {
+    pub fn get_raw(&self, key: &[u8]) -> Result<Option<Bytes>, DomainError> {
         self.cx.get(key)
     }
 
     /// Returns the first `max` keys of a range.
-    pub(crate) fn first_keys(&self, (from, to): (Vec<u8>, Vec<u8>), max: usize) -> Result<Vec<Vec<u8>>, DomainError> {
+    pub fn first_keys(&self, (from, to): (Vec<u8>, Vec<u8>), max: usize) -> Result<Vec<Vec<u8>>, DomainError> {
         let mut keys = Vec::new();
         self.scan(&from, &to, &mut |key, _| {
             keys.push(key.to_vec());
@@ -134,42 +136,42 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         Ok(keys)
     }
 
-    pub(crate) fn put(&mut self, key: &[u8], record: &impl Message) -> Result<(), DomainError> {
+    pub fn put(&mut self, key: &[u8], record: &impl Message) -> Result<(), DomainError> {
         self.cx.put(key, stored::encode(record))
     }
 
-    pub(crate) fn put_raw(&mut self, key: &[u8], value: &[u8]) -> Result<(), DomainError> {
+    pub fn put_raw(&mut self, key: &[u8], value: &[u8]) -> Result<(), DomainError> {
         self.cx.put(key, value.to_vec())
     }
 
-    pub(crate) fn delete(&mut self, key: &[u8]) -> Result<(), DomainError> {
+    pub fn delete(&mut self, key: &[u8]) -> Result<(), DomainError> {
         self.cx.delete(key)
     }
 
     /// Adds `delta` to the counter at `key`.
-    pub(crate) fn add_to_counter(&mut self, key: &[u8], delta: i64) -> Result<(), DomainError> {
+    pub fn add_to_counter(&mut self, key: &[u8], delta: i64) -> Result<(), DomainError> {
         self.cx.add_to_counter(key, delta)
     }
 
     /// Records that this command has removed personal data, so that the nodes remove it from their files too.
-    pub(crate) fn request_scrub(&mut self) -> Result<(), DomainError> {
+    pub fn request_scrub(&mut self) -> Result<(), DomainError> {
         self.cx.request_scrub();
         Ok(())
     }
 
     /// Notifies the streams that watch a record. `id` is the *watch id* under which they have subscribed.
-    pub(crate) fn notify_watchers(&mut self, id: &str) {
+    pub fn notify_watchers(&mut self, id: &str) {
         self.cx.notify_watchers(self.namespace, id);
     }
 
     /// Notifies the watchers of a record that does not belong to the command's namespace.
-    pub(crate) fn notify_watchers_in_namespace(&mut self, namespace: &str, id: &str) {
+    pub fn notify_watchers_in_namespace(&mut self, namespace: &str, id: &str) {
         self.cx.notify_watchers(namespace, id);
     }
 
     /// Schedules a trigger of a business. Its id must contain the generation of the command ([`Context::generation`]).
     /// Such triggers are always valid, but are rejected if they need a new topic and the limit of topics is reached.
-    pub(crate) fn schedule(&mut self, schedule: Schedule) -> Result<(), DomainError> {
+    pub fn schedule(&mut self, schedule: Schedule) -> Result<(), DomainError> {
         match self.cx.schedule_with_unique_id(schedule)? {
             Ok(_) => Ok(()),
             Err(_) if self.cannot_reject => {
@@ -181,7 +183,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Schedules a trigger in a caller's topic, with the limits that apply to callers.
-    pub(crate) fn schedule_with_caller_limits(&mut self, schedule: Schedule) -> Result<Receipt, DomainError> {
+    pub fn schedule_with_caller_limits(&mut self, schedule: Schedule) -> Result<Receipt, DomainError> {
         match self.cx.schedule(schedule)? {
             Ok(Reply::Scheduled { receipt, .. }) => Ok(receipt),
             Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
@@ -190,10 +192,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Replaces a trigger in a caller's topic. Returns `None` if it has fired or ended.
-    pub(crate) fn replace_unfired_in_caller_topic(
-        &mut self,
-        schedule: Schedule,
-    ) -> Result<Option<Receipt>, DomainError> {
+    pub fn replace_unfired_in_caller_topic(&mut self, schedule: Schedule) -> Result<Option<Receipt>, DomainError> {
         match self.cx.replace_unfired_trigger(schedule)? {
             Ok(Reply::KeptOrReplaced { receipt, .. }) => Ok(Some(receipt)),
             Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
@@ -206,28 +205,28 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
 
     /// Schedules a trigger in a caller's topic, with the limits that apply to callers. Returns false, and changes
     /// nothing, if the trigger is rejected.
-    pub(crate) fn try_schedule_with_caller_limits(&mut self, schedule: Schedule) -> Result<bool, DomainError> {
+    pub fn try_schedule_with_caller_limits(&mut self, schedule: Schedule) -> Result<bool, DomainError> {
         Ok(self.cx.schedule(schedule)?.is_ok())
     }
 
     /// Returns whether a trigger has ended or is a dead letter, or `None` if it does not exist or is past its
     /// retention.
-    pub(crate) fn has_trigger_ended_or_is_dead(&self, id: &str) -> Result<Option<bool>, DomainError> {
+    pub fn has_trigger_ended_or_is_dead(&self, id: &str) -> Result<Option<bool>, DomainError> {
         self.cx.has_ended_or_is_dead(self.namespace, id)
     }
 
     /// Returns the time from a trigger's creation to its completion, if it has completed and is still retained.
-    pub(crate) fn time_to_completion(&self, id: &str) -> Result<Option<Delay>, DomainError> {
+    pub fn time_to_completion(&self, id: &str) -> Result<Option<Delay>, DomainError> {
         self.cx.time_to_completion(self.namespace, id)
     }
 
     /// Returns whether a trigger is a dead letter that can still be requeued.
-    pub(crate) fn is_dead_letter(&self, id: &str) -> Result<bool, DomainError> {
+    pub fn is_dead_letter(&self, id: &str) -> Result<bool, DomainError> {
         self.cx.is_dead_letter(self.namespace, id)
     }
 
     /// Drops a trigger from the dead letters, if it is there.
-    pub(crate) fn drop_dead_letter(&mut self, id: &str) -> Result<(), DomainError> {
+    pub fn drop_dead_letter(&mut self, id: &str) -> Result<(), DomainError> {
         let command = Drop { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Drop::default() };
         let _ = self.cx.drop_dead_letter(command)?;
         Ok(())
@@ -235,13 +234,13 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
 
     /// Cancels a trigger and returns its receipt: the outcome, and the log entry that decided it. If the trigger has
     /// fired or ended, the inner error holds the receipt of that.
-    pub(crate) fn cancel_trigger(&mut self, id: &str) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
+    pub fn cancel_trigger(&mut self, id: &str) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
         let cancel = Cancel { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Cancel::default() };
         receipt_or_too_late(self.cx.cancel(cancel)?)
     }
 
     /// Cancels a trigger if that is still possible.
-    pub(crate) fn cancel_trigger_if_possible(&mut self, id: &str) -> Result<(), DomainError> {
+    pub fn cancel_trigger_if_possible(&mut self, id: &str) -> Result<(), DomainError> {
         let cancel = Cancel { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Cancel::default() };
         // It does not matter whether the trigger has fired, has ended or is past its retention.
         let _ = self.cx.cancel(cancel)?;
@@ -249,27 +248,24 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Stops a trigger that has not ended, even if it has fired. Needs feature level 3.
-    pub(crate) fn abort_trigger(&mut self, id: &str) -> Result<(), DomainError> {
+    pub fn abort_trigger(&mut self, id: &str) -> Result<(), DomainError> {
         let _ = self.cx.abort(Abort { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Abort::default() })?;
         Ok(())
     }
 
     /// Returns the payload of a trigger, for as long as it is stored.
-    pub(crate) fn trigger_payload(&self, id: &str) -> Result<Option<Bytes>, DomainError> {
+    pub fn trigger_payload(&self, id: &str) -> Result<Option<Bytes>, DomainError> {
         self.cx.payload(self.namespace, id)
     }
 
     /// Replaces the stored payload of a trigger and clears its last error. Returns whether that changed anything. Needs
     /// feature level 4.
-    pub(crate) fn redact_trigger_payload(&mut self, id: &str, payload: Bytes) -> Result<bool, DomainError> {
+    pub fn redact_trigger_payload(&mut self, id: &str, payload: Bytes) -> Result<bool, DomainError> {
         self.cx.redact(self.namespace, id, payload)
     }
 
     /// Moves a trigger and returns its receipt. If it is too late, the inner error holds the receipt that shows why.
-    pub(crate) fn reschedule_trigger(
-        &mut self,
-        reschedule: Reschedule,
-    ) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
+    pub fn reschedule_trigger(&mut self, reschedule: Reschedule) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
         receipt_or_too_late(self.cx.reschedule(reschedule)?)
     }
 }

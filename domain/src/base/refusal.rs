@@ -1,5 +1,8 @@
 //! The rejection of a command. It is the same on every replica, and the command changes nothing.
 //!
+//! Its format is frozen, and has fields and reasons that only gifts and shops use. Other businesses use
+//! [`Refusal::from_public_reason`].
+//!
 //! A *link* here is a gift's secret URL, and a *nonce* ties a form on the gift's page to its holder. A *terminal* is a
 //! shop's device that redeems codes.
 
@@ -8,7 +11,12 @@ use scheduler::domain::DomainError;
 use scheduler::reply::Receipt;
 use scheduler::time::Timestamp;
 
-use crate::base::gift_state::State;
+/// The public names of the numbers in [`Refusal::state`].
+#[rustfmt::skip]
+pub const STATE_NAMES: [&str; 12] = [
+    "UNSPECIFIED", "PENDING_PAYMENT", "RESERVED", "SENDING", "SENT", "ACCEPTED", "USED", "EXPIRED", "REFUNDED",
+    "CANCELLED", "FAILED", "SEND_UNKNOWN",
+];
 
 /// The machine-readable reason for a rejection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
@@ -55,10 +63,10 @@ pub struct Refusal {
     #[prost(string, tag = "3")]
     pub expected: String,
     /// For a gift: its current state.
-    #[prost(enumeration = "State", tag = "4")]
+    #[prost(int32, tag = "4")]
     pub state: i32,
     /// For a gift: the state that the command asked for.
-    #[prost(enumeration = "State", tag = "5")]
+    #[prost(int32, tag = "5")]
     pub target_state: i32,
     /// For a version mismatch: the current version.
     #[prost(uint64, tag = "6")]
@@ -133,7 +141,7 @@ impl Refusal {
     }
 
     /// Rejects an invalid transition of a gift.
-    pub fn wrong_state(state: State, target_state: State) -> Refusal {
+    pub fn wrong_state(state: impl Into<i32>, target_state: impl Into<i32>) -> Refusal {
         Refusal { state: state.into(), target_state: target_state.into(), ..Refusal::new(Reason::WrongState) }
     }
 
@@ -148,7 +156,7 @@ impl Refusal {
     }
 
     /// Rejects a command about a gift after its deadline.
-    pub fn too_late(state: State, target_state: State, expected: &str) -> Refusal {
+    pub fn too_late(state: impl Into<i32>, target_state: impl Into<i32>, expected: &str) -> Refusal {
         Refusal {
             expected: expected.to_owned(),
             reason: Reason::TooLate.into(),
@@ -216,7 +224,7 @@ impl Refusal {
 
     /// Returns the names of the current and the target state.
     pub fn current_and_target_state_names(&self) -> (&str, &str) {
-        let name = |number| State::try_from(number).map_or("UNKNOWN", |state| state.name());
+        let name = |number: i32| STATE_NAMES.get(number as usize).copied().unwrap_or("UNKNOWN");
         if self.payment_state.is_empty() {
             (name(self.state), name(self.target_state))
         } else {

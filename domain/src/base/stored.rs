@@ -40,7 +40,7 @@ pub fn read<M: Message + Default>(
 }
 
 /// Returns at most `max` records of a key range, in order.
-pub(crate) fn scan<M: Message + Default>(
+pub fn scan<M: Message + Default>(
     rows: &dyn Read,
     row_name: &'static str,
     from: &[u8],
@@ -87,7 +87,7 @@ pub fn scan_table_page<M: Message + Default>(
 }
 
 /// Returns all counters of a table, with their keys.
-pub(crate) fn scan_counters(rows: &dyn Read, table: u8) -> Result<Vec<(Vec<u8>, i64)>, StoreError> {
+pub fn scan_counters(rows: &dyn Read, table: u8) -> Result<Vec<(Vec<u8>, i64)>, StoreError> {
     let mut counters = Vec::new();
     rows.scan(&[table], &[table + 1], &mut |key, value| {
         counters.push((key.to_vec(), scheduler::overlay::decode_counter(value)));
@@ -107,16 +107,15 @@ fn corrupt_row_error(row_name: &'static str) -> StoreError {
     StoreError(format!("{row_name} row cannot be read: damaged, or of a format this build does not know"))
 }
 
-/// Encodes a [`Command`](crate::Command) whose `oneof` field with this number holds `command`. A business cannot build
-/// the `Command` itself, because importing the module `command` would be a cycle.
-pub(crate) fn encode_command(field_number: u32, command: &impl Message) -> Vec<u8> {
+/// Encodes a command for the log, which stores a message with one field for each kind of command.
+pub fn encode_command(field_number: u32, command: &impl Message) -> Vec<u8> {
     let mut bytes = Vec::new();
     prost::encoding::message::encode(field_number, command, &mut bytes);
     bytes
 }
 
 /// Returns the result of a scan's visitor: continue with the next row, or stop.
-pub(crate) fn continue_if(wants_more: bool) -> ControlFlow<()> {
+pub fn continue_if(wants_more: bool) -> ControlFlow<()> {
     if wants_more { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
 }
 

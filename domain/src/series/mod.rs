@@ -40,7 +40,7 @@ pub use record::{
     OverlapPolicy, Rule, Series, Settings, State, WorkTemplate,
 };
 pub use scheduler::record::SERIES_TIMER_TOPIC as TIMER_TOPIC;
-pub(crate) use timer::replace_dead_lettered_timer;
+pub use timer::replace_dead_lettered_timer;
 pub use timer::series_id_of_timer;
 pub use verify::verify;
 pub use work::{SERIES_LABEL_KEY, WORK_ID_PREFIX, work_schedule_command};

@@ -51,7 +51,7 @@ pub(super) fn cancel(cx: &mut Context, series: &mut Series) -> Result<(), Domain
 }
 
 /// Schedules a new timer if the dead letter is the current timer of a series.
-pub(crate) fn replace_dead_lettered_timer(cx: &mut Context, timer: &str) -> Result<(), DomainError> {
+pub fn replace_dead_lettered_timer(cx: &mut Context, timer: &str) -> Result<(), DomainError> {
     let Some(id) = series_id_of_timer(timer) else { return Ok(()) };
     let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer_id == timer) else {
         return Ok(());

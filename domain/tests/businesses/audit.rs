@@ -1,14 +1,12 @@
 //! The audit log.
 
+use domain::BusinessCommand;
 use domain::audit::{self, AuditBusiness, Entry, WriteEntry};
-use domain::{BusinessCommand, CommandKind};
 
 use crate::world::*;
 
 fn write(world: &mut World, entry: Entry) -> Entry {
-    let reply = world
-        .ask(CommandKind::Business(BusinessCommand::wrap::<AuditBusiness>(&WriteEntry { entry, retention_ms: 1_000 })));
-    reply.expect("written").decode_business_answer::<AuditBusiness>().expect("an answer").answer
+    world.command(BusinessCommand::wrap::<AuditBusiness>(&WriteEntry { entry, retention_ms: 1_000 })).answer
 }
 
 #[test]
@@ -19,10 +17,10 @@ fn an_entry_gets_one_outcome_and_is_deleted_after_its_retention() {
     for outcome in ["OK", "INTERNAL"] {
         write(&mut world, Entry { key_id: "lee".into(), outcome: outcome.into(), ..first.clone() });
     }
-    world.pass(600);
+    world.now += 600;
     let second = write(&mut world, Entry::default());
     assert_eq!(list(&world), [Entry { outcome: "OK".into(), ..first }, second.clone()]);
-    world.pass(600);
+    world.now += 600;
     let third = write(&mut world, Entry::default());
     assert_eq!(list(&world), [second, third]);
 }

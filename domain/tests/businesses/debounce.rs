@@ -1,4 +1,4 @@
-//! Debounced calls, in the same partition as the tests of sales. Times are counted from `OPENS`.
+//! Debounced calls. Times are counted from `NOON`.
 
 use bytes::Bytes;
 use domain::debounce::{
@@ -12,7 +12,7 @@ use scheduler::read;
 use scheduler::record::StoredReceipt;
 use scheduler::reply::TriggerStatus;
 
-use crate::world::{OPENS, SHOP, World};
+use crate::world::{NOON, SHOP, World};
 
 /// Returns a call with a quiet time of 10 s and a maximum wait of 60 s.
 fn command(payload: &str, request: Bytes) -> BusinessCommand {
@@ -25,12 +25,8 @@ fn command(payload: &str, request: Bytes) -> BusinessCommand {
 }
 
 fn ask(world: &mut World, at_ms: u64, own: BusinessCommand) -> CommandOutcome<Round> {
-    world.now = OPENS + at_ms;
-    world
-        .command(domain::CommandKind::Business(own))
-        .expect("taken")
-        .decode_business_answer::<DebounceBusiness>()
-        .expect("an answer")
+    world.now = NOON + at_ms;
+    world.command(own)
 }
 
 fn call(world: &mut World, at_ms: u64, payload: &str) -> Round {
@@ -39,13 +35,11 @@ fn call(world: &mut World, at_ms: u64, payload: &str) -> Round {
 
 /// Runs all triggers that are due at this time, and returns the payloads of the callers' triggers.
 fn run(world: &mut World, at_ms: u64) -> Vec<Bytes> {
-    world.now = OPENS + at_ms;
+    world.now = NOON + at_ms;
     let mut payloads = Vec::new();
     for work in world.all_due() {
-        if work.topic == triggers::INTERNAL_TOPIC {
-            world.done(&work, domain::Command::decode(work.payload.clone()).expect("a command").kind);
-        } else {
-            world.done(&work, None);
+        world.complete(&work);
+        if work.topic != triggers::INTERNAL_TOPIC {
             payloads.push(work.payload);
         }
     }
@@ -77,9 +71,9 @@ fn run_all(world: &mut World, at_ms: u64) -> Vec<Bytes> {
 
 /// Runs only the timers that are due at this time, and returns the states of these rounds.
 fn states(world: &mut World, at_ms: u64, rounds: [&Round; 2]) -> [TriggerStatus; 2] {
-    world.now = OPENS + at_ms;
+    world.now = NOON + at_ms;
     for work in world.all_due().into_iter().filter(|work| work.topic == triggers::INTERNAL_TOPIC) {
-        world.done(&work, domain::Command::decode(work.payload.clone()).expect("a command").kind);
+        world.complete(&work);
     }
     let get = |round: &Round| read::get_trigger(&world.store, SHOP, &debounce::trigger_id("doc-42", round.number));
     rounds.map(|round| get(round).expect("read").expect("the trigger").state)
@@ -92,7 +86,7 @@ fn a_round_waits_for_the_previous_one_and_takes_calls_meanwhile() {
     // Long after the time for which the row is usually kept, the first round is still running.
     assert_eq!(states(&mut world, 500_000, [&first, &first])[0], TriggerStatus::Fired);
     let second = call(&mut world, 500_000, "newer");
-    assert_eq!((second.awaited_round, second.due().as_millis()), (first.number, OPENS + 510_000));
+    assert_eq!((second.awaited_round, second.due().as_millis()), (first.number, NOON + 510_000));
     assert_eq!(states(&mut world, 900_000, [&first, &second]), [TriggerStatus::Fired, TriggerStatus::Scheduled]);
     assert_eq!(call(&mut world, 900_000, "newest").number, second.number);
     assert_eq!(run(&mut world, 900_001), ["old"]);
@@ -105,7 +99,7 @@ fn a_round_waits_for_the_previous_one_and_takes_calls_meanwhile() {
 fn a_newer_round_drops_the_dead_letter_of_an_older_one() {
     let mut world = World::default();
     let first = call(&mut world, 0, "old");
-    world.now = OPENS + 10_000;
+    world.now = NOON + 10_000;
     let (id, generation) = (debounce::trigger_id("doc-42", first.number), first.trigger_receipt.generation);
     let report = Some(DeliveryRef { namespace: SHOP.into(), id, generation, attempt: 1, ..DeliveryRef::default() });
     world.apply(vec![Proposed::Fail(Fail { delivery: report, error: "no".into() })]).expect("applied");
@@ -136,7 +130,7 @@ fn calls_that_never_stop_fire_at_max_wait() {
     assert_eq!(run(&mut world, 60_000), ["11"]);
     let next = call(&mut world, 60_001, "next");
     assert_ne!(next.number, rounds[11].number);
-    assert_eq!((next.call_count, next.deadline), (1, OPENS + 120_001));
+    assert_eq!((next.call_count, next.deadline), (1, NOON + 120_001));
     // The first round's timer keeps the row for the second round, and removes it later.
     assert_eq!(run(&mut world, 120_000), ["next"]);
     assert!(has_row(&world));
@@ -169,7 +163,7 @@ fn a_round_ends_when_it_is_cancelled_and_at_max_wait_in_a_pause() {
     let rounds = [1_000, 30_000, 61_000].map(|at| call(&mut world, at, "b"));
     assert_eq!(rounds.each_ref().map(|round| round.call_count), [1, 2, 1]);
     let held = read::get_trigger(&world.store, SHOP, &debounce::trigger_id("doc-42", rounds[0].number)).expect("read");
-    assert_eq!(held.map(|view| (view.state, view.due.as_millis())), Some((TriggerStatus::Scheduled, OPENS + 40_000)));
+    assert_eq!(held.map(|view| (view.state, view.due.as_millis())), Some((TriggerStatus::Scheduled, NOON + 40_000)));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The record of bulk shifts, in the same partition as the tests of sales.
+//! The record of bulk shifts.
 
 use domain::shifts::{self, BulkShiftBusiness, Command, RETENTION, SHIFTS_MAX};
 use domain::{BusinessCommand, keys};
@@ -6,28 +6,20 @@ use golden::Golden;
 use prost::Message;
 use scheduler::time::Timestamp;
 
-use crate::world::{OPENS, SHOP, World};
+use crate::world::{NOON, SHOP, World};
 
 fn command(token: &str, is_finished: bool) -> Command {
     Command { preview_token: token.into(), change: "change".into(), is_finished }
 }
 
 fn record(world: &mut World, at_ms: u64, token: &str, is_finished: bool) {
-    world.now = OPENS + at_ms;
-    world
-        .command(domain::CommandKind::Business(BusinessCommand::wrap::<BulkShiftBusiness>(&command(
-            token,
-            is_finished,
-        ))))
-        .expect("taken");
+    world.now = NOON + at_ms;
+    world.command::<()>(BusinessCommand::wrap::<BulkShiftBusiness>(&command(token, is_finished)));
 }
 
 fn recent(world: &World, at_ms: u64) -> Vec<(String, u64, Option<u64>)> {
-    let found = shifts::recent(&world.store, SHOP, Timestamp::from_millis(OPENS + at_ms)).expect("read");
-    found
-        .into_iter()
-        .map(|it| (it.preview_token, it.recorded_at - OPENS, it.finished_at.map(|at| at - OPENS)))
-        .collect()
+    let found = shifts::recent(&world.store, SHOP, Timestamp::from_millis(NOON + at_ms)).expect("read");
+    found.into_iter().map(|it| (it.preview_token, it.recorded_at - NOON, it.finished_at.map(|at| at - NOON))).collect()
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Generates gift and voucher codes that are easy to type, and parses them as people and scanners send them. Their
 //! formats are in [`gifticon`], which is the Korean word for a mobile gift voucher.
 
-use domain::gifticon::{self, Code, CodeError, RandomBits};
-use domain::product::CodeForm;
+use commerce_rules::gifticon::{self, Code, CodeError, RandomBits};
+use commerce_rules::product::CodeForm;
 use node::error::Error;
 
 /// Generates a code that ends in a letter or digit. The final check character could otherwise be `*`, which people

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use domain::triggers::{GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC};
+use commerce_rules::triggers::{GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use node::Node;

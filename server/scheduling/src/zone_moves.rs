@@ -18,7 +18,7 @@
 
 use std::time::Duration;
 
-use domain::gift::{self, LocalTimeGift, TimeZoneMove, TimeZoneMoveBusiness};
+use commerce_rules::gift::{self, LocalTimeGift, TimeZoneMove, TimeZoneMoveBusiness};
 use domain::series::Series;
 use domain::{keys, stored};
 use futures::future::try_join_all;

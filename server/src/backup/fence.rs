@@ -3,7 +3,7 @@
 //! that pairs the two calls. A request without an action only commits an entry. Every response has the leader's applied
 //! index.
 
-use domain::recovery::Command;
+use commerce_rules::recovery::Command;
 use node::call::CallContext;
 use node::error::Error;
 use proto::admin::v1::fence_partition_request::Action;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use domain::{ledger, recovery};
+use commerce_rules::{ledger, recovery};
 use node::Node;
 use node::security::vault::Vault;
 use raft::backup::BACKUP_PARTITIONS_DIR;

@@ -16,7 +16,7 @@ mod stream;
 
 use std::time::Duration;
 
-use domain::recovery::{self, BackupRestoreBusiness, Command};
+use commerce_rules::recovery::{self, BackupRestoreBusiness, Command};
 use node::Node;
 use node::error::Error;
 use node::metrics::gauges::MetricsPage;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use commerce_rules::recovery::{self, BackupRestoreBusiness};
+use commerce_rules::sale::{self, Order, Sale, SaleBusiness, VoucherState};
 use domain::calendar::{self, CalendarBusiness};
-use domain::recovery::{self, BackupRestoreBusiness};
-use domain::sale::{self, Order, Sale, SaleBusiness, VoucherState};
 use node::cluster::shares::settings_with_even_share;
 use node::partition::commands::wrap_business_command;
 use node::security::vault::Vault;
@@ -116,7 +116,7 @@ pub(super) fn merge_calendars_into_partition_zero(replicas: &mut [RestoredReplic
 /// Closes every open or scheduled sale, because stock that was sold after the backup looks available.
 pub(super) fn close_sales(replica: &mut RestoredReplica) -> Result<Vec<ClosedSale>, Error> {
     let mut sales = Vec::new();
-    recovery::for_each_record(&replica.rows(), domain::keys::SALE, |namespace, sale: Sale| {
+    recovery::for_each_record(&replica.rows(), commerce_rules::keys::SALE, |namespace, sale: Sale| {
         if sale.state(replica.watermark()) != sale::State::Closed {
             sales.push(ClosedSale {
                 namespace,
@@ -178,7 +178,7 @@ pub(super) fn mark_gifts_with_lost_key(
         replica
             .apply_command_at_level(LEVEL_0_4, wrap_business_command::<BackupRestoreBusiness>(&namespace, &command))?;
     }
-    Ok(recovery::for_each_record(&replica.rows(), domain::keys::ORDER, |namespace, order: Order| {
+    Ok(recovery::for_each_record(&replica.rows(), commerce_rules::keys::ORDER, |namespace, order: Order| {
         let states = order.vouchers.iter().map(|voucher| order.voucher_state(voucher, now, LEVEL_0_4));
         let issued = states.filter(|state| *state == VoucherState::Issued).count();
         if issued > 0 {

@@ -4,9 +4,9 @@
 
 use std::ops::ControlFlow;
 
-use domain::gift::{Gift, prepared};
-use domain::sale::Order;
-use domain::{keys, recovery};
+use commerce_rules::gift::{Gift, prepared};
+use commerce_rules::sale::Order;
+use commerce_rules::{keys, recovery};
 use node::config::Config;
 use node::security::vault::Vault;
 
@@ -42,14 +42,16 @@ pub(super) fn check_decrypts_stored_secrets<'a>(
     let vault = open_vault(config);
     let mut has_secrets = false;
     let mut key_matches = false;
-    let mut try_decrypt = |encryption_context: &[&str], secret: Option<&domain::secret::HashedAndEncryptedSecret>| {
-        if let Some(secret) = secret {
-            has_secrets = true;
-            key_matches |=
-                vault.as_ref().is_ok_and(|vault| vault.decrypt_text(encryption_context, &secret.ciphertext).is_ok());
-        }
-        if key_matches { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    };
+    let mut try_decrypt =
+        |encryption_context: &[&str], secret: Option<&commerce_rules::secret::HashedAndEncryptedSecret>| {
+            if let Some(secret) = secret {
+                has_secrets = true;
+                key_matches |= vault
+                    .as_ref()
+                    .is_ok_and(|vault| vault.decrypt_text(encryption_context, &secret.ciphertext).is_ok());
+            }
+            if key_matches { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
     for replica in replicas {
         recovery::for_each_record(&replica.rows(), keys::GIFT, |namespace, gift: Gift| {
             try_decrypt(

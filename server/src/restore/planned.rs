@@ -3,8 +3,9 @@
 
 use std::ops::ControlFlow;
 
-use domain::users::User;
-use domain::{keys, recovery, stored};
+use commerce_rules::users::User;
+use commerce_rules::{keys, recovery};
+use domain::stored;
 use raft::Batch;
 use scheduler::read;
 use scheduler::record::EVERY_NAMESPACE;

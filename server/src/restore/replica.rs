@@ -1,7 +1,7 @@
 //! The state machine of a partition during a restore. It runs without Raft, over a copy of the source's rows.
 
 use bytes::Bytes;
-use domain::AllBusinesses;
+use commerce_rules::AllBusinesses;
 use node::replica::machine::{self, StoreReadAdapter};
 use prost::Message;
 use raft::restore::PartitionSource;

@@ -55,7 +55,7 @@ pub(super) fn divide(
             });
         }
         // This divides all rows, both the scheduler's and those of the businesses.
-        domain::split::divide_rows(&parent.rows(), &mut split)
+        commerce_rules::split::divide_rows(&parent.rows(), &mut split)
             .map_err(|error| Error::Failed(format!("cannot split partition {number}: {}", error.0)))?;
         let (store, applied_index) = parent.into_store_and_applied_index();
         target.discard_old_partition(number, store)?;

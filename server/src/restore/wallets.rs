@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::ControlFlow;
 
-use domain::payment::{self, Payment};
-use domain::wallet::{self, Movement};
-use domain::{keys, recovery, subject};
+use commerce_rules::payment::{self, Payment};
+use commerce_rules::wallet::{self, Movement};
+use commerce_rules::{keys, recovery, subject};
 use node::replica::routing;
 use serde::Serialize;
 
@@ -143,7 +143,7 @@ impl fmt::Display for WalletDifference {
 
 #[cfg(test)]
 mod tests {
-    use domain::payment::RefundState;
+    use commerce_rules::payment::RefundState;
 
     use super::*;
 

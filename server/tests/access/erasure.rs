@@ -58,7 +58,7 @@ async fn any_node_erases_in_all_partitions_and_the_audit_log_has_no_address() {
     let is_cleaned = |partition: &&node::partition::Partition| {
         partition
             .replica_if_leader()
-            .is_some_and(|replica| replica.read_local(domain::gift::is_level_4_cleanup_complete).expect("read"))
+            .is_some_and(|replica| replica.read_local(commerce_rules::gift::is_level_4_cleanup_complete).expect("read"))
     };
     until(async || (partitions().filter(is_cleaned).count() == 3).then_some(())).await;
     nodes.cluster.shutdown().await;

@@ -65,7 +65,7 @@ async fn one_box_finds_whatever_a_customer_reads_out() {
     order(&shop, "autumn", "order-77", "Park").await;
     let (park, before) = (shop.person("support").await, shop.world.get("coffee-1").await);
 
-    let grouped = domain::gifticon::format_in_groups(code);
+    let grouped = commerce_rules::gifticon::format_in_groups(code);
     let secrets = [
         (code.to_owned(), "coffee-2"),
         (grouped.replace(' ', "–").to_lowercase(), "coffee-2"),

@@ -1,6 +1,6 @@
 //! Gifts that the leader prepares before a burst, and the index of send times.
 
-use domain::gift::prepared::PreparedGift;
+use commerce_rules::gift::prepared::PreparedGift;
 use node::time::clock::Clock;
 use proto::gift::v1::batch_begin_send_result::Result as Item;
 use proto::gift::v1::gift_delivery_service_client::GiftDeliveryServiceClient;
@@ -169,7 +169,7 @@ async fn a_day_has_the_same_gifts_once_they_are_indexed() {
     let expected = (4, ["g0", "g2", "g4", "g5"].map(str::to_owned).to_vec());
     assert_eq!(day().await, expected);
     let is_done = |rows: &dyn scheduler::store::Read| {
-        Ok(domain::gift::is_index_backfill_complete(rows)? || !domain::gift::has_gifts(rows)?)
+        Ok(commerce_rules::gift::is_index_backfill_complete(rows)? || !commerce_rules::gift::has_gifts(rows)?)
     };
     until(async || world.one.partitions().iter().all(|it| replica(it).read_local(is_done).unwrap()).then_some(()))
         .await;

@@ -57,7 +57,7 @@ async fn ended_gifts_are_deleted_once_a_retention_is_set() {
             count += 1;
             std::ops::ControlFlow::Continue(())
         };
-        let table = domain::keys::GIFT_OF_LINK;
+        let table = commerce_rules::keys::GIFT_OF_LINK;
         replica(partition).read_local(|rows| rows.scan(&[table], &[table + 1], &mut visit)).expect("read");
         count
     };

@@ -55,8 +55,11 @@ async fn invalid_links_codes_and_page_tokens_are_rejected() {
     }
     let redeem = |code: &str| gift::RedeemGiftRequest { code: code.into(), shop: "점".into(), ..Default::default() };
     assert_eq!(reason(world.gifts().redeem_gift(redeem("1234")).await).1, "INVALID_FIELD");
-    let right_shape =
-        domain::gifticon::build_code(domain::product::CodeForm::Base32, 7, domain::gifticon::RandomBits(1));
+    let right_shape = commerce_rules::gifticon::build_code(
+        commerce_rules::product::CodeForm::Base32,
+        7,
+        commerce_rules::gifticon::RandomBits(1),
+    );
     assert_eq!(reason(world.gifts().redeem_gift(redeem(&right_shape)).await).1, "NOT_FOUND");
 
     within(world.gifts().reserve(reservation("g"))).await.expect("reserved");

@@ -79,7 +79,11 @@ fn redeem(code: &str, secret: &str) -> gift::RedeemGiftRequest {
 
 /// Returns a well-formed numeric code that belongs to no gift.
 fn guess(number: u64) -> String {
-    domain::gifticon::build_code(domain::product::CodeForm::Digits, 7, domain::gifticon::RandomBits(number))
+    commerce_rules::gifticon::build_code(
+        commerce_rules::product::CodeForm::Digits,
+        7,
+        commerce_rules::gifticon::RandomBits(number),
+    )
 }
 
 const LOCKED: (tonic::Code, &str) = (tonic::Code::ResourceExhausted, "TERMINAL_LOCKED");
@@ -196,7 +200,11 @@ async fn guessing_in_parallel_ends_at_ten() {
     .await;
     assert_eq!(alerted, ("jongno".to_owned(), "till-1".to_owned()));
     is(world.refused(redeem(&code, &secret)).await, LOCKED);
-    let letters = domain::gifticon::build_code(domain::product::CodeForm::Base32, 7, domain::gifticon::RandomBits(1));
+    let letters = commerce_rules::gifticon::build_code(
+        commerce_rules::product::CodeForm::Base32,
+        7,
+        commerce_rules::gifticon::RandomBits(1),
+    );
     is(world.refused(redeem(&letters, &secret)).await, LOCKED);
 
     world.advance(HOUR).await;
@@ -249,7 +257,11 @@ async fn a_terminal_may_take_codes_with_letters() {
     assert_eq!(world.till().await.failures, 1);
     let wrong: Vec<String> = (0..12)
         .map(|number| {
-            domain::gifticon::build_code(domain::product::CodeForm::Base32, 7, domain::gifticon::RandomBits(number))
+            commerce_rules::gifticon::build_code(
+                commerce_rules::product::CodeForm::Base32,
+                7,
+                commerce_rules::gifticon::RandomBits(number),
+            )
         })
         .collect();
     for code in wrong {

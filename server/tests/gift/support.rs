@@ -38,7 +38,7 @@ async fn a_number_finds_the_same_gifts_however_it_is_typed_and_once_they_are_ind
     }
     assert_eq!(find(&world, "010-3333-4444").await, ["g-1", "g-3"]);
     let is_done = |rows: &dyn scheduler::store::Read| {
-        Ok(domain::gift::is_index_backfill_complete(rows)? || !domain::gift::has_gifts(rows)?)
+        Ok(commerce_rules::gift::is_index_backfill_complete(rows)? || !commerce_rules::gift::has_gifts(rows)?)
     };
     until(async || world.one.partitions().iter().all(|it| replica(it).read_local(is_done).unwrap()).then_some(()))
         .await;

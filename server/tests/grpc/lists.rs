@@ -103,7 +103,7 @@ fn declared_limits_agree_with_those_of_the_handlers() {
         ("v1.Hello", "topics", EXECUTOR_TOPICS_MAX),
         ("v1.PollRequest", "topics", EXECUTOR_TOPICS_MAX),
         ("v1.TransactRequest", "operations", scheduler::command::Transact::OPERATIONS_MAX),
-        ("gift.v1.BatchBeginSendRequest", "items", domain::gift::prepared::BATCH_GIFTS_MAX),
+        ("gift.v1.BatchBeginSendRequest", "items", commerce_rules::gift::prepared::BATCH_GIFTS_MAX),
         ("series.v1.PutCalendarRequest", "days", domain::calendar::DAYS_MAX),
         ("series.v1.UpdateCalendarRequest", "add", domain::calendar::DAYS_MAX),
         ("series.v1.UpdateCalendarRequest", "remove", domain::calendar::DAYS_MAX),

@@ -235,8 +235,11 @@ async fn invalid_requests_are_rejected_by_field() {
     }
     let redeem = |code: &str, shop: &str| json!({ "code": code, "shop": shop });
     assert_eq!(http.post(REDEEM, redeem("1234", "점")).await.fields(), ["code"]);
-    let right_shape =
-        domain::gifticon::build_code(domain::product::CodeForm::Base32, 7, domain::gifticon::RandomBits(1));
+    let right_shape = commerce_rules::gifticon::build_code(
+        commerce_rules::product::CodeForm::Base32,
+        7,
+        commerce_rules::gifticon::RandomBits(1),
+    );
     assert_eq!(http.post(REDEEM, redeem(&right_shape, "")).await.fields(), ["shop"]);
     assert_eq!(http.post(REDEEM, redeem(&right_shape, "점")).await.reason(), (404, "NOT_FOUND"));
 

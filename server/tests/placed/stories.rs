@@ -29,7 +29,7 @@ async fn gifts_are_listed_counted_reconciled_and_sent() {
     assert_eq!(placed.send(payment::ListPaymentsRequest::default()).await.payments.len(), 8);
 
     let mut cancelled = watch_gift(&placed, &ids[2], GiftState::Reserved).await;
-    until_leader_is_watched(&placed, 1, &domain::gift::watch_id(&ids[2])).await;
+    until_leader_is_watched(&placed, 1, &commerce_rules::gift::watch_id(&ids[2])).await;
     placed.send(gift::CancelGiftRequest { gift_id: ids[2].clone(), ..Default::default() }).await;
     until_shown(&mut cancelled, GiftState::Refunded).await;
     let summary = placed.send(gift::SummarizeGiftsRequest::default()).await;
@@ -130,7 +130,7 @@ async fn a_user_waits_in_line_and_pays_for_a_seat_from_a_wallet() {
     let total = placed.ledger().await.total.expect("a total");
     assert_eq!((total.captured_won, total.wallet_won), (5_000, 2_000));
 
-    until_leader_is_watched(&placed, home, &domain::users::watch_id(&user_id)).await;
+    until_leader_is_watched(&placed, home, &commerce_rules::users::watch_id(&user_id)).await;
     placed.send(user::BlockUserRequest { user: login, ..Default::default() }).await;
     assert_eq!(reason(within(watch.message()).await).1, "UNAUTHENTICATED");
     assert_eq!(reason(within(sales.watch_order(as_user())).await.map(drop)).1, "UNAUTHENTICATED");

@@ -1,10 +1,11 @@
 //! One in-memory partition with one series and a manual clock. The tests act as caller, leader and executor.
 
+use commerce_rules::AllBusinesses;
 use domain::calendar::{self, CalendarBusiness};
 use domain::series::{
     self, AdvanceSeries, Command, CommandKind, Date, Exclude, NotRunReason, Rule, Series, SeriesBusiness,
 };
-use domain::{AllBusinesses, BusinessCommand, Refusal};
+use domain::{BusinessCommand, Refusal};
 use node::time::zones::TimeZones;
 use prost::Message;
 use proto::series::v1;
@@ -47,7 +48,7 @@ pub fn report(trigger: &TriggerView) -> Option<DeliveryRef> {
 
 fn body(kind: CommandKind) -> bytes::Bytes {
     let command = Command { series: "job".into(), kind: Some(kind) };
-    node::partition::commands::encode_business_command(domain::CommandKind::Business(BusinessCommand::wrap::<
+    node::partition::commands::encode_business_command(commerce_rules::CommandKind::Business(BusinessCommand::wrap::<
         SeriesBusiness,
     >(&command)))
 }
@@ -75,7 +76,7 @@ impl World {
     /// Applies a series command. Returns `true` if it changed nothing.
     pub fn ask(&mut self, kind: CommandKind) -> Result<bool, Refusal> {
         match self.apply(Some(Proposed::Business(Business { namespace: NAMESPACE.into(), body: body(kind) }))) {
-            Some(Reply::Business(body)) => Ok(domain::Reply::decode(body).expect("a reply").replayed),
+            Some(Reply::Business(body)) => Ok(commerce_rules::Reply::decode(body).expect("a reply").replayed),
             Some(Reply::Refused(Refused::Business(body))) => Err(Refusal::decode(body).expect("a refusal")),
             other => panic!("answered {other:?}"),
         }

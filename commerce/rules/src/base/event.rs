@@ -1,12 +1,11 @@
 //! Events for the seller, the company that offers the gifts and sales. An event is a trigger whose JSON payload reports
 //! a change of a gift or an order, in a topic that the seller has chosen.
 
+use domain::{Context, Refusal};
 use scheduler::command::Label;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 
 /// An event to be scheduled.

@@ -1,5 +1,4 @@
-//! The states of a gift and their transitions. They are outside `gift` because a [`Refusal`](crate::Refusal) holds
-//! them.
+//! The states of a gift and their transitions.
 
 /// The state of a gift.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
@@ -50,20 +49,7 @@ impl State {
 
     /// Returns the state's name in the API.
     pub fn name(self) -> &'static str {
-        match self {
-            State::Unspecified => "UNSPECIFIED",
-            State::PendingPayment => "PENDING_PAYMENT",
-            State::Reserved => "RESERVED",
-            State::Sending => "SENDING",
-            State::Sent => "SENT",
-            State::Accepted => "ACCEPTED",
-            State::Used => "USED",
-            State::Expired => "EXPIRED",
-            State::Refunded => "REFUNDED",
-            State::Cancelled => "CANCELLED",
-            State::Failed => "FAILED",
-            State::SendUnknown => "SEND_UNKNOWN",
-        }
+        domain::refusal::STATE_NAMES[self as usize]
     }
 
     /// Returns the states that can follow this one. Undoing a redemption, from `Used` to `Accepted`, bypasses this

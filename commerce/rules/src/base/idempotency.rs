@@ -11,14 +11,12 @@
 //! cancellations go to the inline list. If that has forgotten one, applying its duplicate again moves no money.
 
 use bytes::Bytes;
+use domain::{CommandOutcome, Context, Refusal};
 use prost::Message;
 use scheduler::domain::DomainError;
 use sha2::{Digest, Sha256};
 
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::base::keys;
-use crate::base::refusal::Refusal;
 
 /// The most requests in an inline list. When the list is full, the oldest is dropped.
 const INLINE_REQUESTS_MAX: usize = 8;

@@ -1,13 +1,12 @@
-//! The keys of all rows of the businesses.
-//!
-//! A key is a table tag, the namespace, a zero byte, and fields whose bytes sort in the order of their meaning. A
-//! released tag keeps its meaning forever. `0x80` is reserved for upgrade tests.
+//! The keys of the rows of commerce. [`domain::keys`] describes their layout.
 //!
 //! Each tag is documented as "(fields of the key) → value". In a "newest first" field, the generation of the creating
 //! command is stored with its bits inverted, so that higher numbers sort first.
 //!
 //! A payment is UNKNOWN while its result at the provider is not known.
 
+pub use domain::keys::{namespace_of, namespace_range, two_texts_after_namespace};
+use domain::keys::{one_field_key, prefix_range, push_text, table_prefix};
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
 use sha2::{Digest, Sha256};
@@ -77,25 +76,11 @@ pub const USER: u8 = 0x9e;
 pub const USER_OF_LOGIN: u8 = 0x9f;
 /// (due, user), for all namespaces → erased user whose gifts are still to be overwritten.
 pub const PENDING_ERASURE: u8 = 0xa0;
-/// (time, number), for all namespaces → entry of the audit log.
-pub const AUDIT: u8 = 0xa1;
 /// () → the time of the newest complete backup. In partition 0.
 pub const LAST_BACKUP: u8 = 0xa5;
 
 /// (namespace, state) → counter of gifts whose sending ended in this state.
 pub const SEND_OUTCOME_COUNTER: u8 = 0xa7;
-/// (namespace, series) → series.
-pub const SERIES: u8 = 0xa8;
-/// (namespace, reason) → counter of occurrences that did not run.
-pub const SERIES_NOT_RUN_COUNTER: u8 = 0xa9;
-/// (namespace, calendar) → calendar. Partition 0 owns it, and the others have copies.
-pub const CALENDAR: u8 = 0xc0;
-/// (namespace) → the number of changes of its calendars in this partition.
-pub const CALENDAR_CHANGE_COUNT: u8 = 0xc1;
-/// (namespace, debounce id) → the state of the newest calls that were merged into one trigger.
-pub const DEBOUNCE: u8 = 0xab;
-/// (namespace, series) → series id: series that keep skipping occurrences because their work does not end.
-pub const SERIES_THAT_KEEPS_SKIPPING: u8 = 0xac;
 /// (namespace, subject, request) → a request that has changed a gift or an order.
 pub const IDEMPOTENCY_RECORD: u8 = 0xad;
 /// (namespace, order's subject, voucher, number) → an older use of the voucher, moved out of the order's own row.
@@ -128,53 +113,6 @@ pub const UNSETTLED_GIFT: u8 = 0xbd;
 /// (namespace, digest of a phone number, gift) → nothing: gifts by sender and recipient. From feature level 3 on.
 /// From level 4 on, the digest may also be that of a recipient's id.
 pub const GIFT_OF_PHONE: u8 = 0xc2;
-/// (namespace) → its recent bulk shifts of due times. In the first and the last partition, from feature level 4 on.
-pub const BULK_SHIFTS: u8 = 0xd0;
-
-fn table_prefix(tag: u8, namespace: &str) -> Vec<u8> {
-    let mut key = Vec::with_capacity(64);
-    key.push(tag);
-    push_text(&mut key, namespace);
-    key
-}
-
-/// Appends a text and a terminating zero byte. The bytes 0 and 1 are escaped, so that no text ends early. Valid names
-/// contain neither.
-fn push_text(key: &mut Vec<u8>, text: &str) {
-    for byte in text.bytes() {
-        match byte {
-            0 | 1 => key.extend_from_slice(&[1, byte + 1]),
-            byte => key.push(byte),
-        }
-    }
-    key.push(0);
-}
-
-fn one_field_key(tag: u8, namespace: &str, name: &[u8]) -> Vec<u8> {
-    let mut key = table_prefix(tag, namespace);
-    key.extend_from_slice(name);
-    key
-}
-
-/// Returns the half-open range of all keys that begin with `from`, which must end with a zero byte.
-fn prefix_range(from: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
-    let mut to = from.clone();
-    if let Some(last) = to.last_mut() {
-        *last = 1;
-    }
-    (from, to)
-}
-
-/// Returns the half-open range of a namespace's keys in a table.
-pub fn namespace_range(tag: u8, namespace: &str) -> (Vec<u8>, Vec<u8>) {
-    prefix_range(table_prefix(tag, namespace))
-}
-
-/// Returns the namespace of a key in any table.
-pub(crate) fn namespace_of(key: &[u8]) -> String {
-    let namespace = key.get(1..).unwrap_or_default().split(|byte| *byte == 0).next().unwrap_or_default();
-    String::from_utf8_lossy(namespace).into_owned()
-}
 
 pub fn product(namespace: &str, id: &str) -> Vec<u8> {
     one_field_key(PRODUCT, namespace, id.as_bytes())
@@ -360,15 +298,6 @@ pub fn order_needing_review(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
     two_field_key(ORDER_NEEDING_REVIEW, namespace, sale, id)
 }
 
-/// Returns the first two texts after the namespace in a key, such as the sale and the order in one of
-/// [`order_needing_review`]. A missing text is empty.
-pub fn two_texts_after_namespace(key: &[u8]) -> (String, String) {
-    let mut parts = key.get(1..).unwrap_or_default().split(|byte| *byte == 0).skip(1);
-    // Neither text contains an escaped byte.
-    let mut next_field = || String::from_utf8_lossy(parts.next().unwrap_or_default()).into_owned();
-    (next_field(), next_field())
-}
-
 /// Returns the key of the units that a user has of an item.
 pub fn buyer_units(namespace: &str, sale: &str, item: &str, user: &str) -> Vec<u8> {
     let mut key = two_field_key(BUYER_UNITS, namespace, sale, "");
@@ -467,29 +396,6 @@ pub fn payment_outcome_counter(namespace: &str, provider: &str, outcome: &str) -
     two_field_key(PAYMENT_OUTCOME_COUNTER, namespace, provider, outcome)
 }
 
-pub fn series(namespace: &str, id: &str) -> Vec<u8> {
-    one_field_key(SERIES, namespace, id.as_bytes())
-}
-
-/// Returns the key that marks a series that keeps skipping occurrences.
-pub fn series_that_keeps_skipping(namespace: &str, id: &str) -> Vec<u8> {
-    one_field_key(SERIES_THAT_KEEPS_SKIPPING, namespace, id.as_bytes())
-}
-
-/// Returns the key of the counter of occurrences that did not run for this reason.
-pub fn series_not_run_counter(namespace: &str, reason: &str) -> Vec<u8> {
-    one_field_key(SERIES_NOT_RUN_COUNTER, namespace, reason.as_bytes())
-}
-
-pub fn calendar(namespace: &str, id: &str) -> Vec<u8> {
-    one_field_key(CALENDAR, namespace, id.as_bytes())
-}
-
-/// Returns the key of the number of changes of a namespace's calendars.
-pub fn calendar_change_count(namespace: &str) -> Vec<u8> {
-    table_prefix(CALENDAR_CHANGE_COUNT, namespace)
-}
-
 pub fn user(namespace: &str, id: &str) -> Vec<u8> {
     one_field_key(USER, namespace, id.as_bytes())
 }
@@ -502,15 +408,6 @@ pub fn user_of_login(namespace: &str, hash: &[u8]) -> Vec<u8> {
 /// Returns the key of an erasure that is due at this time.
 pub fn pending_erasure(due: u64, user: &str) -> Vec<u8> {
     [&[PENDING_ERASURE][..], &due.to_be_bytes(), user.as_bytes()].concat()
-}
-
-pub fn audit(time: u64, number: u64) -> Vec<u8> {
-    [&[AUDIT][..], &time.to_be_bytes(), &number.to_be_bytes()].concat()
-}
-
-/// Returns the key of a debounce id's row.
-pub fn debounce(namespace: &str, id: &str) -> Vec<u8> {
-    one_field_key(DEBOUNCE, namespace, id.as_bytes())
 }
 
 pub fn wallet(namespace: &str, user: &str) -> Vec<u8> {
@@ -540,11 +437,6 @@ pub fn gift_with_unknown_payment(namespace: &str, id: &str) -> Vec<u8> {
 /// Returns the key of a namespace's retention of ended gifts.
 pub fn gift_retention(namespace: &str) -> Vec<u8> {
     table_prefix(GIFT_RETENTION, namespace)
-}
-
-/// Returns the key of a namespace's recent bulk shifts.
-pub fn bulk_shifts(namespace: &str) -> Vec<u8> {
-    table_prefix(BULK_SHIFTS, namespace)
 }
 
 /// Returns the key of a deleted payment's summary.
@@ -602,6 +494,17 @@ mod tests {
         // A zero byte must not terminate a namespace, because the hash after it can hold any bytes.
         assert_ne!(gift_link_index("a\0b", b"12345678"), gift_link_index("a", b"b\x0012345678"));
         assert_ne!(gift_link_index("a\x01b", b"12345678"), gift_link_index("a\0b", b"12345678"));
+    }
+
+    #[test]
+    fn no_two_tables_of_a_store_have_the_same_tag() {
+        let sources = [include_str!("keys.rs"), include_str!("../../../../domain/src/base/keys.rs")];
+        let mut names = std::collections::BTreeMap::new();
+        for (name, tag) in sources.into_iter().flat_map(golden::table_tags) {
+            assert!(tag > 0x80, "{name} has a tag of the scheduler");
+            assert_eq!(names.insert(tag, name), None, "{name} has the tag of another table");
+        }
+        assert_eq!([names[&GIFT], names[&domain::keys::SERIES]], ["GIFT", "SERIES"]);
     }
 
     #[test]

@@ -1,20 +1,19 @@
-//! The ids, topics and retry policies of the businesses' triggers.
+//! The ids, topics and retry policies of the triggers of commerce.
 //!
 //! Executors run external triggers, and report a result with the completion. Internal triggers are in
 //! [`INTERNAL_TOPIC`]. Their payload is a [`Command`](crate::Command), with which the leader completes them.
 //!
 //! A trigger's [`subject`] is the text that identifies its gift, order or sale.
 
+use domain::Context;
+pub use domain::triggers::{INTERNAL_TOPIC, cancel_and_clear_id, cancel_if_possible, retry_policy};
 use scheduler::command::{Label, LocalTime, RetryPolicy, Schedule, When};
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Timestamp;
 
-use crate::base::context::Context;
 use crate::base::subject;
 
-/// The topic of pure state changes, which the node runs itself.
-pub const INTERNAL_TOPIC: &str = "bosingak.internal";
 /// The topic of cross-partition steps ([`remote`](crate::remote)), which the node runs itself.
 pub const REMOTE_STEP_TOPIC: &str = "bosingak.remote";
 /// The topic for confirming payments.
@@ -258,7 +257,7 @@ fn labels(subject: &str) -> Vec<Label> {
     }
 }
 
-/// Schedules a command, encoded with [`stored::encode_command`](crate::stored), to be applied at `due`.
+/// Schedules a command, encoded with [`stored::encode_command`](domain::stored), to be applied at `due`.
 pub(crate) fn schedule_command_to_apply(
     cx: &mut Context,
     subject: &str,
@@ -272,32 +271,6 @@ pub(crate) fn schedule_command_to_apply(
     // that the many gifts that expire at midnight do not delay them.
     let class = if subject::parse_sale_and_order(subject).is_some() { Class::High } else { Class::Normal };
     schedule(cx, TriggerPlan { subject, purpose, topic: INTERNAL_TOPIC, due, local_time: None, payload, class, retry })
-}
-
-/// Cancels an obsolete trigger. It may have fired or not exist, and `id` may be empty.
-pub(crate) fn cancel_if_possible(cx: &mut Context, id: &str) -> Result<(), DomainError> {
-    if !id.is_empty() {
-        cx.cancel_trigger_if_possible(id)?;
-    }
-    Ok(())
-}
-
-/// Cancels the trigger whose id a record stores in `id_field`, if that is still possible, and clears the field.
-pub(crate) fn cancel_and_clear_id(cx: &mut Context, id_field: &mut String) -> Result<(), DomainError> {
-    let id = std::mem::take(id_field);
-    cancel_if_possible(cx, &id)
-}
-
-/// Returns a retry policy whose pauses double up to a limit, with 20 % jitter.
-pub(crate) fn retry_policy(max_attempts: u32, initial_backoff_ms: u64, max_backoff_ms: u64) -> RetryPolicy {
-    RetryPolicy {
-        max_attempts,
-        initial_backoff_ms,
-        max_backoff_ms,
-        multiplier_percent: 200,
-        // Stored plus one, so that 0 can mean "not set".
-        jitter_percent_plus_one: 21,
-    }
 }
 
 #[cfg(test)]

@@ -1,14 +1,13 @@
 //! Handles the dead letters of gifts: triggers that have failed in every attempt.
 
+use domain::Context;
 use scheduler::domain::DomainError;
-
-use crate::base::context::Context;
-use crate::base::triggers::{ParsedTriggerId, Purpose};
-use crate::{notification, payment};
 
 use super::personal_data::redaction;
 use super::sending::{send, undelivered};
 use super::{GiftPaymentHooks, State, get, request_review};
+use crate::base::triggers::{ParsedTriggerId, Purpose};
+use crate::{notification, payment};
 
 /// Updates a gift after one of its triggers has become a dead letter. This cannot be rejected, so a further trigger
 /// that cannot be scheduled is skipped.

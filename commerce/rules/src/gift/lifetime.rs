@@ -3,20 +3,18 @@
 //!
 //! A gift is *held* while it is SENT or ACCEPTED: its recipient has it, and has not used it.
 
+use domain::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 
-use super::timers::schedule_reminder_or_expiry;
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::triggers::{self};
-use crate::ledger::Account;
-use crate::notification::NotificationKind;
-
 use super::sending::undelivered;
+use super::timers::schedule_reminder_or_expiry;
 use super::{
     Expire, Gift, Remind, State, add_history_event, change_state, end_review_unless_link_lost, notify,
     require_for_update, save, start_refund,
 };
+use crate::base::triggers::{self};
+use crate::ledger::Account;
+use crate::notification::NotificationKind;
 
 /// Reminds the recipient, unless the gift has been used.
 pub(crate) fn remind(cx: &mut Context, command: &Remind) -> Result<CommandOutcome<Gift>, DomainError> {

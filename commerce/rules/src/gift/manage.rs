@@ -1,15 +1,9 @@
 //! Edits and cancels gifts that are not sent yet.
 
+use domain::{CommandOutcome, Context, Refusal};
 use scheduler::command::{LocalTime, Reschedule, When};
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
-
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::idempotency::{IdempotentRequest, RequestKind};
-use crate::base::refusal::Refusal;
-use crate::ledger::Account;
-use crate::payment::Payment;
 
 use super::lists::time_index;
 use super::personal_data::redaction;
@@ -18,6 +12,9 @@ use super::{
     Cancel, EDIT_CUTOFF_BEFORE_SEND, Edit, Gift, State, add_history_event, change_state, check_expected_version,
     require_for_update, save, start_refund, validate,
 };
+use crate::base::idempotency::{IdempotentRequest, RequestKind};
+use crate::ledger::Account;
+use crate::payment::Payment;
 
 const SELLER_CANCELLED_DURING_PAYMENT_EVENT: &str = "cancelled by the seller during the payment";
 

@@ -1,11 +1,10 @@
 //! Builds the notifications about a gift and chooses their addressees.
 
+use domain::Context;
 use scheduler::domain::DomainError;
 
-use crate::base::context::Context;
-use crate::notification::{self, Channel, Notice, NotificationKind, Party};
-
 use super::record::Gift;
+use crate::notification::{self, Channel, Notice, NotificationKind, Party};
 
 /// Schedules a notification for now. Returns false if none will be sent, for example because no channel reaches the
 /// addressee.

@@ -1,14 +1,8 @@
 //! Accepts and transfers gifts. Both commands find the gift by the hash of its *link*, the recipient's secret URL.
 
+use domain::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
-
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::idempotency::{IdempotentRequest, RequestKind};
-use crate::base::keys;
-use crate::base::refusal::Refusal;
-use crate::notification::NotificationKind;
 
 use super::personal_data::redaction;
 use super::sending::{arrival, evidence, undelivered};
@@ -16,6 +10,9 @@ use super::{
     Accept, Gift, GiftSecrets, Party, State, Transfer, add_history_event, change_state, notify,
     require_for_update_by_secret, save, validate,
 };
+use crate::base::idempotency::{IdempotentRequest, RequestKind};
+use crate::base::keys;
+use crate::notification::NotificationKind;
 
 pub(crate) fn accept(cx: &mut Context, command: Accept) -> Result<CommandOutcome<Gift>, DomainError> {
     let mut gift = find_by_current_link(cx, &command.link_hash, State::Accepted)?;

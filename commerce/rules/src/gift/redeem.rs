@@ -4,6 +4,7 @@
 //! return before the redemption has arrived. Such an *early return* is remembered, and the redemption is then rejected.
 
 use bytes::Bytes;
+use domain::{Business, CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_5;
 
@@ -13,10 +14,7 @@ use super::{
     Gift, Redeem, State, add_history_event, change_state, end_review_unless_link_lost, require_for_update_by_secret,
     save, timers,
 };
-use crate::base::business::{Business, CommandOutcome};
-use crate::base::context::Context;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
-use crate::base::refusal::Refusal;
 use crate::base::{keys, triggers};
 use crate::product::{CodeForm, Product};
 use crate::redemption::{ShopApiKey, ShopCallAllowance, other_shops_use_error, redemption_already_undone_error};

@@ -6,29 +6,26 @@
 //! Each result of the payment ends the gift's manual review, unless a restore from a backup has lost the recipient's
 //! secret URL ([`end_review_unless_link_lost`]).
 
+use domain::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::Generation;
 use scheduler::time::{Delay, Timestamp};
 
-use super::timers::schedule_send;
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::idempotency::OriginalLogEntry;
-use crate::base::keys;
-use crate::base::refusal::Refusal;
-use crate::ledger::Account;
-use crate::notification::NotificationKind;
-use crate::payment::{self, Payment};
-use crate::product;
-
 use super::lists::{phone_index, time_index};
 use super::manage::finish_cancellation;
 use super::personal_data::redaction;
+use super::timers::schedule_send;
 use super::{
     Gift, Reserve, State, add_history_event, change_state, end_review_unless_link_lost, get, notify,
     require_for_update, save, start_refund, validate,
 };
+use crate::base::idempotency::OriginalLogEntry;
+use crate::base::keys;
+use crate::ledger::Account;
+use crate::notification::NotificationKind;
+use crate::payment::{self, Payment};
+use crate::product;
 
 /// A sender is notified of a declined payment only after this time. Before it, the reply to the reservation can report
 /// the result.

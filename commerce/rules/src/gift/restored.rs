@@ -8,6 +8,7 @@
 //! longer work, and must be replaced.
 
 use bytes::Bytes;
+use domain::{Context, Refusal};
 use scheduler::domain::DomainError;
 
 use super::lists::manual_review::{LINK_LOST_REASON, end_review_unless_link_lost};
@@ -15,8 +16,6 @@ use super::store::secrets;
 use super::{
     Gift, GiftSecrets, State, add_history_event, change_state, request_review, require_for_update, save, start_refund,
 };
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
 use crate::base::{keys, triggers};
 use crate::ledger::{self, Account};
 

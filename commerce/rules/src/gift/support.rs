@@ -2,6 +2,7 @@
 //! or refund it.
 
 use bytes::Bytes;
+use domain::{Business, CommandOutcome, Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::time::Delay;
 use scheduler::upgrade::LEVEL_0_3;
@@ -11,10 +12,7 @@ use super::{
     Gift, PhoneCorrection, State, add_history_event, change_state, check_expected_version, end_review_unless_link_lost,
     notify, receive, require_for_update, save, start_refund,
 };
-use crate::base::business::{Business, CommandOutcome};
-use crate::base::context::Context;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
-use crate::base::refusal::{Detail, Refusal};
 use crate::base::triggers;
 use crate::ledger::Account;
 use crate::notification::{Channel, NotificationKind};

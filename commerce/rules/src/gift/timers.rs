@@ -8,14 +8,13 @@
 //! A *round* is one try to send the gift. If it fails, the next round begins after a pause. The reminders and the
 //! expiry share one trigger at a time, and each schedules the next.
 
+use domain::{Context, stored};
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::{Delay, Timestamp};
 
 use super::{Expire, Gift, Remind, SendWork};
-use crate::base::context::Context;
-use crate::base::stored;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::notification::Channel;
 

@@ -1,15 +1,12 @@
 //! Limits on the fields and times of a gift. The server checks them first, with better messages, but apply does not
 //! rely on that.
 
+use domain::{Context, Refusal, text};
 use scheduler::command::LocalTime;
 use scheduler::time::{Delay, Timestamp};
 
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
-use crate::base::text;
-use crate::product;
-
 use super::{Party, Reserve};
+use crate::product;
 
 /// The shortest time between reserving and sending a gift.
 pub const SEND_AHEAD_MIN: Delay = Delay::from_secs(600);

@@ -1,5 +1,6 @@
 //! Moves a gift when new time zone data gives its local time another timestamp.
 
+use domain::{Business, CommandOutcome, Context, stored};
 use scheduler::command::{LocalTime, Reschedule, When};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
@@ -7,9 +8,7 @@ use scheduler::upgrade::LEVEL_0_2;
 
 use super::lists::time_index;
 use super::{Gift, State, add_history_event, require_for_update, save, validate};
-use crate::base::business::{Business, CommandOutcome};
-use crate::base::context::Context;
-use crate::base::{keys, stored};
+use crate::base::keys;
 
 /// The [`Business`] that applies [`TimeZoneMove`]. It answers whether the gift has moved.
 #[derive(Clone, Copy, Debug)]

@@ -18,9 +18,9 @@ mod report;
 pub use account::{Account, KoreanDay};
 pub use report::{DayReport, Report, report};
 
+use domain::Context;
 use scheduler::domain::DomainError;
 
-use crate::base::context::Context;
 use crate::base::keys;
 
 /// The largest amount of one payment, in won.
@@ -51,8 +51,7 @@ pub(crate) fn post_movement(
     let now = cx.now();
     let day = KoreanDay::containing(cx.now());
     // One command can post several movements, so the key also has their count so far.
-    let key = keys::ledger_journal(cx.namespace(), now, cx.generation(), cx.ledger_movement_count);
-    cx.ledger_movement_count += 1;
+    let key = keys::ledger_journal(cx.namespace(), now, cx.generation(), cx.next_row_number());
     cx.put(&key, &Movement { payment_id: payment_id.to_owned(), from: from.into(), to: to.into(), won })?;
     let won = i64::try_from(won).map_err(|_| DomainError::Halt("an amount beyond every bound".to_owned()))?;
     cx.add_to_counter(&keys::ledger_day_total(cx.namespace(), day.0, from as u8), -won)?;

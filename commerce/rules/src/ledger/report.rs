@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use domain::stored;
 use scheduler::overlay::decode_counter;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
 use super::{Account, KoreanDay, Movement};
-use crate::base::{keys, stored};
+use crate::base::keys;
 
 /// The balances of the ledger, in won. `captured` is the sum of the other five.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -36,11 +36,11 @@ pub(crate) use record::{
 };
 pub(crate) use redact::{CurrentPersonalData, redact};
 
+use domain::Context;
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
-use crate::base::context::Context;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 
 /// The payload of a notification's trigger. It has the same encoding as `bosingak.notification.v1.Notice`.

@@ -4,15 +4,14 @@
 //! A gift's *link* is its secret URL. Its *holders* are its successive recipients, numbered from 1.
 
 use bytes::Bytes;
+use domain::text::truncate;
+use domain::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
-use crate::base::context::Context;
-use crate::base::text::truncate;
-use crate::base::triggers::{self, Purpose};
-use crate::base::{keys, stored};
-
 use super::{Channel, NotificationKind};
+use crate::base::keys;
+use crate::base::triggers::{self, Purpose};
 
 /// The most notifications kept for one gift. When the list is full, the oldest is dropped. Normal gifts have far fewer.
 pub const NOTIFICATIONS_PER_GIFT_MAX: usize = 32;

@@ -4,12 +4,12 @@
 //! The field `news` is the kind of a notification, and a [`Notice`] is the payload of its trigger.
 
 use bytes::Bytes;
+use domain::Context;
 use prost::Message;
 use scheduler::domain::DomainError;
 
 use super::record::{NotificationsRow, end_and_redact_trigger};
 use super::{Notice, Notification, NotificationKind, NotificationStatus, Party, mask};
-use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::triggers::{self, Purpose};
 

@@ -3,13 +3,13 @@
 //! Without it, a comparison with the provider would advise a refund of the payment, and the same payment could pay for
 //! a new gift with the same id.
 
+use domain::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
 use super::resolve::MANUAL_REFUND_EVENT_TEXT;
 use super::{Payment, get};
-use crate::base::context::Context;
-use crate::base::{keys, stored};
+use crate::base::keys;
 
 /// Returns whether no money is owed, and the provider is no longer asked about the payment.
 pub(crate) fn is_fully_settled(cx: &Context, id: &str) -> Result<bool, DomainError> {

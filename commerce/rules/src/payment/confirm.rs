@@ -3,6 +3,7 @@
 //! The payer first authorizes a payment with the provider. The *confirmation* is the call that then captures the money.
 //! A *query* asks the provider for the payment's status.
 
+use domain::Context;
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
@@ -10,7 +11,6 @@ use scheduler::time::Delay;
 
 use super::settle::try_schedule_status_query;
 use super::{PayWork, Payment, PaymentHooks, build_trigger_payload, get_or_reject, save};
-use crate::base::context::Context;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 
 /// The time from the start of a payment in which its confirmation is repeated. Providers discard an authorization

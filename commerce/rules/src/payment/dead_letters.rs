@@ -1,12 +1,12 @@
 //! Handles the dead letters of a payment's triggers, which capture the money (`ConfirmPayment`), ask the provider for
 //! the status (`QueryPayment`), or refund.
 
+use domain::Context;
 use scheduler::domain::DomainError;
 
 use super::refund::handle_refund_dead_letter;
 use super::settle::{mark_result_unknown, try_schedule_status_query};
 use super::{Payment, PaymentHooks, RefundState};
-use crate::base::context::Context;
 use crate::base::triggers::Purpose;
 
 /// Updates a payment after one of its triggers has become a dead letter. A trigger that the payment no longer waits for

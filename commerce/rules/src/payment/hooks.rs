@@ -1,13 +1,11 @@
 //! The callbacks from a payment to the business whose record, a gift or an order, it pays for.
 
+use domain::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
 
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::idempotency::IdempotentRequest;
-
 use super::record::Payment;
+use crate::base::idempotency::IdempotentRequest;
 
 /// The answer to a payment command.
 pub(crate) struct PaymentAnswer<R> {

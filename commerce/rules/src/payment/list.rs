@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
+use domain::stored;
 use scheduler::store::{Read, StoreError};
 
 use super::{Payment, get};
-use crate::base::{keys, stored, subject};
+use crate::base::{keys, subject};
 
 /// Returns at most `max` payments whose ids follow `after`. With `sale`, only those of its orders.
 pub fn list(

@@ -46,12 +46,11 @@ pub use resolve::{NOTE_CHARS_MAX, OPERATOR_NAME_CHARS_MAX, ResolvePayment, Resol
 pub use settle::{Outcome, SettlePayment};
 pub(crate) use settle::{mark_overdue_as_unknown, settle_payment};
 
+use domain::{Context, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
-use crate::base::{keys, stored, subject};
+use crate::base::{keys, subject};
 
 /// Creates the payment of a gift or an order, and schedules its confirmation.
 pub(crate) fn create_and_schedule_confirmation(

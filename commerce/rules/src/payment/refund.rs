@@ -2,15 +2,13 @@
 //!
 //! A *part* is one partial refund. The parts of a payment are numbered from 1, and 0 stands for a full refund.
 
+use domain::text::truncate;
+use domain::{CommandOutcome, Context, Refusal};
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
 use super::{Payment, PaymentAnswer, PaymentHooks, RefundState, RefundWork, get_or_reject, save};
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
-use crate::base::text::truncate;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::ledger::{self, Account};
 

@@ -2,6 +2,7 @@
 //! refund. `hooks` stands for the business, gifts or sales, whose record is paid for.
 
 use bytes::Bytes;
+use domain::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 
 use super::refund::schedule_refund_retry;
@@ -10,10 +11,7 @@ use super::{
     Outcome, Payment, PaymentAnswer, PaymentHooks, PaymentState, RefundOutcome, RefundState, SettlePayment,
     SettleRefund, get_or_reject, save, settle_payment, settle_refund,
 };
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
-use crate::base::refusal::Refusal;
 
 /// The stored length of an operator's name, in characters.
 pub const OPERATOR_NAME_CHARS_MAX: usize = 64;

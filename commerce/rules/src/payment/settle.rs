@@ -1,6 +1,8 @@
 //! Applies a provider's result for a payment. It comes from the *confirmation*, the call that captures the money, or
 //! from a later *query* of the payment's status. Through [`PaymentHooks`], the gift or order reacts to the result.
 
+use domain::text::truncate;
+use domain::{CommandOutcome, Context, Refusal};
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
@@ -10,10 +12,6 @@ use super::{
     Payment, PaymentAnswer, PaymentHooks, PaymentState, build_trigger_payload, confirm, get_or_reject,
     request_full_refund, save,
 };
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
-use crate::base::text::truncate;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::ledger::{self, Account};
 

@@ -1,11 +1,10 @@
 //! Products that can be given as gifts. A gift copies its product, so changing a product does not change gifts.
 
+use domain::{Context, Refusal, stored, text};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
-use crate::base::{event, keys, stored, text};
+use crate::base::{event, keys};
 use crate::payment;
 
 /// The maximum length of a name, in characters.

@@ -1,13 +1,14 @@
 //! The commands of all businesses as the log stores them, and their dispatch. This format is separate from the public
 //! protocol. A released field keeps its number and meaning.
 
+use bytes::Bytes;
+use domain::{BusinessCommand, BusinessReply, Context, Refusal};
+use prost::Message;
 use scheduler::domain::DomainError;
 
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
-use crate::base::{business, subject};
+use crate::base::subject;
 use crate::product::{self, PutProduct};
-use crate::routing::registry;
+use crate::routing::registry::BUSINESSES;
 use crate::routing::reply::Reply;
 use crate::{gift, notification, payment, sale, shop};
 
@@ -103,9 +104,16 @@ pub enum CommandKind {
     /// Retries a failed refund.
     #[prost(message, tag = "27")]
     RetryRefund(payment::RetryRefund),
-    /// A command of a [`Business`](crate::Business).
+    /// A command of a [`Business`](domain::Business).
     #[prost(message, tag = "28")]
-    Business(business::BusinessCommand),
+    Business(BusinessCommand),
+}
+
+impl CommandKind {
+    /// Returns the body of the scheduler's command that holds this one.
+    pub fn into_log_command(self) -> Bytes {
+        Command { kind: Some(self) }.encode_to_vec().into()
+    }
 }
 
 /// Applies a payment command with the hooks of orders or of gifts. The form of the payment's id shows which it pays
@@ -189,7 +197,8 @@ pub(crate) fn apply(cx: &mut Context, kind: CommandKind) -> Result<Reply, Domain
         CommandKind::ResolveRefund(command) => with_payment_hooks!(payment::resolve_refund, cx, command),
         CommandKind::RetryRefund(command) => with_payment_hooks!(payment::retry_refund, cx, command),
         CommandKind::Business(command) => {
-            registry::apply(cx, command)?.map(|business_answer| Reply { business_answer, ..Reply::default() }).into()
+            let BusinessReply { replayed, log_index, decided_at_ms, answer } = BUSINESSES.apply(cx, command)?;
+            Reply { replayed, log_index, decided_at_ms, business_answer: answer, ..Reply::default() }
         }
     };
     // The reply to a duplicate request may already name the log entry of the original.
@@ -206,10 +215,9 @@ pub(crate) fn apply(cx: &mut Context, kind: CommandKind) -> Result<Reply, Domain
 
 #[cfg(test)]
 mod tests {
-    use prost::Message;
+    use domain::stored;
 
     use super::*;
-    use crate::base::stored;
 
     /// Fails if a command that is encoded by field number gets other bytes than `Command` gives it.
     #[test]
@@ -226,7 +234,7 @@ mod tests {
             logged(CommandKind::Expire(expire))
         );
         let settle = payment::SettlePayment::default();
-        let own = business::BusinessCommand { business: 1, command: "c".into() };
+        let own = BusinessCommand { business: 1, command: "c".into() };
         assert_eq!(
             stored::encode_command(payment::SettlePayment::COMMAND_FIELD_NUMBER, &settle),
             logged(CommandKind::SettlePayment(settle))

@@ -5,7 +5,7 @@
 
 use crate::base::{keys, subject};
 use crate::routing::command::CommandKind;
-use crate::routing::registry;
+use crate::routing::registry::BUSINESSES;
 
 /// Passes each key to `prefetch_key`.
 pub(crate) fn for_each_key_to_read(kind: &CommandKind, namespace: &str, mut prefetch_key: impl FnMut(Vec<u8>)) {
@@ -36,7 +36,7 @@ pub(crate) fn for_each_key_to_read(kind: &CommandKind, namespace: &str, mut pref
         CommandKind::Sent(command) => prefetch_key(keys::prepared_gift(namespace, &command.gift)),
         CommandKind::ReportNotification(command) => prefetch_key(keys::notifications(namespace, &command.gift)),
         // The business lists its own keys, with `Business::prefetch_keys`.
-        CommandKind::Business(command) => registry::visit_keys_to_read(command, namespace, &mut prefetch_key),
+        CommandKind::Business(command) => BUSINESSES.visit_keys_to_read(command, namespace, &mut prefetch_key),
         _ => {}
     }
 }

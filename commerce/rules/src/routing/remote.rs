@@ -5,9 +5,9 @@
 //! with a command that applies the answer here. The other partition stores its first answer, and a trigger is completed
 //! only once. So the step takes effect exactly once, whichever node fails.
 
+use domain::BusinessCommand;
 use prost::Message;
 
-use crate::base::business::BusinessCommand;
 use crate::base::triggers::{self, Purpose};
 use crate::payment::{self, Outcome, PayWork, RefundOutcome, RefundWork, SettlePayment, SettleRefund};
 use crate::routing::command::CommandKind;

@@ -3,9 +3,9 @@
 //! The businesses return typed answers, and this module converts them.
 
 use bytes::Bytes;
+use domain::{Business, CommandOutcome};
 use prost::Message;
 
-use crate::base::business::{Business, CommandOutcome};
 use crate::gift::{Gift, SendTurn};
 use crate::payment::{Payment, PaymentAnswer};
 use crate::product::Product;
@@ -60,26 +60,6 @@ impl Reply {
             decided_at_ms: self.decided_at_ms,
         })
     }
-}
-
-/// The fields of a [`Reply`] that the answer of a [`Business`] uses.
-#[derive(prost::Message)]
-struct BusinessReply {
-    #[prost(bool, tag = "4")]
-    replayed: bool,
-    #[prost(uint64, tag = "6")]
-    log_index: u64,
-    #[prost(uint64, tag = "7")]
-    decided_at_ms: u64,
-    #[prost(bytes = "bytes", tag = "11")]
-    business_answer: Bytes,
-}
-
-/// Encodes the answer of a [`Business`] as a [`Reply`].
-pub(crate) fn encode_business_reply(
-    CommandOutcome { answer, replayed, log_index, decided_at_ms: time }: CommandOutcome<Bytes>,
-) -> Vec<u8> {
-    BusinessReply { replayed, log_index, decided_at_ms: time, business_answer: answer }.encode_to_vec()
 }
 
 impl<A: Into<Reply>> From<CommandOutcome<A>> for Reply {

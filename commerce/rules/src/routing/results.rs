@@ -2,15 +2,15 @@
 //!
 //! The server and the simulation call this before they propose a completion.
 
-use prost::Message;
+use domain::BusinessCommand;
 use scheduler::dispatcher::WorkResult;
 
 use crate::base::subject;
 use crate::base::triggers::{self, Purpose};
 use crate::notification::NotificationReport;
 use crate::payment::Outcome;
-use crate::routing::command::{Command, CommandKind};
-use crate::{BusinessCommand, sale};
+use crate::routing::command::CommandKind;
+use crate::sale;
 
 /// Returns the command for a trigger's result. The result must be about the same gift or order as the trigger. The
 /// error describes what was expected.
@@ -50,7 +50,7 @@ pub fn to_work_result(trigger_id: &str, result: CommandKind) -> Result<WorkResul
     let kind = validate_for_trigger(trigger_id, result)?;
     let was_not_reached =
         matches!(&kind, CommandKind::SettlePayment(settle) if settle.outcome() == Outcome::NotReached);
-    let business_command = Command { kind: Some(kind) }.encode_to_vec().into();
+    let business_command = kind.into_log_command();
     Ok(if was_not_reached {
         WorkResult::EndedWithoutEffect { business_command }
     } else {
@@ -75,7 +75,7 @@ pub fn convert_if_order_approval(trigger_id: &str, work_result: WorkResult) -> W
     let envelope = BusinessCommand::wrap::<sale::SaleBusiness>(&sale::Command {
         kind: Some(sale::CommandKind::DecideOrder(decision)),
     });
-    WorkResult::success(Command { kind: Some(CommandKind::Business(envelope)) }.encode_to_vec().into())
+    WorkResult::success(envelope.encode_as_log_command().into())
 }
 
 /// Returns whether a trigger must be completed with a result, because its gift or order would otherwise wait forever. A

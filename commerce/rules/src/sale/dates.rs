@@ -15,13 +15,13 @@
 //! 10:20  the seller enters 1 June      order 1 gets 1 June, and order 2 keeps 1 December
 //! ```
 
+use domain::Context;
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
 use super::command::ItemWithCounts;
 use super::ordering::order_record::{Order, OrderState};
 use super::record::Item;
-use crate::base::context::Context;
 use crate::base::event::{self, SellerEvent};
 use crate::base::triggers::Purpose;
 use crate::base::{keys, subject};

@@ -3,6 +3,7 @@
 //! At the opening it admits the first users of the waiting line. From a day after closing it deletes the places in that
 //! line, and later the orders that are past their retention, in small batches.
 
+use domain::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 
@@ -14,9 +15,8 @@ use super::vouchers::voucher;
 use super::waiting_line::line_record::{Place, PlaceState};
 use super::waiting_line::{departures, line};
 use super::{read, timer};
-use crate::base::context::Context;
 use crate::base::triggers::{self, ParsedTriggerId, Purpose};
-use crate::base::{keys, stored, subject};
+use crate::base::{keys, subject};
 use crate::payment;
 
 /// The default retention of orders: five years.

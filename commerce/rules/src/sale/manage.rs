@@ -1,5 +1,6 @@
 //! Creates and changes sales, and opens and closes them manually.
 
+use domain::{CommandOutcome, Context, Detail, Refusal, stored};
 use scheduler::domain::DomainError;
 
 use super::command::{Answer, CloseSale, ItemWithCounts, OpenSale, PutSale};
@@ -7,10 +8,7 @@ use super::record::{Item, ItemCounts, Sale, State};
 use super::seating::storage_names;
 use super::validate::{check_sale, check_vouchers_outlast_sale, needs_level_4};
 use super::{dates, housekeeping, read, sold_out};
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::refusal::{Detail, Refusal};
-use crate::base::{keys, stored};
+use crate::base::keys;
 
 pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<Answer>, DomainError> {
     let PutSale { sale, mut items, expected_version, create_only } = command;

@@ -1,5 +1,6 @@
 //! Queries for sales, orders and vouchers.
 
+use domain::stored;
 use scheduler::store::{Read, StoreError};
 
 use super::command::{Answer, ItemWithCounts};
@@ -7,7 +8,7 @@ use super::dates;
 use super::ordering::order_record::{Order, OrderLocation, VoucherLocation};
 use super::record::{Item, ItemCounts, Sale};
 use super::seating::{show, storage_names};
-use crate::base::{keys, stored, subject};
+use crate::base::{keys, subject};
 
 /// Returns a sale with its items.
 pub fn get_with_items(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Answer>, StoreError> {

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use domain::{Detail, Refusal};
 use scheduler::command::LocalTime;
 use scheduler::time::Timestamp;
 
@@ -9,7 +10,6 @@ use super::dates::FormerDates;
 use super::seating::seat_map::SeatBlock;
 use super::terms::{CancelTerms, GiftCardTerms, RefundStep, RefundTerms};
 use super::waiting_line::line_record::LineSettings;
-use crate::base::refusal::{Detail, Refusal};
 use crate::ledger::KoreanDay;
 
 /// A sale.

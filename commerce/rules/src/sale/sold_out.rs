@@ -1,6 +1,7 @@
 //! Closes a sale that has the setting `close_when_sold_out`, as soon as no unit is free or held by a pending order. The
 //! sale's settings and version stay the same, so a repeated `PutSale` does not reopen it.
 
+use domain::Context;
 use scheduler::domain::DomainError;
 
 use super::command::ItemWithCounts;
@@ -8,7 +9,6 @@ use super::ordering::order_record::Order;
 use super::ordering::transition;
 use super::record::{ItemCounts, Sale, State};
 use super::{manage, read};
-use crate::base::context::Context;
 use crate::base::keys;
 
 /// Returns whether an open sale must close now because its stored items are sold out.

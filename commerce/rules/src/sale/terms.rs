@@ -1,8 +1,8 @@
 //! Refund terms for cancellations. Days are calendar days in Korea, and amounts are rounded up to a whole won.
 
+use domain::{Detail, Refusal};
 use scheduler::time::Timestamp;
 
-use crate::base::refusal::{Detail, Refusal};
 use crate::ledger::KoreanDay;
 
 /// The terms of an item, as an order stores them.

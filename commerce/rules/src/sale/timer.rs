@@ -1,12 +1,11 @@
 //! Commands of sales that the node applies later.
 
+use domain::{BusinessCommand, Context};
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
 
 use super::SaleBusiness;
 use super::command::{Command, CommandKind};
-use crate::base::business::BusinessCommand;
-use crate::base::context::Context;
 use crate::base::triggers::{self, Purpose};
 
 /// Schedules a command, and returns the id of its trigger. `subject` is the part of that id that names the sale or

@@ -2,13 +2,13 @@
 
 use std::ops::RangeInclusive;
 
+use domain::{Refusal, text};
+
 use super::command::PlaceOrder;
 use super::record::{Item, Sale};
 use super::seating::show;
 use super::waiting_line::line_record::LineSettings;
 use crate::base::event::check_optional_topic;
-use crate::base::refusal::Refusal;
-use crate::base::text;
 use crate::base::user_id::check_user_id;
 
 /// The most items in a sale.

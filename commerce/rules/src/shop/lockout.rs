@@ -5,20 +5,17 @@
 //! exceed the limit.
 
 use bytes::Bytes;
+use domain::{CommandOutcome, Context, Refusal};
 use prost::Message;
 use scheduler::command::{Label, Schedule, When};
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::{Delay, Timestamp};
 
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
-use crate::base::triggers;
-use crate::notification::{Channel, Notice, NotificationKind};
-
 use super::record::{AttemptDecision, AttemptDecisionKind, CountedAttempt, Terminal};
 use super::terminal::{get_or_reject, save};
+use crate::base::triggers;
+use crate::notification::{Channel, Notice, NotificationKind};
 
 /// The delay of the alert about a lock. A code that is still being looked up may turn out to be valid, which lifts the
 /// lock and cancels the alert.

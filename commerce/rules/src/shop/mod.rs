@@ -25,12 +25,11 @@ pub use record::{
 pub use terminal::{AddTerminal, RevokeTerminal, TERMINALS_MAX, get_terminal, list_terminals};
 pub(crate) use terminal::{add_terminal, revoke_terminal};
 
+use domain::{Context, Refusal, stored, text};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
-use crate::base::{keys, stored, text};
+use crate::base::keys;
 
 /// The maximum length of a name, in characters.
 pub const NAME_CHARS_MAX: usize = 60;

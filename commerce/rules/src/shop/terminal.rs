@@ -2,16 +2,13 @@
 //! registration.
 
 use bytes::Bytes;
+use domain::{CommandOutcome, Context, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
-use crate::base::{keys, stored};
-
 use super::record::Terminal;
 use super::{Shop, check_id};
+use crate::base::keys;
 
 /// The most terminals of a shop, including revoked ones.
 pub const TERMINALS_MAX: u32 = 1_000;

@@ -18,10 +18,9 @@ use scheduler::upgrade::LEVEL_0_2;
 pub use command::{Answer, Block, Command, CommandKind, LogIn, SignUp};
 pub use record::{PasswordHash, PendingErasure, Session, User};
 
-use crate::base::business::{Business, CommandOutcome};
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
-use crate::base::{keys, stored};
+use domain::{Business, CommandOutcome, Context, Refusal, stored};
+
+use crate::base::keys;
 use crate::gift;
 
 const SESSION_LIFETIME_MS: u64 = 30 * 86_400_000;

@@ -6,11 +6,12 @@
 use std::fmt;
 use std::ops::ControlFlow;
 
+use domain::stored;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 
 use super::record::{Movement, MovementKind};
-use crate::base::{keys, stored};
+use crate::base::keys;
 
 /// The position of a movement in the history. It never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

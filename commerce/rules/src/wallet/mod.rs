@@ -13,16 +13,14 @@ mod record;
 pub use history::{Cursor, history};
 pub use record::{Answer, Command, Movement, MovementKind, Wallet};
 
+use domain::{Business, CommandOutcome, Context, Detail, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_0_2;
 
-use crate::base::business::{Business, CommandOutcome};
-use crate::base::context::Context;
-use crate::base::refusal::{Detail, Refusal};
+use crate::base::keys;
 use crate::base::user_id::check_user_id;
-use crate::base::{keys, stored};
 use crate::ledger::{self, Account};
 use crate::payment::PAYMENT_WON_MAX;
 

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use domain::gift::{Party, Reserve};
-use domain::payment::Outcome;
-use domain::triggers::Purpose;
-use domain::{AllBusinesses, CommandKind, keys};
+use commerce_rules::gift::{Party, Reserve};
+use commerce_rules::payment::Outcome;
+use commerce_rules::triggers::Purpose;
+use commerce_rules::{AllBusinesses, CommandKind, keys};
 use scheduler::keys::{FIRE_RECORD, INDIVIDUALLY_ENDED_INDEX, META};
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
@@ -18,7 +18,7 @@ use crate::world::{PRICE, SHOP, World, friend, taken, told};
 fn live(world: &mut World, id: &str) {
     let tell = |world: &mut World| {
         let work = world.notify();
-        world.done(&work, Some(told(&work, domain::notification::Channel::Push.into(), true)));
+        world.done(&work, Some(told(&work, commerce_rules::notification::Channel::Push.into(), true)));
     };
     // Two different numbers take two index rows.
     let recipient = Some(Party { phone: "+821055556666".into(), ..friend() });

@@ -1,10 +1,11 @@
 //! Delivery reports from providers, and gifts whose link was not delivered.
 
-use domain::gift::{Accept, Edit, Party, ResolveSend, SendCheckResult, SendWork, State, Transfer};
-use domain::notification::{Channel, Notice, NotificationKind, NotificationReport};
-use domain::payment::Outcome;
-use domain::triggers::Purpose;
-use domain::{CommandKind, Reason};
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{Accept, Edit, Party, ResolveSend, SendCheckResult, SendWork, State, Transfer};
+use commerce_rules::notification::{Channel, Notice, NotificationKind, NotificationReport};
+use commerce_rules::payment::Outcome;
+use commerce_rules::triggers::Purpose;
+use domain::Reason;
 use prost::Message;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4};
 
@@ -19,7 +20,7 @@ fn mistyped() -> Party {
 /// Returns a world in which a provider has accepted the gift's message to `recipient`.
 fn taken_for(level: u32, recipient: Party) -> World {
     let mut world = World::at_level(level);
-    let command = domain::gift::Reserve { recipient: Some(recipient), ..world.reserve("g1") };
+    let command = commerce_rules::gift::Reserve { recipient: Some(recipient), ..world.reserve("g1") };
     let send_at = command.send_at;
     world.ask(CommandKind::Reserve(command)).expect("reserved");
     world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
@@ -224,11 +225,11 @@ fn it_can_be_given_to_another_address() {
         world.ask(CommandKind::Accept(Accept { link_hash: void, ..Accept::default() })).expect_err("void").field,
         "link"
     );
-    assert!(domain::gift::get_by_code_hash(&world.store, SHOP, &old_code).expect("read").is_none());
+    assert!(commerce_rules::gift::get_by_code_hash(&world.store, SHOP, &old_code).expect("read").is_none());
     world.done(&news, Some(told(&news, Channel::Sms as i32, true)));
     // The link was delivered, so the gift belongs to that recipient from now on.
     let refusal = world.ask(CommandKind::Edit(good)).expect_err("sent");
-    assert_eq!((refusal.reason(), refusal.state()), (Reason::WrongState, State::Sent));
+    assert_eq!((refusal.reason(), gift_state(refusal.state)), (Reason::WrongState, State::Sent));
     let mut old = is_link_undelivered(LEVEL_0_1);
     let again = Edit { gift_id: "g1".into(), recipient: Some(friend()), secrets: Some(old.draw()), ..Edit::default() };
     assert_eq!(old.ask(CommandKind::Edit(again)).expect_err("as the first release").reason(), Reason::WrongState);
@@ -249,7 +250,7 @@ fn fail_a_resend(world: &mut World) {
     world.failed(&world.notify());
 }
 
-fn redirect(world: &mut World) -> Result<domain::Reply, domain::Refusal> {
+fn redirect(world: &mut World) -> Result<commerce_rules::Reply, domain::Refusal> {
     let draw = Some(world.draw());
     world.ask(CommandKind::Edit(Edit {
         gift_id: "g1".into(),
@@ -341,7 +342,9 @@ fn an_accepted_gift_that_an_earlier_release_marked_is_not_redirected() {
     world.level = FEATURE_LEVEL;
     assert_eq!(redirect(&mut world).expect_err("accepted").reason(), Reason::TooLate);
     world
-        .ask(CommandKind::Business(domain::BusinessCommand::wrap::<domain::gift::FeatureLevel4MigrationBusiness>(&())))
+        .ask(CommandKind::Business(
+            domain::BusinessCommand::wrap::<commerce_rules::gift::FeatureLevel4MigrationBusiness>(&()),
+        ))
         .expect("applied");
     assert!(!world.gift("g1").needs_review);
 }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use domain::gift::State;
+use commerce_rules::gift::State;
 
 /// Fails if [`State::next`] and the diagram differ in a transition.
 #[test]
 fn the_diagram_shows_every_way_and_no_other() {
     let text =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/commerce/gift.md")).expect("there");
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/commerce/gift.md")).expect("there");
     let diagram = text.split("```mermaid").nth(1).and_then(|rest| rest.split("```").next()).expect("a diagram");
     let drawn: Vec<(String, String)> = diagram
         .lines()

@@ -1,14 +1,15 @@
 //! An erased person is in no row, the scheduler's included. These tests search the raw bytes.
 
-use domain::gift::{
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{
     self, Accept, BeginSend, Cancel, Edit, FeatureLevel4MigrationBusiness, GiftPrivacyBusiness, GiftSupportBusiness,
     Party, PersonIdentifier, PrivacyAction, PrivacyCommand, Redeem, Reserve, SendAttempt, State, SupportAction,
     SupportCommand, Transfer,
 };
-use domain::notification::{Channel, NOTIFICATIONS_PER_GIFT_MAX, NotificationKind, NotificationStatus};
-use domain::payment::{Outcome, RefundOutcome, ResolveRefund, SettleRefund};
-use domain::triggers::Purpose;
-use domain::{BusinessCommand, CommandKind};
+use commerce_rules::notification::{Channel, NOTIFICATIONS_PER_GIFT_MAX, NotificationKind, NotificationStatus};
+use commerce_rules::payment::{Outcome, RefundOutcome, ResolveRefund, SettleRefund};
+use commerce_rules::triggers::Purpose;
+use domain::BusinessCommand;
 use scheduler::command::run_codec::{self, Success};
 use scheduler::command::{CommandKind as Asked, CompleteRun, Fail};
 use scheduler::lane::{Class, Generation, LaneId, Position};

@@ -1,10 +1,11 @@
 //! The events that report the changes of gifts. `invariants` checks that every change has one.
 
-use domain::gift::{Cancel, Edit, Party, Redeem, SendUnknown, State, Transfer};
-use domain::payment::{Outcome, RefundOutcome};
-use domain::product::{Product, PutProduct};
-use domain::triggers::Purpose;
-use domain::{CommandKind, stored};
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{Cancel, Edit, Party, Redeem, SendUnknown, State, Transfer};
+use commerce_rules::payment::{Outcome, RefundOutcome};
+use commerce_rules::product::{Product, PutProduct};
+use commerce_rules::triggers::Purpose;
+use domain::stored;
 use golden::Golden;
 use scheduler::read;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::world::*;
 
-const GUIDE: &str = include_str!("../../../docs/commerce/events.md");
+const GUIDE: &str = include_str!("../../../../docs/commerce/events.md");
 
 fn with_topic() -> World {
     let mut world = World::default();

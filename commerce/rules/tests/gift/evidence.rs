@@ -1,10 +1,10 @@
 //! Facts that end the doubt about an e-mail: the late report of its executor, and the use of its link.
 
-use domain::CommandKind;
-use domain::gift::{Accept, BeginSend, Party, Reserve, ResolveSend, SendCheckResult, SendUnknown, State};
-use domain::notification::NotificationKind;
-use domain::payment::Outcome;
-use domain::triggers::Purpose;
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{Accept, BeginSend, Party, Reserve, ResolveSend, SendCheckResult, SendUnknown, State};
+use commerce_rules::notification::NotificationKind;
+use commerce_rules::payment::Outcome;
+use commerce_rules::triggers::Purpose;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_4};
 
 use crate::world::*;

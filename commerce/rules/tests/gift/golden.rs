@@ -1,20 +1,23 @@
 //! The golden bytes of every key, record, payload, command and answer. `tests/golden/src/lib.rs` explains golden files.
 
 use bytes::Bytes;
-use domain::gift::prepared::{BeginFirstTurn, PreparedGift};
-use domain::gift::{
+use commerce_rules::gift::prepared::{BeginFirstTurn, PreparedGift};
+use commerce_rules::gift::{
     Accept, BeginSend, Cancel, Edit, Event, Expire, Gift, Party, Redeem, Remind, ResolveSend, SendAttempt, SendLater,
     SendProgress, SendTurn, SendUnknown, SendWork, Transfer,
 };
-use domain::ledger::{Account, Movement};
-use domain::notification::{MaskedAddress, Notice, Notification, NotificationReport};
-use domain::payment::{PayWork, Payment, RefundOutcome, RefundWork, ResolvePayment, ResolveRefund, RetryRefund};
-use domain::product::{Product, PutProduct};
-use domain::shop::{
+use commerce_rules::ledger::{Account, Movement};
+use commerce_rules::notification::{MaskedAddress, Notice, Notification, NotificationReport};
+use commerce_rules::payment::{
+    PayWork, Payment, RefundOutcome, RefundWork, ResolvePayment, ResolveRefund, RetryRefund,
+};
+use commerce_rules::product::{Product, PutProduct};
+use commerce_rules::shop::{
     AddTerminal, AttemptDecision, CountAttempt, CountedAttempt, ForgetAttempt, PutShop, RevokeTerminal, Shop, Terminal,
     UnlockTerminal,
 };
-use domain::{Command, CommandKind, Refusal, Reply, keys, triggers};
+use commerce_rules::{Command, CommandKind, Reply, keys, triggers};
+use domain::Refusal;
 use golden::Golden;
 use scheduler::command::LocalTime;
 use scheduler::lane::Generation;
@@ -206,8 +209,11 @@ fn commands_of_every_kind(golden: &mut Golden) {
     let unknown = |turn| SendUnknown { gift: "g-1".into(), round: 2, error: "e".into(), turn };
     let kinds = [
         ("put-product", CommandKind::PutProduct(PutProduct { product: product(), expected_version: 2 })),
-        ("reserve", CommandKind::Reserve(domain::gift::Reserve { send_at_local: local(), ..reserve("g-1", 5) })),
-        ("settle", settle("g-1", domain::payment::Outcome::Unknown, 4_500)),
+        (
+            "reserve",
+            CommandKind::Reserve(commerce_rules::gift::Reserve { send_at_local: local(), ..reserve("g-1", 5) }),
+        ),
+        ("settle", settle("g-1", commerce_rules::payment::Outcome::Unknown, 4_500)),
         ("settle-refund", settle_refund("g-1", RefundOutcome::Refused)),
         (
             "edit",
@@ -425,9 +431,12 @@ fn golden_bytes_survive_a_round_trip() {
     message(&mut golden, "turn-numbered", SendTurn { number: 3, ..turn.clone() });
     message(&mut golden, "turn-later", SendTurn { number: 3, later: true, ..SendTurn::default() });
     message(&mut golden, "attempt-of-account", SendAttempt { is_account_error: true, ..attempt(2) });
-    let outcome = domain::payment::Outcome::Captured.into();
-    let settle =
-        domain::payment::SettlePayment { outcome, refundable_until: 9, ..domain::payment::SettlePayment::default() };
+    let outcome = commerce_rules::payment::Outcome::Captured.into();
+    let settle = commerce_rules::payment::SettlePayment {
+        outcome,
+        refundable_until: 9,
+        ..commerce_rules::payment::SettlePayment::default()
+    };
     message(&mut golden, "settle-refundable", settle);
     message(&mut golden, "sending-numbered", SendProgress { retry_round: 2, turn_count: 3, ..SendProgress::default() });
     let (nonce, channels) = (0x0102_0304_0506_0708, vec![1]);

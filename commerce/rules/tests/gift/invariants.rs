@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use domain::gift::prepared::PreparedGift;
-use domain::gift::{Gift, State};
-use domain::ledger::{KoreanDay, report};
-use domain::notification::{self, NotificationStatus};
-use domain::payment::{Payment, PaymentState, RefundState};
-use domain::shop::{LOCKOUT_FAILURE_COUNT, Shop, Terminal};
-use domain::triggers::{self, Purpose};
-use domain::{keys, stored};
+use commerce_rules::gift::prepared::PreparedGift;
+use commerce_rules::gift::{Gift, State};
+use commerce_rules::keys;
+use commerce_rules::ledger::{KoreanDay, report};
+use commerce_rules::notification::{self, NotificationStatus};
+use commerce_rules::payment::{Payment, PaymentState, RefundState};
+use commerce_rules::shop::{LOCKOUT_FAILURE_COUNT, Shop, Terminal};
+use commerce_rules::triggers::{self, Purpose};
+use domain::stored;
 use prost::Message;
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, TriggerView};
@@ -42,7 +43,7 @@ fn records<M: Message + Default>(store: &MemoryStore, tag: u8) -> BTreeMap<Strin
 }
 
 pub fn gifts(store: &MemoryStore) -> BTreeMap<String, Gift> {
-    let gifts = domain::gift::list(store, SHOP, "", usize::MAX).expect("read");
+    let gifts = commerce_rules::gift::list(store, SHOP, "", usize::MAX).expect("read");
     gifts.into_iter().map(|gift| (gift.id.clone(), gift)).collect()
 }
 
@@ -195,7 +196,7 @@ fn preparations(store: &MemoryStore) -> BTreeMap<String, PreparedGift> {
         assert_eq!((gift.state(), gift.send_at), (State::Reserved, row.send_at), "{id}");
         assert_eq!(row.first_turn_start.is_none(), row.version == gift.version, "{id}");
     }
-    let waiting = domain::gift::prepared::list_unsettled(store, 0, usize::MAX).expect("read");
+    let waiting = commerce_rules::gift::prepared::list_unsettled(store, 0, usize::MAX).expect("read");
     let sent = prepared.iter().filter(|(_, row)| row.sent_entry.is_some()).map(|(id, row)| (row.version, id.clone()));
     assert_eq!(BTreeMap::from_iter(waiting.into_iter().map(|(number, one)| (number, one.gift_id))), sent.collect());
     prepared
@@ -288,7 +289,7 @@ fn send_times(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, 
         assert_eq!(*row, [&day.to_be_bytes()[..], &stored::encode(&send_at)].concat(), "{id}");
     }
     let has_level = read::meta(store).expect("read").feature_level >= LEVEL_0_3;
-    let is_complete = domain::gift::is_index_backfill_complete(store).expect("read");
+    let is_complete = commerce_rules::gift::is_index_backfill_complete(store).expect("read");
     assert!(has_level || index.is_empty());
     for id in gifts.keys().filter(|id| has_level && !index.contains_key(*id)) {
         assert!(old.contains_key(id) && !earlier.contains_key(id) && !is_complete, "{id} is not indexed");
@@ -316,7 +317,7 @@ fn phones(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, Gift
     }
     let (all, wanted) = (indexed(store), expected(gifts));
     assert!(
-        newer.is_subset(&all) || domain::gift::is_level_4_cleanup_complete(store) == Ok(false),
+        newer.is_subset(&all) || commerce_rules::gift::is_level_4_cleanup_complete(store) == Ok(false),
         "a term is not indexed"
     );
     let index = &all - &(&newer - &wanted);
@@ -324,7 +325,7 @@ fn phones(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, Gift
     if read::meta(store).expect("read").feature_level < LEVEL_0_3 {
         assert!(all.is_empty());
     } else if index != wanted {
-        assert_eq!(domain::gift::is_index_backfill_complete(store), Ok(false), "a number is not indexed");
+        assert_eq!(commerce_rules::gift::is_index_backfill_complete(store), Ok(false), "a number is not indexed");
         assert!((&wanted - &index).is_subset(&(&expected(old) - &indexed(before))), "a new number is not indexed");
     }
 }

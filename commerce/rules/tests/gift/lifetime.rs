@@ -1,10 +1,10 @@
 //! Reminders and expiry of a sent gift.
 
-use domain::CommandKind;
-use domain::gift::{Expire, Party, Redeem, Remind, Reserve, State};
-use domain::notification::NotificationKind;
-use domain::payment::{Outcome, RefundOutcome};
-use domain::triggers::Purpose;
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{Expire, Party, Redeem, Remind, Reserve, State};
+use commerce_rules::notification::NotificationKind;
+use commerce_rules::payment::{Outcome, RefundOutcome};
+use commerce_rules::triggers::Purpose;
 use scheduler::command::{CommandKind as Asked, Requeue};
 use scheduler::reply::Reply as Answer;
 

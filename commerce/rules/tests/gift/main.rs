@@ -5,7 +5,6 @@
 #[path = "../common/mod.rs"]
 mod common;
 
-mod audit;
 mod cost;
 mod delivered;
 mod docs;

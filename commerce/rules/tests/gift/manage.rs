@@ -1,11 +1,12 @@
 //! A sender's edits and cancellations.
 
 use bytes::Bytes;
-use domain::gift::{Cancel, Edit, Party, State};
-use domain::notification::NotificationKind;
-use domain::payment::{Outcome, RefundOutcome};
-use domain::triggers::Purpose;
-use domain::{CommandKind, Reason};
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{Cancel, Edit, Party, State};
+use commerce_rules::notification::NotificationKind;
+use commerce_rules::payment::{Outcome, RefundOutcome};
+use commerce_rules::triggers::Purpose;
+use domain::Reason;
 use scheduler::command::LocalTime;
 use scheduler::reply::Reply as Answer;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
@@ -115,7 +116,7 @@ fn too_late_from_the_millisecond_it_is_sent() {
     world.now = send_at;
     let refusal = world.ask(cancel(1)).expect_err("too late");
     assert_eq!(
-        (refusal.reason(), refusal.state(), refusal.target_state()),
+        (refusal.reason(), gift_state(refusal.state), gift_state(refusal.target_state)),
         (Reason::TooLate, State::Reserved, State::Cancelled)
     );
     assert_eq!((refusal.log_index > 0, refusal.decided_at), (true, send_at), "with the entry in which it fired");
@@ -123,7 +124,7 @@ fn too_late_from_the_millisecond_it_is_sent() {
     world.begin("g1", work.round());
     let refusal = world.ask(cancel(1)).expect_err("being sent");
     assert_eq!(
-        (refusal.reason(), refusal.state(), refusal.target_state()),
+        (refusal.reason(), gift_state(refusal.state), gift_state(refusal.target_state)),
         (Reason::WrongState, State::Sending, State::Cancelled)
     );
 }
@@ -159,7 +160,7 @@ fn changed_until_an_hour_before() {
     world.ask(CommandKind::Edit(edit("다시", 0))).expect("an hour before");
     world.pass(1);
     let refusal = world.ask(CommandKind::Edit(edit("!", 0))).expect_err("later than that");
-    assert_eq!((refusal.reason(), refusal.state()), (Reason::TooLate, State::Reserved));
+    assert_eq!((refusal.reason(), gift_state(refusal.state)), (Reason::TooLate, State::Reserved));
     let gift = world.gift("g1");
     assert_eq!((gift.message.as_str(), gift.recipient().phone.as_str()), ("다시", "+821099999999"));
     assert_eq!(gift.send_at, send_at);

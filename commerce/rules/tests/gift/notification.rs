@@ -1,10 +1,10 @@
 //! Stored notifications and their results.
 
-use domain::gift::{Accept, Party, SendAttempt, SendLater, Transfer};
-use domain::notification::{Channel, Notice, NotificationKind, NotificationReport, NotificationStatus};
-use domain::payment::Outcome;
-use domain::triggers::{self, Purpose};
-use domain::{CommandKind, Reply};
+use commerce_rules::gift::{Accept, Party, SendAttempt, SendLater, Transfer};
+use commerce_rules::notification::{Channel, Notice, NotificationKind, NotificationReport, NotificationStatus};
+use commerce_rules::payment::Outcome;
+use commerce_rules::triggers::{self, Purpose};
+use commerce_rules::{CommandKind, Reply};
 use scheduler::command::{CommandKind as Asked, Requeue};
 use scheduler::reply::{Reply as Answer, TriggerStatus as Outcomes};
 
@@ -194,9 +194,10 @@ fn operators_are_alerted_without_an_address() {
     let work = world.wait_for(Purpose::Send);
     let rejected = [Channel::Kakao, Channel::Sms, Channel::Email]
         .map(|channel| SendAttempt { channel: channel.into(), ..SendAttempt::default() });
-    let command = domain::gift::BeginSend { rejected: rejected.to_vec(), ..world.begin_send("g1", work.round()) };
+    let command =
+        commerce_rules::gift::BeginSend { rejected: rejected.to_vec(), ..world.begin_send("g1", work.round()) };
     assert!(world.ask(CommandKind::BeginSend(command)).expect("over").turn.expect("a turn").over);
-    world.refund("g1", domain::payment::RefundOutcome::Refused);
+    world.refund("g1", commerce_rules::payment::RefundOutcome::Refused);
     let known = world.notifications("g1");
     let attention = known.iter().find(|one| one.news() == NotificationKind::Attention).expect("operators are told");
     assert_eq!((attention.to.as_str(), attention.addresses.len()), ("", 1));

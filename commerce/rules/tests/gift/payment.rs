@@ -1,10 +1,11 @@
 //! The payment of a gift, until the gift is RESERVED or refunded.
 
-use domain::gift::{Cancel, State};
-use domain::notification::NotificationKind;
-use domain::payment::{Outcome, PayWork, PaymentState, RefundOutcome, RefundState, SettlePayment};
-use domain::triggers::Purpose;
-use domain::{CommandKind, Reason};
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{Cancel, State};
+use commerce_rules::notification::NotificationKind;
+use commerce_rules::payment::{Outcome, PayWork, PaymentState, RefundOutcome, RefundState, SettlePayment};
+use commerce_rules::triggers::Purpose;
+use domain::Reason;
 use prost::Message;
 use scheduler::reply::{Reply as Answer, TriggerStatus as Ended};
 use scheduler::upgrade::LEVEL_0_3;
@@ -87,7 +88,7 @@ fn an_unknown_result_is_queried_with_backoff_and_then_needs_manual_review() {
     assert_eq!(pauses[..11], [5, 10, 20, 40, 80, 160, 320, 640, 1_280, 2_560, 3_600]);
     assert_eq!((pauses.len(), pauses.iter().sum::<u64>() / 3_600), (32, 23));
     assert_eq!((world.told(), world.live_ids()), (vec![NotificationKind::Attention], vec![]));
-    assert_eq!(domain::gift::list_needing_review(&world.store, SHOP, "", 9).expect("read").len(), 1);
+    assert_eq!(commerce_rules::gift::list_needing_review(&world.store, SHOP, "", 9).expect("read").len(), 1);
     // An operator finds the capture, less than an hour after the gift's time.
     world.ask(CommandKind::ResolvePayment(resolve("g1", true, 0))).expect("resolved");
     assert_eq!((world.state("g1"), world.gift("g1").needs_review), (State::Reserved, false));
@@ -117,7 +118,7 @@ fn find_uncaptured(world: &mut World) -> Purpose {
 fn next(world: &World) -> Purpose {
     let live = world.live_ids();
     assert_eq!(live.len(), 1, "{live:?}");
-    domain::triggers::parse_id(&live[0].0).expect("a trigger of a gift").purpose
+    commerce_rules::triggers::parse_id(&live[0].0).expect("a trigger of a gift").purpose
 }
 
 /// Fails if one error of the provider loses the sale, or if a key is used again, whose error the provider would replay.

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use domain::gift::{self, Edit, Party, Redeem, Reserve, Transfer};
-use domain::payment::Outcome;
-use domain::triggers::Purpose;
-use domain::{CommandKind, keys};
+use commerce_rules::gift::{self, Edit, Party, Redeem, Reserve, Transfer};
+use commerce_rules::payment::Outcome;
+use commerce_rules::triggers::Purpose;
+use commerce_rules::{CommandKind, keys};
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::privacy::erase;

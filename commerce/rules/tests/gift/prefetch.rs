@@ -4,11 +4,10 @@ use std::cell::Cell;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use domain::gift::State;
-use domain::gift::prepared::{self, Prepare};
-use domain::notification::Channel;
-use domain::triggers;
-use domain::{AllBusinesses, CommandKind, keys};
+use commerce_rules::gift::State;
+use commerce_rules::gift::prepared::{self, Prepare};
+use commerce_rules::notification::Channel;
+use commerce_rules::{AllBusinesses, CommandKind, keys, triggers};
 use scheduler::command::Complete;
 use scheduler::command::{Command, CommandKind as Asked, Entry};
 use scheduler::machine::{ApplyOutput, FEATURE_LEVEL, Machine};

@@ -1,12 +1,15 @@
 //! Prepared gifts must behave like all others, except that what follows their sending may come later.
 
 use bytes::Bytes;
-use domain::gift::prepared::{self, BeginFirstTurn, Command, Prepare, PreparedGift, PreparedGiftBusiness};
-use domain::gift::{self, Accept, Cancel, Edit, Erase, Gift, GiftVersion, Redeem, SendLater, SendTurn, State};
-use domain::gift::{GiftPrivacyBusiness, PrivacyAction, PrivacyCommand};
-use domain::notification::{Channel, NotificationKind};
-use domain::triggers::Purpose;
-use domain::{BusinessCommand, CommandKind, Reason, keys, recovery};
+use commerce_rules::gift::prepared::{self, BeginFirstTurn, Command, Prepare, PreparedGift, PreparedGiftBusiness};
+use commerce_rules::gift::{
+    self, Accept, Cancel, Edit, Erase, Gift, GiftPrivacyBusiness, GiftVersion, PrivacyAction, PrivacyCommand, Redeem,
+    SendLater, SendTurn, State,
+};
+use commerce_rules::notification::{Channel, NotificationKind};
+use commerce_rules::triggers::Purpose;
+use commerce_rules::{CommandKind, keys, recovery};
+use domain::{BusinessCommand, Reason};
 use golden::Golden;
 use prost::Message;
 use scheduler::lane::{Class, Position};

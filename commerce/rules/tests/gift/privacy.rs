@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use domain::gift::{
+use commerce_rules::gift::{
     self, Cancel, DeleteGifts, Edit, Erase, Gift, GiftPrivacyBusiness, GiftToDelete, GiftVersion, Party, PrivacyAction,
     PrivacyCommand, Redeem, SendLater, Transfer,
 };
-use domain::payment::{self, Outcome, RefundOutcome};
-use domain::triggers::Purpose;
-use domain::{BusinessCommand, CommandKind, Reason, Refusal, keys, stored};
+use commerce_rules::payment::{self, Outcome, RefundOutcome};
+use commerce_rules::triggers::Purpose;
+use commerce_rules::{CommandKind, keys};
+use domain::{BusinessCommand, Reason, Refusal, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::store::Read;
@@ -257,7 +258,7 @@ fn an_erasure_leaves_a_gift_alone_that_has_changed_since_the_search() {
 
 #[test]
 fn the_erasure_of_a_user_clears_the_fingerprint_from_level_3_on() {
-    use domain::users::{Command, CommandKind as Asked, UserBusiness};
+    use commerce_rules::users::{Command, CommandKind as Asked, UserBusiness};
     for (level, fingerprint) in [(LEVEL_0_2, 7), (LEVEL_0_3, 0), (FEATURE_LEVEL, 0)] {
         let mut world = World::at_level(level);
         world.accepted("g1");

@@ -1,8 +1,9 @@
 //! Accepting, transferring and redeeming gifts.
 
-use domain::gift::{self, Accept, Party, Redeem, State, Transfer};
-use domain::notification::NotificationKind;
-use domain::{CommandKind, Reason};
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{self, Accept, Party, Redeem, State, Transfer};
+use commerce_rules::notification::NotificationKind;
+use domain::Reason;
 
 use crate::world::*;
 
@@ -56,7 +57,10 @@ fn passed_on_once_and_the_old_link_and_code_are_dead() {
 
         let again = pass_on(&mut world, 6);
         let refusal = world.ask(CommandKind::Transfer(again)).expect_err("once");
-        assert_eq!((refusal.reason(), refusal.state(), refusal.target_state()), (Reason::TooLate, state, state));
+        assert_eq!(
+            (refusal.reason(), gift_state(refusal.state), gift_state(refusal.target_state)),
+            (Reason::TooLate, state, state)
+        );
         let (link, code) = (world.link("g1"), world.code("g1"));
         world.ask(accept(link, 7)).expect("accepted by the new holder");
         assert_eq!(
@@ -91,7 +95,7 @@ fn accepted_once_used_once() {
     let (link, code) = (world.link("g1"), world.code("g1"));
     let refusal = world.ask(redeem(code.clone(), 1)).expect_err("nobody has seen the code");
     assert_eq!(
-        (refusal.reason(), refusal.state(), refusal.target_state()),
+        (refusal.reason(), gift_state(refusal.state), gift_state(refusal.target_state)),
         (Reason::WrongState, State::Sent, State::Used)
     );
     world.ask(accept(link.clone(), 2)).expect("accepted");
@@ -99,12 +103,12 @@ fn accepted_once_used_once() {
     world.ask(redeem(code.clone(), 4)).expect("used");
     let refusal = world.ask(redeem(code, 5)).expect_err("used");
     assert_eq!(
-        (refusal.reason(), refusal.state(), refusal.target_state()),
+        (refusal.reason(), gift_state(refusal.state), gift_state(refusal.target_state)),
         (Reason::WrongState, State::Used, State::Used)
     );
     let refusal = world.ask(accept(link, 6)).expect_err("used");
     assert_eq!(
-        (refusal.reason(), refusal.state(), refusal.target_state()),
+        (refusal.reason(), gift_state(refusal.state), gift_state(refusal.target_state)),
         (Reason::WrongState, State::Used, State::Accepted)
     );
     let passed = pass_on(&mut world, 7);
@@ -121,7 +125,7 @@ fn nothing_works_from_the_time_of_expiry() {
     world.now = world.gift("g1").expires_at;
     let refusal = world.ask(redeem(code, 1)).expect_err("expired");
     assert_eq!(
-        (refusal.reason(), refusal.state(), refusal.target_state()),
+        (refusal.reason(), gift_state(refusal.state), gift_state(refusal.target_state)),
         (Reason::TooLate, State::Accepted, State::Used)
     );
     let passed = Transfer { link_hash: link, ..pass_on(&mut world, 2) };

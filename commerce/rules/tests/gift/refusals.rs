@@ -1,9 +1,10 @@
 //! Every rule has a rejection that names the field or both states.
 
-use domain::gift::{Cancel, Edit, Party, Reserve, ResolveSend, SendLater, State};
-use domain::payment::{Outcome, PaymentAuthorization, RefundOutcome};
-use domain::product::{Product, PutProduct};
-use domain::{CommandKind, Reason, payment, product};
+use commerce_rules::gift::{Cancel, Edit, Party, Reserve, ResolveSend, SendLater, State};
+use commerce_rules::payment::{Outcome, PaymentAuthorization, RefundOutcome};
+use commerce_rules::product::{Product, PutProduct};
+use commerce_rules::{CommandKind, payment, product};
+use domain::Reason;
 use scheduler::command::{Business, CommandKind as Asked, LocalTime};
 use scheduler::reply::Reply as Answer;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_1};
@@ -157,7 +158,7 @@ fn states_that_do_not_lead_there() {
             }
             let refusal = world.ask(command).expect_err("no way");
             assert_eq!(
-                (refusal.reason(), refusal.state(), refusal.target_state()),
+                (refusal.reason(), gift_state(refusal.state), gift_state(refusal.target_state)),
                 (Reason::WrongState, state, wanted)
             );
             let text = refusal.to_string();
@@ -189,7 +190,7 @@ fn products_have_versions() {
     let mut put = |product: Product, expected_version| {
         world.ask(CommandKind::PutProduct(PutProduct { product: Some(product), expected_version }))
     };
-    let version = |reply: domain::Reply| reply.product.expect("a product").version;
+    let version = |reply: commerce_rules::Reply| reply.product.expect("a product").version;
     assert_eq!(put(coffee(), 0).map(version), Ok(1));
     assert_eq!(put(coffee(), 0).map(version), Ok(1), "the same again");
     let dearer = Product { price_won: 5_000, ..coffee() };
@@ -232,14 +233,14 @@ fn texts_may_have_more_code_points_from_level_2_on() {
             }),
             CommandKind::Edit(Edit { gift_id: "paid".into(), recipient: named(), ..Edit::default() }),
             CommandKind::Edit(Edit { gift_id: "paid".into(), message: Some(text(500)), ..Edit::default() }),
-            CommandKind::Transfer(domain::gift::Transfer {
+            CommandKind::Transfer(commerce_rules::gift::Transfer {
                 link_hash: link,
                 secrets: draw,
                 to: named(),
                 ..Default::default()
             }),
             put(Product { brand: text(60), ..coffee() }),
-            CommandKind::PutShop(domain::shop::PutShop { id: "a".into(), name: text(60), expected_version: 0 }),
+            CommandKind::PutShop(commerce_rules::shop::PutShop { id: "a".into(), name: text(60), expected_version: 0 }),
         ] {
             assert_eq!(world.ask(command.clone()).is_ok(), over == 0, "level {level}: {command:?}");
         }

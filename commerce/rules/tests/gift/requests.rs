@@ -1,9 +1,9 @@
 //! Request ids: a duplicate never acts twice, and an id with other content is rejected.
 
-use domain::CommandKind;
-use domain::gift::{Cancel, Edit, Redeem};
-use domain::payment::{Outcome, RefundOutcome, RefundState, RetryRefund};
-use domain::triggers::Purpose;
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{Cancel, Edit, Redeem};
+use commerce_rules::payment::{Outcome, RefundOutcome, RefundState, RetryRefund};
+use commerce_rules::triggers::Purpose;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::world::*;
@@ -35,7 +35,7 @@ fn an_old_edit_does_not_undo_newer_ones() {
 fn a_sender_cannot_add_rows_without_limit() {
     let mut world = World::with_gift(World::paid);
     (1..=200).for_each(|number| drop(world.ask(CommandKind::Edit(edit(number))).expect("edited")));
-    assert_eq!(world.store.rows().keys().filter(|key| key[0] == domain::keys::IDEMPOTENCY_RECORD).count(), 100);
+    assert_eq!(world.store.rows().keys().filter(|key| key[0] == commerce_rules::keys::IDEMPOTENCY_RECORD).count(), 100);
     for number in [1, 100, 193, 200] {
         assert!(world.ask(CommandKind::Edit(edit(number))).expect("a repeat").replayed, "{number}");
     }

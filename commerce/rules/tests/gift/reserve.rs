@@ -1,10 +1,11 @@
 //! The normal life of a gift, and the rules of a reservation.
 
-use domain::gift::{self, Accept, Redeem, State};
-use domain::notification::NotificationKind;
-use domain::payment::Outcome;
-use domain::triggers::Purpose;
-use domain::{CommandKind, Reason};
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{self, Accept, Redeem, State};
+use commerce_rules::notification::NotificationKind;
+use commerce_rules::payment::Outcome;
+use commerce_rules::triggers::Purpose;
+use domain::Reason;
 use scheduler::time::Timestamp;
 
 use crate::world::*;
@@ -126,10 +127,10 @@ fn a_report_of_a_past_time_does_not_change() {
     world.paid("g2");
     world.pass(40 * DAY);
     assert_ne!(world.report().days.len(), then.1.days.len());
-    let again = domain::ledger::report(&world.store, SHOP, Timestamp::from_millis(then.0)).expect("read");
+    let again = commerce_rules::ledger::report(&world.store, SHOP, Timestamp::from_millis(then.0)).expect("read");
     assert_eq!(again, then.1);
     // Report as of the earliest and the latest timestamp.
-    let at = |ms| domain::ledger::report(&world.store, SHOP, Timestamp::from_millis(ms)).expect("read");
-    assert_eq!(at(0), domain::ledger::Report::default());
+    let at = |ms| commerce_rules::ledger::report(&world.store, SHOP, Timestamp::from_millis(ms)).expect("read");
+    assert_eq!(at(0), commerce_rules::ledger::Report::default());
     assert_eq!(at(u64::MAX).captured, world.report().captured);
 }

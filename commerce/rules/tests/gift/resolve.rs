@@ -1,12 +1,13 @@
 //! Operators' commands for payments and refunds that need manual review.
 
-use domain::gift::State;
-use domain::notification::NotificationKind;
-use domain::payment::{
+use commerce_rules::CommandKind;
+use commerce_rules::gift::State;
+use commerce_rules::notification::NotificationKind;
+use commerce_rules::payment::{
     Outcome, PaymentState, RefundOutcome, RefundState, RefundWork, ResolvePayment, ResolveRefund, RetryRefund,
 };
-use domain::triggers::Purpose;
-use domain::{CommandKind, Reason, Refusal};
+use commerce_rules::triggers::Purpose;
+use domain::{Reason, Refusal};
 use prost::Message;
 
 use crate::world::*;
@@ -30,7 +31,7 @@ fn unknown() -> World {
 fn refused() -> World {
     let mut world = World::with_gift(World::paid);
     world
-        .ask(CommandKind::Cancel(domain::gift::Cancel { gift_id: "g1".into(), ..Default::default() }))
+        .ask(CommandKind::Cancel(commerce_rules::gift::Cancel { gift_id: "g1".into(), ..Default::default() }))
         .expect("cancelled");
     world.told();
     world.refund("g1", RefundOutcome::Refused);

@@ -1,13 +1,14 @@
 //! The marks of a restore: a second link, cancelling a gift in doubt, and a lost gift key.
 
 use bytes::Bytes;
-use domain::gift::{
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{
     self, Accept, Cancel, Edit, GiftSecrets, Party, ResolveSend, SendCheckResult, SendUnknown, State, Transfer,
 };
-use domain::payment::RefundOutcome;
-use domain::recovery::{self, BackupRestoreBusiness, LostRedemption};
-use domain::triggers::Purpose;
-use domain::{BusinessCommand, CommandKind, Reason};
+use commerce_rules::payment::RefundOutcome;
+use commerce_rules::recovery::{self, BackupRestoreBusiness, LostRedemption};
+use commerce_rules::triggers::Purpose;
+use domain::{BusinessCommand, Reason};
 use scheduler::command::{CommandKind as Asked, Requeue};
 
 use crate::support;

@@ -1,10 +1,13 @@
 //! Sending: turns, channels, retries, outages, crashes and unknown results.
 
-use domain::gift::{BeginSend, Edit, Party, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendUnknown, State};
-use domain::notification::{Channel, NotificationKind};
-use domain::payment::RefundOutcome;
-use domain::triggers::Purpose;
-use domain::{CommandKind, Reason};
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{
+    BeginSend, Edit, Party, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendUnknown, State,
+};
+use commerce_rules::notification::{Channel, NotificationKind};
+use commerce_rules::payment::RefundOutcome;
+use commerce_rules::triggers::Purpose;
+use domain::Reason;
 use scheduler::reply::Reply as Answer;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_1, LEVEL_0_3};
 
@@ -367,7 +370,7 @@ fn unknown_is_asked_about_after_a_minute_and_found() {
         assert_eq!((world.state("g1"), world.gift("g1").needs_review), (state, false));
         let refusal = world.ask(resolve(SendCheckResult::Sent, "lee")).expect_err("known by now");
         assert_eq!(
-            (refusal.reason(), refusal.state(), refusal.target_state()),
+            (refusal.reason(), gift_state(refusal.state), gift_state(refusal.target_state)),
             (Reason::WrongState, state, State::Sent)
         );
         // The delivery check of a message that was sent reports in the same way.

@@ -1,13 +1,14 @@
 //! Shops and their terminals: authentication and the limit on failed attempts.
 
 use bytes::Bytes;
-use domain::gift::{Accept, Redeem, State};
-use domain::product::{CodeForm, Product};
-use domain::shop::{
+use commerce_rules::gift::{Accept, Redeem, State};
+use commerce_rules::product::{CodeForm, Product};
+use commerce_rules::shop::{
     self, AddTerminal, AttemptDecisionKind, CountAttempt, ForgetAttempt, LOCKOUT_FAILURE_COUNT, PutShop,
     RevokeTerminal, Terminal, UnlockTerminal,
 };
-use domain::{CommandKind, Reason, Refusal, Reply};
+use commerce_rules::{CommandKind, Reply};
+use domain::{Reason, Refusal};
 use proptest::prelude::*;
 use scheduler::time::Timestamp;
 
@@ -260,8 +261,12 @@ fn operators_are_alerted_to_a_lockout() {
     world.pass(15 * SECOND);
     let alerts = world.alerts();
     assert_eq!(alerts.len(), 1);
-    let expected =
-        (domain::notification::NotificationKind::TerminalLocked, "jongno", "till-1", world.now - 15 * SECOND + HOUR);
+    let expected = (
+        commerce_rules::notification::NotificationKind::TerminalLocked,
+        "jongno",
+        "till-1",
+        world.now - 15 * SECOND + HOUR,
+    );
     let told = &alerts[0];
     assert_eq!((told.news(), told.shop.as_str(), told.terminal.as_str(), told.until), expected);
     for _ in 0..3 {
@@ -302,12 +307,16 @@ fn registering_again_does_not_unlock_a_terminal() {
 fn a_code_of_digits_is_not_taken_without_a_terminal() {
     let mut world = World::default();
     let digits = Product { code_form: CodeForm::Digits.into(), ..coffee() };
-    let command = domain::gift::Reserve { product: Some(digits), ..world.reserve("g1") };
+    let command = commerce_rules::gift::Reserve { product: Some(digits), ..world.reserve("g1") };
     let send_at = command.send_at;
     world.ask(CommandKind::Reserve(command)).expect("reserved");
-    world.provider(domain::triggers::Purpose::ConfirmPayment, domain::payment::Outcome::Captured, PRICE);
+    world.provider(
+        commerce_rules::triggers::Purpose::ConfirmPayment,
+        commerce_rules::payment::Outcome::Captured,
+        PRICE,
+    );
     world.pass_to(send_at);
-    let work = world.work(domain::triggers::Purpose::Send);
+    let work = world.work(commerce_rules::triggers::Purpose::Send);
     let turn = world.begin("g1", 1);
     world.done(&work, Some(sent("g1", 1, turn.channel)));
     let (link, code) = (world.link("g1"), world.code("g1"));

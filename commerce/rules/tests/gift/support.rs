@@ -1,14 +1,15 @@
 //! Resending the link of a gift, correcting its number, and refunding a gift that was sent.
 
 use bytes::Bytes;
-use domain::gift::{
+use commerce_rules::gift::{
     self, Accept, Gift, GiftSupportBusiness, Party, PhoneCorrection, Redeem, Reserve, State, SupportAction,
     SupportCommand, Transfer,
 };
-use domain::notification::{Channel, Notice, NotificationKind};
-use domain::payment::{Outcome, RefundOutcome};
-use domain::triggers::Purpose;
-use domain::{BusinessCommand, CommandKind, CommandOutcome, Detail, Reason, Refusal, keys, stored};
+use commerce_rules::notification::{Channel, Notice, NotificationKind};
+use commerce_rules::payment::{Outcome, RefundOutcome};
+use commerce_rules::triggers::Purpose;
+use commerce_rules::{CommandKind, keys};
+use domain::{BusinessCommand, CommandOutcome, Detail, Reason, Refusal, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
@@ -161,7 +162,7 @@ fn a_refund_voids_the_link_and_the_code_and_returns_the_money_once() {
             CommandKind::Redeem(Redeem { code_hash: code, ..Redeem::default() }),
         ] {
             let refusal = world.ask(void).expect_err("void");
-            assert_eq!((refusal.reason(), refusal.state()), (Reason::WrongState, State::Cancelled));
+            assert_eq!((refusal.reason(), gift_state(refusal.state)), (Reason::WrongState, State::Cancelled));
         }
         world.refund("g1", RefundOutcome::Done);
         let again = ask(&mut world, command).expect("a retry");

@@ -1,11 +1,12 @@
 //! Sessions, erasure, and the golden bytes of users and of the audit log.
 
 use bytes::Bytes;
-use domain::gift::{Gift, Redeem};
-use domain::users::{
+use commerce_rules::gift::{Gift, Redeem};
+use commerce_rules::keys;
+use commerce_rules::users::{
     self, Answer, Block, Command, CommandKind, LogIn, PasswordHash, PendingErasure, Session, SignUp, User, UserBusiness,
 };
-use domain::{BusinessCommand, Refusal, audit, keys, stored};
+use domain::{BusinessCommand, Refusal, audit, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::time::Timestamp;
@@ -15,7 +16,7 @@ use crate::world::*;
 fn ask(world: &mut World, kind: CommandKind) -> Result<Answer, Refusal> {
     let command = BusinessCommand::wrap::<UserBusiness>(&Command { user: sender().id, kind: Some(kind) });
     Ok(world
-        .ask(domain::CommandKind::Business(command))?
+        .ask(commerce_rules::CommandKind::Business(command))?
         .decode_business_answer::<UserBusiness>()
         .expect("an answer")
         .answer)
@@ -93,11 +94,14 @@ fn gifts_of_an_erased_user_stay_usable_and_are_overwritten_when_they_end() {
     assert_eq!((known(world.gift("held")), known(world.gift("waiting"))), ([false, false, true], [true; 3]));
     let redeem =
         Redeem { code_hash: world.code("held"), request_id: request(9), shop: "s".into(), ..Redeem::default() };
-    world.ask(domain::CommandKind::Redeem(redeem)).expect("used");
+    world.ask(commerce_rules::CommandKind::Redeem(redeem)).expect("used");
     world
-        .ask(domain::CommandKind::Cancel(domain::gift::Cancel { gift_id: "waiting".into(), ..Default::default() }))
+        .ask(commerce_rules::CommandKind::Cancel(commerce_rules::gift::Cancel {
+            gift_id: "waiting".into(),
+            ..Default::default()
+        }))
         .expect("cancelled");
-    world.refund("waiting", domain::payment::RefundOutcome::Done);
+    world.refund("waiting", commerce_rules::payment::RefundOutcome::Done);
     for id in ["held", "waiting"] {
         assert_eq!(known(world.gift(id)), [false; 3], "{id}");
         assert!(
@@ -148,7 +152,7 @@ fn stored_bytes_are_unchanged() {
                 keys::user("shop", "u_1"),
                 keys::user_of_login("shop", b"login"),
                 keys::pending_erasure(1, "u_1"),
-                keys::audit(1, 2),
+                domain::keys::audit(1, 2),
             ]
             .concat(),
         ),

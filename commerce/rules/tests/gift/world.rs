@@ -1,18 +1,19 @@
 //! One partition in virtual time. The tests play the executors, the providers, the shops and the node.
 
 use bytes::Bytes;
-use domain::gift::{
+use commerce_rules::gift::{
     self, BeginSend, Gift, GiftSecrets, HashedAndEncryptedSecret, Party, ReportSent, Reserve, SendTurn, SendWork, State,
 };
-use domain::ledger::{Report, report};
-use domain::notification::{Notice, NotificationKind};
-use domain::payment::{
+use commerce_rules::ledger::{Report, report};
+use commerce_rules::notification::{Notice, NotificationKind};
+use commerce_rules::payment::{
     self, Outcome, PayWork, Payment, PaymentAuthorization, RefundOutcome, RefundState, RefundWork, ResolvePayment,
     ResolveRefund, RetryRefund, SettlePayment, SettleRefund,
 };
-use domain::product::Product;
-use domain::triggers::{self, Purpose};
-use domain::{AllBusinesses, Command, CommandKind, Refusal, Reply};
+use commerce_rules::product::Product;
+use commerce_rules::triggers::{self, Purpose};
+use commerce_rules::{AllBusinesses, Command, CommandKind, Reply};
+use domain::Refusal;
 use prost::Message;
 use scheduler::command::{Command as Stored, CommandKind as Asked};
 use scheduler::command::{Complete, Entry, Fail, Retry};
@@ -164,8 +165,8 @@ impl World {
         found.remove(0)
     }
 
-    pub fn notifications(&self, id: &str) -> Vec<domain::notification::Notification> {
-        domain::notification::list(&self.store, SHOP, id).expect("read")
+    pub fn notifications(&self, id: &str) -> Vec<commerce_rules::notification::Notification> {
+        commerce_rules::notification::list(&self.store, SHOP, id).expect("read")
     }
 
     /// Completes all waiting notifications, and returns their kinds in order.
@@ -391,7 +392,7 @@ pub fn told(work: &Work, channel: i32, told: bool) -> CommandKind {
     let named = triggers::parse_id(&work.id).expect("a trigger of a gift");
     let provider_id = if told { "m-1".into() } else { String::new() };
     let (gift, number) = (named.subject, named.number);
-    CommandKind::ReportNotification(domain::notification::NotificationReport {
+    CommandKind::ReportNotification(commerce_rules::notification::NotificationReport {
         gift,
         trigger_number: number,
         channel,
@@ -529,4 +530,9 @@ pub fn list_all(store: &MemoryStore) -> Vec<TriggerView> {
             return found;
         }
     }
+}
+
+/// Converts a state in a rejection.
+pub fn gift_state(number: i32) -> State {
+    State::try_from(number).expect("a state")
 }

@@ -1,8 +1,8 @@
 //! Gift cards: repeated uses and returns, their history, shop keys, and full refunds.
 
 use bytes::Bytes;
-use domain::keys;
-use domain::sale::{self, CancelOrder, CommandKind, OrderState, ReturnVoucher, ShopApiKey, UseVoucher};
+use commerce_rules::keys;
+use commerce_rules::sale::{self, CancelOrder, CommandKind, OrderState, ReturnVoucher, ShopApiKey, UseVoucher};
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::paid::{capture, product};

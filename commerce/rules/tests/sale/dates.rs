@@ -1,8 +1,8 @@
 //! Changes of the dates of tickets that are sold.
 
-use domain::keys;
-use domain::sale::{self, CancelOrder, Item, PlaceOrder, Sale};
-use domain::triggers::Purpose;
+use commerce_rules::keys;
+use commerce_rules::sale::{self, CancelOrder, Item, PlaceOrder, Sale};
+use commerce_rules::triggers::Purpose;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_4};
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use domain::sale::{OrderState, PlaceState};
+use commerce_rules::sale::{OrderState, PlaceState};
 
 /// Returns the arrows of a page's diagram, without those from its start.
 fn drawn(page: &'static str) -> BTreeSet<(&'static str, &'static str)> {
@@ -26,7 +26,7 @@ fn coded<S: TryFrom<i32> + Copy>(
 #[test]
 fn the_diagrams_show_every_way_and_no_other() {
     let (sales, tickets) =
-        (include_str!("../../../docs/commerce/sales.md"), include_str!("../../../docs/commerce/tickets.md"));
+        (include_str!("../../../../docs/commerce/sales.md"), include_str!("../../../../docs/commerce/tickets.md"));
     assert_eq!(drawn(sales), coded(OrderState::name, OrderState::can_become));
     assert_eq!(drawn(tickets), coded(PlaceState::name, PlaceState::can_become));
 }

@@ -1,8 +1,8 @@
 //! The events that report the changes of orders and the uses of their vouchers.
 
-use domain::payment::{Outcome, RefundOutcome};
-use domain::sale::{CancelOrder, CommandKind, DecideOrder, GiftCardTerms, Item, PlaceOrder};
-use domain::triggers::Purpose;
+use commerce_rules::payment::{Outcome, RefundOutcome};
+use commerce_rules::sale::{CancelOrder, CommandKind, DecideOrder, GiftCardTerms, Item, PlaceOrder};
+use commerce_rules::triggers::Purpose;
 use golden::Golden;
 use scheduler::read;
 use scheduler::upgrade::LEVEL_0_2;
@@ -13,7 +13,7 @@ use crate::paid::{self, capture, product};
 use crate::refunds::{bought, cancel, provider, some, spend};
 use crate::world::*;
 
-const GUIDE: &str = include_str!("../../../docs/commerce/events.md");
+const GUIDE: &str = include_str!("../../../../docs/commerce/events.md");
 
 fn with_topic(item: Item) -> Item {
     Item { topic: "orders".into(), ..item }

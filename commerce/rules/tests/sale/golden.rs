@@ -1,14 +1,15 @@
 //! The golden bytes of every key, record, command and answer of sales.
 
 use bytes::Bytes;
-use domain::payment::PaymentAuthorization;
-use domain::sale::{
+use commerce_rules::payment::PaymentAuthorization;
+use commerce_rules::sale::{
     Answer, CancelOrder, CloseSale, Command, CommandKind, Event, ExpireOrder, Item, ItemCounts, ItemWithCounts,
     OpenSale, Order, PayOrder, PlaceOrder, PutSale, RejectionCount, ReturnVoucher, Sale, SaleBusiness, TallyOfItem,
     UnloggedOrderTally, UseVoucher, Voucher, VoucherUse,
 };
-use domain::secret::HashedAndEncryptedSecret;
-use domain::{BusinessCommand, CommandKind as Asked, Detail, Refusal, Reply, keys};
+use commerce_rules::secret::HashedAndEncryptedSecret;
+use commerce_rules::{CommandKind as Asked, Reply, keys};
+use domain::{BusinessCommand, Detail, Refusal};
 use golden::Golden;
 use prost::Message;
 use scheduler::command::LocalTime;
@@ -215,7 +216,7 @@ fn golden_bytes_survive_a_round_trip() {
     ] {
         // Wrap the command as the log stores it.
         let own = BusinessCommand::wrap::<SaleBusiness>(&Command { kind: Some(kind) });
-        message(&mut golden, &format!("command-{name}"), domain::Command { kind: Some(Asked::Business(own)) });
+        message(&mut golden, &format!("command-{name}"), commerce_rules::Command { kind: Some(Asked::Business(own)) });
     }
     let items = vec![ItemWithCounts { item: Some(item()), counts: Some(counts()), taken_by_other_price_classes: 0 }];
     let answer = Answer {
@@ -239,7 +240,7 @@ fn golden_bytes_survive_a_round_trip() {
 }
 
 fn tickets(golden: &mut Golden) {
-    use domain::sale::{
+    use commerce_rules::sale::{
         ChangePlaceInLine, ExpireOffers, GiftCardTerms, Housekeeping, LineCounters, LineSettings, Place, Queue,
         RefundStep, RefundTerms, Seat, SeatBlock,
     };
@@ -357,8 +358,8 @@ fn tickets(golden: &mut Golden) {
 }
 
 fn money(golden: &mut Golden) {
-    use domain::payment::{Payment, RefundWork, SettleRefund};
-    use domain::wallet::{self, Movement, Wallet, WalletBusiness};
+    use commerce_rules::payment::{Payment, RefundWork, SettleRefund};
+    use commerce_rules::wallet::{self, Movement, Wallet, WalletBusiness};
     golden.assert_matches_and_read("key-order-unknown", &keys::order_with_unknown_payment("shop", "spring", "order-1"));
     golden.assert_matches_and_read("key-payment-outcomes", &keys::payment_outcome_counter("shop", "toss", "captured"));
     golden.assert_matches_and_read("key-wallet", &keys::wallet("shop", "kim"));
@@ -382,11 +383,15 @@ fn money(golden: &mut Golden) {
     message(
         golden,
         "settle-whole-only",
-        domain::payment::SettlePayment { whole_refund_only: true, ..Default::default() },
+        commerce_rules::payment::SettlePayment { whole_refund_only: true, ..Default::default() },
     );
     let repeated = Payment { is_confirmation_repeated: true, refunded_manually: true, ..Default::default() };
     record(golden, "payment-confirmed-again", repeated);
-    message(golden, "settle-uncaptured", domain::payment::SettlePayment { awaits_capture: true, ..Default::default() });
+    message(
+        golden,
+        "settle-uncaptured",
+        commerce_rules::payment::SettlePayment { awaits_capture: true, ..Default::default() },
+    );
     message(golden, "settle-part", SettleRefund { part: 1, ..Default::default() });
     let movement = Movement {
         kind: 2,
@@ -412,7 +417,7 @@ fn money(golden: &mut Golden) {
 }
 
 fn shows_and_history(golden: &mut Golden) {
-    use domain::sale::{CancelTerms, DecideOrder, ExtendVoucher, RefundOrder, RefundTerms, Seat, ShopApiKey};
+    use commerce_rules::sale::{CancelTerms, DecideOrder, ExtendVoucher, RefundOrder, RefundTerms, Seat, ShopApiKey};
     golden.assert_matches_and_read("key-request", &keys::idempotency_record("shop", "spring=order-1", &[7; 16]));
     golden.assert_matches_and_read("key-voucher-use", &keys::archived_voucher_use("shop", "spring=order-1", 1, 2));
     golden.assert_matches_and_read(
@@ -433,7 +438,7 @@ fn shows_and_history(golden: &mut Golden) {
         ..item()
     };
     record(golden, "item-of-show", of_show);
-    let former = domain::sale::FormerDates {
+    let former = commerce_rules::sale::FormerDates {
         replaced_by_version: 1,
         last_order_number: 2,
         starts_at: 3,
@@ -442,7 +447,8 @@ fn shows_and_history(golden: &mut Golden) {
         ..Default::default()
     };
     record(golden, "item-with-former-dates", Item { former_dates: vec![former], ..Item::default() });
-    let mistake = domain::sale::FormerDates { replaced_at: 1, last_order_before_mistake: 2, ..Default::default() };
+    let mistake =
+        commerce_rules::sale::FormerDates { replaced_at: 1, last_order_before_mistake: 2, ..Default::default() };
     message(golden, "former-dates-of-mistake", mistake);
     message(
         golden,
@@ -533,7 +539,7 @@ fn shows_and_history(golden: &mut Golden) {
 }
 
 fn leavers(golden: &mut Golden) {
-    use domain::sale::{LeaverBitmap, LineCounters, Place, Queue};
+    use commerce_rules::sale::{LeaverBitmap, LineCounters, Place, Queue};
     golden.assert_matches_and_read("key-leavers", &keys::line_leavers("shop", "spring", true, 2));
     record(golden, "leavers", LeaverBitmap { bits: vec![0, 6] });
     record(
@@ -550,7 +556,7 @@ fn leavers(golden: &mut Golden) {
 
 fn reissues(golden: &mut Golden) {
     let (sale, order, user, request) = ("s".into(), "o".into(), "lee".into(), Bytes::from(vec![3; 16]));
-    let reissue = domain::sale::ReissueVoucher {
+    let reissue = commerce_rules::sale::ReissueVoucher {
         sale,
         order,
         voucher_number: 1,

@@ -1,11 +1,11 @@
 //! The waiting line. User ids are numbers here.
 
-use domain::payment::Outcome;
-use domain::sale::{
+use commerce_rules::payment::Outcome;
+use commerce_rules::sale::{
     self, Answer, ChangePlaceInLine, CloseSale, CommandKind, LineAction, LineCounters, LineSettings, LineStatus,
     PlaceState, Sale,
 };
-use domain::triggers::Purpose;
+use commerce_rules::triggers::Purpose;
 use domain::{CommandOutcome, Refusal};
 use scheduler::time::Timestamp;
 

@@ -1,4 +1,4 @@
-//! Sales, wallets and debounce on the scheduler's state machine, over rows in memory.
+//! Sales and wallets on the scheduler's state machine, over rows in memory.
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -7,7 +7,6 @@ mod adjustments;
 mod approval;
 mod cards;
 mod dates;
-mod debounce;
 mod departures;
 mod docs;
 mod events;
@@ -21,7 +20,6 @@ mod refunds;
 mod reissue;
 mod rejoin;
 mod seats;
-mod shifts;
 mod shop_keys;
 mod shows;
 mod sold_out;

@@ -1,7 +1,7 @@
 //! Opening times, stock and user limits.
 
+use commerce_rules::sale::{CloseSale, CommandKind, Item, OpenSale, RejectionCount, TallyOfItem, UnloggedOrderTally};
 use domain::Reason;
-use domain::sale::{CloseSale, CommandKind, Item, OpenSale, RejectionCount, TallyOfItem, UnloggedOrderTally};
 use scheduler::upgrade::LEVEL_0_1;
 
 use crate::world::*;
@@ -42,7 +42,7 @@ fn an_order_is_known_by_its_id_and_content() {
 #[test]
 fn a_user_gets_at_most_the_user_limit() {
     let mut world = World::open(Item { user_limit: 3, ..coupon(100) });
-    let two = |id: &str| domain::sale::PlaceOrder { units: 2, ..order(id, "kim") };
+    let two = |id: &str| commerce_rules::sale::PlaceOrder { units: 2, ..order(id, "kim") };
     let answered = world.place(two("order-1")).expect("two of three");
     assert_eq!(placed(&answered).vouchers.len(), 2);
     let refusal = world.place(two("order-2")).expect_err("four of three");
@@ -56,7 +56,7 @@ fn the_last_unit_is_given_out_once_within_one_entry_too() {
     let mut world = World::open(coupon(2));
     let orders = ["kim", "lee", "park"].map(|user| {
         let codes = vec![world.draw()];
-        CommandKind::PlaceOrder(domain::sale::PlaceOrder { codes, ..order(&format!("order-{user}"), user) })
+        CommandKind::PlaceOrder(commerce_rules::sale::PlaceOrder { codes, ..order(&format!("order-{user}"), user) })
     });
     let answers = world.entry(orders.into()).expect("applied");
     assert_eq!(answers.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, true, false]);

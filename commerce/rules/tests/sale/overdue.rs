@@ -1,9 +1,9 @@
 //! Payments that have no result when their order's hold ends.
 
-use domain::CommandKind as Asked;
-use domain::payment::{self, Outcome, PaymentState, RefundState, ResolvePayment};
-use domain::sale::{self, OrderState};
-use domain::triggers::Purpose;
+use commerce_rules::CommandKind as Asked;
+use commerce_rules::payment::{self, Outcome, PaymentState, RefundState, ResolvePayment};
+use commerce_rules::sale::{self, OrderState};
+use commerce_rules::triggers::Purpose;
 use prost::Message;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
@@ -54,7 +54,7 @@ fn a_withdrawn_payment_fails_its_order_in_either_order_of_the_log() {
         if is_end_first {
             world.run_internal();
         }
-        world.done(&confirm, domain::Command::decode(withdrawal.business_command).expect("a command").kind);
+        world.done(&confirm, commerce_rules::Command::decode(withdrawal.business_command).expect("a command").kind);
         world.run_internal();
         assert_eq!((world.order("order-1").state(), units(&world), state(&world)), (OrderState::Failed, (0, 0), None));
         assert_eq!((world.counts().paying, unknown(&world).len()), (0, 0));

@@ -1,12 +1,13 @@
 //! Orders with a price: holds, payments, cancellations and refunds.
 
-use domain::notification::{Notice, NotificationKind};
-use domain::payment::{
+use commerce_rules::CommandKind as Asked;
+use commerce_rules::notification::{Notice, NotificationKind};
+use commerce_rules::payment::{
     Outcome, PayWork, PaymentAuthorization, PaymentState, RefundOutcome, ResolvePayment, SettlePayment, SettleRefund,
 };
-use domain::sale::{self, CancelOrder, CloseSale, CommandKind, Item, Order, OrderState, PayOrder};
-use domain::triggers::Purpose;
-use domain::{CommandKind as Asked, CommandOutcome, Reason, Refusal};
+use commerce_rules::sale::{self, CancelOrder, CloseSale, CommandKind, Item, Order, OrderState, PayOrder};
+use commerce_rules::triggers::Purpose;
+use domain::{CommandOutcome, Reason, Refusal};
 use prost::Message;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
@@ -180,7 +181,7 @@ fn a_confirmation_is_repeated_while_the_vouchers_could_be_used() {
         world.done(&query, Some(Asked::SettlePayment(uncaptured)));
         assert_eq!(world.due(Purpose::ConfirmPayment).len(), usize::from(is_repeated));
         if is_repeated {
-            let end = domain::triggers::id("spring=order-1", Purpose::EndOrderHold, 1);
+            let end = commerce_rules::triggers::id("spring=order-1", Purpose::EndOrderHold, 1);
             assert!(sale::find_capture_trigger_to_withdraw(&world.store, SHOP, &end).expect("read").is_none());
             world.run_internal();
             provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, PRICE);
@@ -324,8 +325,11 @@ fn a_payment_that_cannot_be_settled_needs_manual_review() {
     cancel(&mut world, "order-1").expect("cancelled");
     refund(&mut world, RefundOutcome::Refused);
     assert_eq!((waiting(&world), world.order("order-1").attention), (1, true));
-    let retry =
-        domain::payment::RetryRefund { payment: "spring=order-1".into(), operator: "lee".into(), ..Default::default() };
+    let retry = commerce_rules::payment::RetryRefund {
+        payment: "spring=order-1".into(),
+        operator: "lee".into(),
+        ..Default::default()
+    };
     world.command(Asked::RetryRefund(retry)).expect("asked again");
     assert_eq!(waiting(&world), 0);
     let letter = world.due(Purpose::Refund).remove(0);

@@ -1,12 +1,13 @@
 //! Refund terms, partial refunds and gift cards.
 
 use bytes::Bytes;
-use domain::payment::{Outcome, RefundOutcome, RefundWork, RetryRefund, SettleRefund};
-use domain::sale::{
+use commerce_rules::CommandKind as Asked;
+use commerce_rules::payment::{Outcome, RefundOutcome, RefundWork, RetryRefund, SettleRefund};
+use commerce_rules::sale::{
     CancelOrder, CommandKind, GiftCardTerms, Item, OrderState, PlaceOrder, RefundStep, ReturnVoucher, UseVoucher,
 };
-use domain::triggers::Purpose;
-use domain::{CommandKind as Asked, Refusal};
+use commerce_rules::triggers::Purpose;
+use domain::Refusal;
 use prost::Message;
 
 use crate::paid::{self, capture, product};
@@ -205,6 +206,6 @@ fn most_of_an_expired_gift_card_is_refunded() {
         world.now += 31 * DAY;
         cancel(&mut world, CancelOrder::default()).expect("cancelled");
         assert_eq!(provider(&mut world, RefundOutcome::Refused), (1, won, price));
-        assert_eq!(domain::sale::orders_in_review(&world.store, SHOP, "", 9).expect("read").len(), 1);
+        assert_eq!(commerce_rules::sale::orders_in_review(&world.store, SHOP, "", 9).expect("read").len(), 1);
     }
 }

@@ -1,9 +1,9 @@
 //! A line that sends users to its end when their active time is up.
 
-use domain::payment::Outcome;
-use domain::sale::PlaceState::{Active, Expired, Waiting};
-use domain::sale::{CloseSale, CommandKind, LineAction, LineSettings};
-use domain::triggers::Purpose;
+use commerce_rules::payment::Outcome;
+use commerce_rules::sale::PlaceState::{Active, Expired, Waiting};
+use commerce_rules::sale::{CloseSale, CommandKind, LineAction, LineSettings};
+use commerce_rules::triggers::Purpose;
 use scheduler::time::Timestamp;
 
 use crate::line::{all, line, line_status, make, place, set, terms};

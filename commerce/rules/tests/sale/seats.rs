@@ -1,8 +1,8 @@
 //! Named seats.
 
-use domain::payment::Outcome;
-use domain::sale::{self, CancelOrder, CommandKind, Item, PlaceOrder, SeatBlock};
-use domain::triggers::Purpose;
+use commerce_rules::payment::Outcome;
+use commerce_rules::sale::{self, CancelOrder, CommandKind, Item, PlaceOrder, SeatBlock};
+use commerce_rules::triggers::Purpose;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
@@ -110,7 +110,10 @@ fn seats_are_given_by_hand_before_the_opening() {
 #[test]
 fn a_big_hall_has_no_rows_and_a_wrong_one_is_named() {
     let mut world = World::open(hall(&[block("A", 1, 1_000, 100)]));
-    world.store.scan(&[domain::keys::SEAT], &[domain::keys::SEAT + 1], &mut |_, _| panic!("a row")).expect("read");
+    world
+        .store
+        .scan(&[commerce_rules::keys::SEAT], &[commerce_rules::keys::SEAT + 1], &mut |_, _| panic!("a row"))
+        .expect("read");
     for (blocks, field) in [
         (vec![block("A", 1, 1_000, 101)], ""),
         (vec![block("A", 1, 3, 1), block("A", 3, 1, 1)], "[1].first_row"),

@@ -1,11 +1,11 @@
 //! Selling out: the availability of items, closing the sale, and the events of rejected orders.
 
-use domain::sale::Availability::{Begun, Closed, NotOpen, OffSale, OnSale, SoldOut};
-use domain::sale::{
+use commerce_rules::sale::Availability::{Begun, Closed, NotOpen, OffSale, OnSale, SoldOut};
+use commerce_rules::sale::{
     self, CommandKind, Item, LineSettings, Order, Place, PlaceOrder, PutSale, RejectedOrder, RejectionCount, Sale,
     State, TallyOfItem, UnloggedOrderTally,
 };
-use domain::triggers::Purpose;
+use commerce_rules::triggers::Purpose;
 use golden::Golden;
 use prost::Message;
 use scheduler::time::Timestamp;
@@ -137,7 +137,7 @@ fn a_tally_announces_its_rejections_once() {
     let events: Vec<Value> = due.iter().map(|work| serde_json::from_slice(&work.payload).expect("JSON")).collect();
     let [first, second] = &events[..] else { panic!("two events: {events:?}") };
     let (_, guide) =
-        include_str!("../../../docs/commerce/events.md").split_once("## Rejected orders").expect("a section");
+        include_str!("../../../../docs/commerce/events.md").split_once("## Rejected orders").expect("a section");
     let example = guide.split("```json").nth(1).and_then(|rest| rest.split("```").next()).expect("an example");
     assert_eq!((first, due[0].topic.as_str()), (&serde_json::from_str::<Value>(example).expect("JSON"), "missed"));
     assert_eq!((second["orders"].as_array().map(Vec::len), &second["omitted"]), (Some(100), &json!(400)));

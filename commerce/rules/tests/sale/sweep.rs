@@ -2,9 +2,9 @@
 
 use std::ops::ControlFlow;
 
-use domain::keys;
-use domain::sale::{CommandKind, GiftCardTerms, Item, LineAction, OpenSale, Sale};
-use domain::triggers::Purpose;
+use commerce_rules::keys;
+use commerce_rules::sale::{CommandKind, GiftCardTerms, Item, LineAction, OpenSale, Sale};
+use commerce_rules::triggers::Purpose;
 use scheduler::store::Read;
 
 use crate::line::{all, line_status, opened};

@@ -1,8 +1,8 @@
 //! A voucher is used once, and only before its expiry.
 
 use bytes::Bytes;
+use commerce_rules::sale::{CommandKind, Item, ReturnVoucher, VoucherState};
 use domain::Reason;
-use domain::sale::{CommandKind, Item, ReturnVoucher, VoucherState};
 use scheduler::time::Timestamp;
 
 use crate::world::*;

@@ -1,7 +1,8 @@
 //! The history of a wallet, and an operator's debits.
 
-use domain::wallet::{self, Command, Cursor, MovementKind, WalletBusiness};
-use domain::{BusinessCommand, CommandKind as Asked, ledger};
+use commerce_rules::wallet::{self, Command, Cursor, MovementKind, WalletBusiness};
+use commerce_rules::{CommandKind as Asked, ledger};
+use domain::BusinessCommand;
 use prost::Message;
 use scheduler::command::{Business, CommandKind as Proposed};
 use scheduler::time::Timestamp;
@@ -22,7 +23,7 @@ fn moving(kind: MovementKind, id: &str, won: u64) -> Asked {
 }
 
 fn proposed(kind: Asked) -> Proposed {
-    let body = domain::Command { kind: Some(kind) }.encode_to_vec().into();
+    let body = commerce_rules::Command { kind: Some(kind) }.encode_to_vec().into();
     Proposed::Business(Business { namespace: SHOP.into(), body })
 }
 

@@ -1,11 +1,13 @@
 //! Payments that can only be refunded as a whole, or only until a deadline.
 
-use domain::CommandKind as Asked;
-use domain::payment::RefundObstacle::{DeadlinePassed, WholeOnly};
-use domain::payment::RefundOutcome::{Done, Refused};
-use domain::payment::{self, Outcome, Payment, RefundState, ResolveRefund, RetryRefund, SettlePayment, SettleRefund};
-use domain::sale::{self, CancelOrder, Item, OrderState, PlaceOrder};
-use domain::triggers::Purpose;
+use commerce_rules::CommandKind as Asked;
+use commerce_rules::payment::RefundObstacle::{DeadlinePassed, WholeOnly};
+use commerce_rules::payment::RefundOutcome::{Done, Refused};
+use commerce_rules::payment::{
+    self, Outcome, Payment, RefundState, ResolveRefund, RetryRefund, SettlePayment, SettleRefund,
+};
+use commerce_rules::sale::{self, CancelOrder, Item, OrderState, PlaceOrder};
+use commerce_rules::triggers::Purpose;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 

@@ -1,13 +1,14 @@
 //! One partition in virtual time. The tests play the users and the node.
 
 use bytes::Bytes;
-use domain::sale::{
+use commerce_rules::sale::{
     self, Answer, Command, CommandKind, Item, ItemCounts, ItemWithCounts, Order, PlaceOrder, PutSale, Sale,
     SaleBusiness, UseVoucher,
 };
-use domain::secret::HashedAndEncryptedSecret;
-use domain::triggers::{self, Purpose};
-use domain::{AllBusinesses, BusinessCommand, CommandKind as Asked, CommandOutcome, Refusal, Reply};
+use commerce_rules::secret::HashedAndEncryptedSecret;
+use commerce_rules::triggers::{self, Purpose};
+use commerce_rules::{AllBusinesses, CommandKind as Asked, Reply};
+use domain::{BusinessCommand, CommandOutcome, Refusal};
 use prost::Message;
 use scheduler::command::{Command as Stored, CommandKind as Proposed, Complete, Entry, Fail};
 use scheduler::machine::{FEATURE_LEVEL, Halt, Machine};
@@ -149,7 +150,7 @@ impl World {
             .concat()
         {
             assert_eq!(work.topic, triggers::INTERNAL_TOPIC);
-            let command = domain::Command::decode(work.payload.clone()).expect("a command");
+            let command = commerce_rules::Command::decode(work.payload.clone()).expect("a command");
             self.done(&work, command.kind);
         }
     }
@@ -177,7 +178,7 @@ impl World {
 
     /// Returns the balances held, in transit, delivered and refunded.
     pub fn money(&self) -> [i64; 4] {
-        let report = domain::ledger::report(&self.store, SHOP, Timestamp::from_millis(self.now)).expect("read");
+        let report = commerce_rules::ledger::report(&self.store, SHOP, Timestamp::from_millis(self.now)).expect("read");
         assert_eq!(report.imbalance(), 0);
         [report.held, report.in_transit, report.delivered, report.refunded]
     }

@@ -9,10 +9,11 @@
 //! used. The key of the current attempt alone would miss a gift that was sent in a later round, after an outage.
 
 use bytes::Bytes;
-use domain::gift::{self, Gift, GiftSecrets, State};
-use domain::notification::Channel;
-use domain::recovery::{self, BackupRestoreBusiness, LostRedemption};
-use domain::{CommandKind, Reason, Reply};
+use commerce_rules::gift::{self, Gift, GiftSecrets, State};
+use commerce_rules::notification::Channel;
+use commerce_rules::recovery::{self, BackupRestoreBusiness, LostRedemption};
+use commerce_rules::{CommandKind, Reply};
+use domain::Reason;
 use node::error::Error;
 use node::partition::Partition;
 use node::security::api_keys::SHOP_CHARS_MAX;
@@ -78,7 +79,9 @@ pub(super) fn possible_sends_by_lost_cluster(namespace: &str, gift: &Gift, resum
     };
     (gift.restored_while_due_at != 0).then(|| v1::LostSends {
         keys: gift.recipient().gift_delivery_channels().into_iter().map(keys).collect(),
-        last_round: domain::gift::max_send_rounds_within(gift.restored_while_due_at.saturating_sub(gift.send_at)),
+        last_round: commerce_rules::gift::max_send_rounds_within(
+            gift.restored_while_due_at.saturating_sub(gift.send_at),
+        ),
         restored_at: Some(proto_time(gift.restored_while_due_at)),
         resumed,
     })

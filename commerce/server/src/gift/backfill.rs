@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use commerce_rules::gift::{self, FeatureLevel4MigrationBusiness, IndexBackfillBusiness};
 use domain::Business;
-use domain::gift::{self, FeatureLevel4MigrationBusiness, IndexBackfillBusiness};
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::time::clock::sleep_until_process_wide_tick;

@@ -1,8 +1,8 @@
 //! Converts gifts between their stored form and the public protocol.
 
-use domain::Reply;
-use domain::gift::{Event, Gift, State};
-use domain::notification::Channel;
+use commerce_rules::Reply;
+use commerce_rules::gift::{Event, Gift, State};
+use commerce_rules::notification::Channel;
 use node::time::zones::TimeZones;
 use node::validate::Violations;
 use node::wire::{local_time_from_proto, local_time_to_proto, timestamp_from_proto};

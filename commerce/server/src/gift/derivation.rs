@@ -2,7 +2,7 @@
 //! messages. They depend only on the gift and the cluster's secret gift key, so a cluster that is restored from a
 //! backup derives the same values.
 
-use domain::gift::{Gift, GiftSecrets};
+use commerce_rules::gift::{Gift, GiftSecrets};
 use node::replica::routing;
 use node::security::vault::Vault;
 use rpc::codes;
@@ -115,7 +115,8 @@ mod tests {
 
     #[test]
     fn a_gift_that_is_sent_anew_has_another_link_and_other_keys() {
-        let restored = Some(Box::new(domain::gift::RestoreMarks { new_link_decided_at: 9, ..Default::default() }));
+        let restored =
+            Some(Box::new(commerce_rules::gift::RestoreMarks { new_link_decided_at: 9, ..Default::default() }));
         let anew = Gift { restore_marks: restored, ..reserved() };
         assert_ne!(token(&anew, LEVEL_0_4, 1), token(&reserved(), LEVEL_0_4, 1));
         let keys = [&reserved(), &anew].map(|gift| idempotency_key_prefix("shop", gift, "SMS"));

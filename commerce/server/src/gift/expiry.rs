@@ -1,7 +1,7 @@
 //! Computes when a gift expires and when its recipient is reminded. Days are those of the recipient's time zone, and
 //! are resolved to timestamps before a command is proposed.
 
-use domain::product::Product;
+use commerce_rules::product::Product;
 use jiff::Span;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;

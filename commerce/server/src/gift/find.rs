@@ -6,7 +6,7 @@ use std::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use domain::gift::{self, Gift, PersonIdentifier};
+use commerce_rules::gift::{self, Gift, PersonIdentifier};
 use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;

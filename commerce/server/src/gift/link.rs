@@ -7,7 +7,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use domain::gift::HashedAndEncryptedSecret;
+use commerce_rules::gift::HashedAndEncryptedSecret;
 use node::error::Error;
 use node::replica::routing::HASH_SLOT_COUNT;
 use node::security::vault::Vault;

@@ -1,6 +1,6 @@
 //! Lists gifts by sender, shop or period, and the gifts that need manual review, which the API calls "attention".
 
-use domain::gift::{self, Gift};
+use commerce_rules::gift::{self, Gift};
 use node::call::CallContext;
 use node::error::Error;
 use node::validate::Violations;

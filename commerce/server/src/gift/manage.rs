@@ -1,7 +1,8 @@
 //! The calls with which senders and operators read, edit and cancel gifts, and resolve unknown send results.
 
-use domain::gift::{self, Gift, SendCheckResult};
-use domain::{CommandKind, Reason, payment};
+use commerce_rules::gift::{self, Gift, SendCheckResult};
+use commerce_rules::{CommandKind, payment};
+use domain::Reason;
 use node::error::{Error, not_found};
 use node::partition::Partition;
 use node::security::vault::Vault;

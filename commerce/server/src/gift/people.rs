@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use domain::gift::{NAME_CHARS_MAX, Party, is_e164_phone, is_email, is_push_token};
+use commerce_rules::gift::{NAME_CHARS_MAX, Party, is_e164_phone, is_email, is_push_token};
 use input::text::fold_lookalikes_and_trim;
 use input::time::DEFAULT_ZONE;
 use node::time::zones::TimeZones;
@@ -107,7 +107,7 @@ pub(crate) fn check_and_normalize_party(
         time_zone: zone,
         language,
     };
-    if let Err(refusal) = domain::gift::check_party(field, &party) {
+    if let Err(refusal) = commerce_rules::gift::check_party(field, &party) {
         v.push(&refusal.field, format!("expected {}", refusal.expected));
     }
     party

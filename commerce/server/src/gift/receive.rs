@@ -5,10 +5,10 @@
 //! or transferring it requires. It is derived from `holder_number`, which grows with each new link.
 
 use bytes::Bytes;
-use domain::CommandKind;
-use domain::gift::{self, Gift, GiftSecrets, Party, State};
-use domain::gifticon::Code;
-use domain::product::CodeForm;
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{self, Gift, GiftSecrets, Party, State};
+use commerce_rules::gifticon::Code;
+use commerce_rules::product::CodeForm;
 use node::call::CallContext;
 use node::error::{Error, not_found};
 use node::partition::Partition;

@@ -1,7 +1,7 @@
 //! Counts gifts by state, for operators and for metrics.
 
-use domain::gift::{self, Gift, State};
-use domain::triggers::GIFT_SEND_TOPIC;
+use commerce_rules::gift::{self, Gift, State};
+use commerce_rules::triggers::GIFT_SEND_TOPIC;
 use node::Node;
 use node::call::CallContext;
 use node::cluster::queries::Query;

@@ -10,10 +10,11 @@
 //! attempt if its code is right.
 
 use bytes::Bytes;
-use domain::gifticon::Code;
-use domain::product::CodeForm;
-use domain::shop::{self, AttemptDecisionKind, CountAttempt, ForgetAttempt};
-use domain::{CommandKind, Reason, Refusal};
+use commerce_rules::CommandKind;
+use commerce_rules::gifticon::Code;
+use commerce_rules::product::CodeForm;
+use commerce_rules::shop::{self, AttemptDecisionKind, CountAttempt, ForgetAttempt};
+use domain::{Reason, Refusal};
 use node::call::CallContext;
 use node::error::Error;
 use node::metrics::{self, RedeemAttempt};
@@ -198,7 +199,7 @@ mod tests {
     #[test]
     fn only_an_unknown_code_is_a_failure() {
         let of = |refusal| Error::BusinessRefused { partition: 1, refusal };
-        let used = Refusal::wrong_state(domain::gift::State::Used, domain::gift::State::Used);
+        let used = Refusal::wrong_state(commerce_rules::gift::State::Used, commerce_rules::gift::State::Used);
         assert!(is_no_such_code(&of(Refusal::not_found("code"))));
         assert!(!is_no_such_code(&of(used.clone())));
         for (refusal, is_wrong_code) in [(Refusal::not_found("code"), true), (used, false)] {

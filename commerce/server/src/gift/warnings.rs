@@ -1,7 +1,7 @@
 //! Warns of a gift whose payment can no longer be refunded when the gift expires.
 
-use domain::gift::{Gift, State};
-use domain::payment::Payment;
+use commerce_rules::gift::{Gift, State};
+use commerce_rules::payment::Payment;
 use node::time::zones::TimeZones;
 use scheduler::time::Timestamp;
 

@@ -5,7 +5,7 @@
 //! the leader is asked before NOT_FOUND is returned.
 
 use axum::Router;
-use domain::{gift, keys};
+use commerce_rules::{gift, keys};
 use futures::{FutureExt, Stream, TryStreamExt};
 use node::call::CallContext;
 use node::error::Error;

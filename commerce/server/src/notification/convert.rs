@@ -3,8 +3,8 @@
 //! In the protocol, `News` is the kind of a notification, a `Way` is a channel with an address, `Told` means sent, and
 //! `Moot` means no longer needed. `Dead` means that its trigger was dead-lettered, cancelled or aborted.
 
-use domain::notification::{Notification, NotificationKind, NotificationStatus};
-use domain::triggers::{self, Purpose};
+use commerce_rules::notification::{Notification, NotificationKind, NotificationStatus};
+use commerce_rules::triggers::{self, Purpose};
 use node::wire::timestamp_to_proto;
 use proto::notification::v1;
 use scheduler::read::TriggerView;

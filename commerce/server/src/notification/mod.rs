@@ -3,9 +3,9 @@
 
 mod convert;
 
-use domain::gift;
-use domain::notification::{self, Notification};
-use domain::triggers::{self, ParsedTriggerId, Purpose};
+use commerce_rules::gift;
+use commerce_rules::notification::{self, Notification};
+use commerce_rules::triggers::{self, ParsedTriggerId, Purpose};
 use node::Node;
 use node::error::{Error, not_found, unexpected_reply};
 use node::health::provider_errors;
@@ -97,7 +97,7 @@ impl LeaderHandler<v1::RetryNotificationRequest> for NotificationHandler {
     ) -> Result<v1::RetryNotificationResponse, Error> {
         let parsed_id = parse_id(&message.id)?;
         let mut v = Violations::new();
-        v.require(domain::subject::parse_sale_and_order(&parsed_id.subject).is_none(), "id", || {
+        v.require(commerce_rules::subject::parse_sale_and_order(&parsed_id.subject).is_none(), "id", || {
             "expected a notification of a gift; use `dead-letter requeue` for the event of an order".into()
         });
         let request_id = v.parse_request_id("request_id", &message.request_id);

@@ -1,7 +1,7 @@
 //! Converts payments and ledger reports to the public protocol.
 
-use domain::ledger::{DayReport, Report};
-use domain::payment::{Payment, PaymentState, RefundState};
+use commerce_rules::ledger::{DayReport, Report};
+use commerce_rules::payment::{Payment, PaymentState, RefundState};
 use proto::payment::v1;
 
 use super::deadline::with_refund_deadline_filled_in;

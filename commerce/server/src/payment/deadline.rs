@@ -1,7 +1,7 @@
 //! The deadline for refunds of a payment. Payments from before feature level 4 do not store it, so for them it is
 //! derived from the payment method.
 
-use domain::payment::Payment;
+use commerce_rules::payment::Payment;
 use jiff::tz::{Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
 

@@ -1,6 +1,6 @@
 //! Lists payments across partitions.
 
-use domain::{payment, sale};
+use commerce_rules::{payment, sale};
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal};
 use proto::payment::v1;

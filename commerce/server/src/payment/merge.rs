@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use domain::payment::{self, RetryRefund};
-use domain::review::ReviewList;
-use domain::{CommandKind, sale};
+use commerce_rules::payment::{self, RetryRefund};
+use commerce_rules::review::ReviewList;
+use commerce_rules::{CommandKind, sale};
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::time::clock::sleep_until_process_wide_tick;

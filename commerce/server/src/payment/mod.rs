@@ -12,7 +12,7 @@ mod reconcile;
 mod resolve;
 mod wait;
 
-use domain::payment;
+use commerce_rules::payment;
 use node::Node;
 use node::error::{Error, not_found};
 use node::validate::Violations;

@@ -3,7 +3,7 @@
 //! Applied entries are committed, and nothing can be added before a watermark. So any replica that has reached a time
 //! returns the same report for that time.
 
-use domain::ledger::{self, DayReport, KoreanDay, Report};
+use commerce_rules::ledger::{self, DayReport, KoreanDay, Report};
 use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;

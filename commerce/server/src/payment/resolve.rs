@@ -1,6 +1,6 @@
 //! The calls with which operators resolve payments and refunds that need manual review.
 
-use domain::{CommandKind, payment};
+use commerce_rules::{CommandKind, payment};
 use node::error::Error;
 use node::validate::Violations;
 use proto::payment::v1;

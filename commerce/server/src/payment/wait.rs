@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use domain::payment::{Payment, PaymentState};
+use commerce_rules::payment::{Payment, PaymentState};
 use node::call::CallContext;
 use node::error::Error;
 use node::partition::Partition;

@@ -1,6 +1,6 @@
 //! Converts products between their stored form and the public protocol.
 
-use domain::product::{CodeForm, Product};
+use commerce_rules::product::{CodeForm, Product};
 use proto::product::v1;
 
 /// The default number of days for which a gift is valid.

@@ -2,7 +2,7 @@
 
 mod convert;
 
-use domain::{CommandKind, product};
+use commerce_rules::{CommandKind, product};
 use node::Node;
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};

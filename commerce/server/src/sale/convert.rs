@@ -1,7 +1,7 @@
 //! Converts orders and vouchers between their stored form and the public protocol.
 
+use commerce_rules::sale::{self, Event, Order, VoucherState};
 use domain::CommandOutcome;
-use domain::sale::{self, Event, Order, VoucherState};
 use node::error::Error;
 use node::security::vault::Vault;
 use proto::sale::v1;

@@ -1,7 +1,7 @@
 //! The Prometheus metrics of sales. They are read from the rows of the partitions that this node leads, so their values
 //! carry over when the leader changes.
 
-use domain::sale::{self, Answer};
+use commerce_rules::sale::{self, Answer};
 use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
 use scheduler::store::{Read, StoreError};

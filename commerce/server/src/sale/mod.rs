@@ -26,8 +26,8 @@ mod watch;
 
 use std::sync::Arc;
 
+use commerce_rules::sale::{self, CloseSale, Command, CommandKind, OpenSale, PutSale, SaleBusiness};
 use domain::CommandOutcome;
-use domain::sale::{self, CloseSale, Command, CommandKind, OpenSale, PutSale, SaleBusiness};
 use node::Node;
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};

@@ -1,8 +1,8 @@
 //! Metrics that show whether a sale is ready to open. Every replica of its partition reports them, because a
 //! partition without a leader would otherwise go unreported.
 
-use domain::sale::{self, Sale};
-use domain::triggers::PAYMENT_CONFIRM_TOPIC;
+use commerce_rules::sale::{self, Sale};
+use commerce_rules::triggers::PAYMENT_CONFIRM_TOPIC;
 use node::Node;
 use node::leadership::dispatch::DispatchStatus;
 use node::metrics::gauges::MetricsPage;

@@ -5,8 +5,8 @@
 
 use std::cmp::Reverse;
 
-use domain::payment::WALLET_PROVIDER;
-use domain::sale::{
+use commerce_rules::payment::WALLET_PROVIDER;
+use commerce_rules::sale::{
     Answer, Availability, CancelTerms, DEFAULT_ORDER_RETENTION_DAYS, GiftCardTerms, Item, ItemCounts, ItemWithCounts,
     LineCounters, LineSettings, RefundStep, Sale, SeatBlock, State,
 };

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use domain::sale::{self, Answer, Availability, Item, ItemWithCounts, Sale};
+use commerce_rules::sale::{self, Answer, Availability, Item, ItemWithCounts, Sale};
 use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::{Error, invalid_field_from_refusal, not_found};

@@ -5,7 +5,8 @@
 
 use std::future::ready;
 
-use domain::{Detail, sale};
+use commerce_rules::sale;
+use domain::Detail;
 use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::{Error, invalid_field_from_refusal, not_found};

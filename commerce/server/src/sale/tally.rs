@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use domain::sale::{
+use commerce_rules::sale::{
     self, Command, CommandKind, PlaceOrder, REJECTIONS_PER_EVENT_MAX, RejectedOrder, RejectionCount, SaleBusiness,
     TallyOfItem, UnloggedOrderTally,
 };

@@ -1,6 +1,6 @@
 //! Warns a seller of the effects that a change of a sale has on its buyers.
 
-use domain::sale::{Answer, FormerDates, Item};
+use commerce_rules::sale::{Answer, FormerDates, Item};
 
 /// Returns a warning for each item whose sold or held tickets got other dates in the sale's current version,
 /// and one if the sale is closed because it sold out.

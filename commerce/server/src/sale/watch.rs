@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use axum::Router;
-use domain::{keys, sale, subject};
+use commerce_rules::{keys, sale, subject};
 use futures::{FutureExt, Stream, TryStreamExt};
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal};

@@ -1,6 +1,6 @@
 //! Converts shops and terminals to the public protocol.
 
-use domain::shop::{Shop, Terminal};
+use commerce_rules::shop::{Shop, Terminal};
 use node::wire::timestamp_to_proto;
 use proto::shop::v1;
 use scheduler::time::Timestamp;

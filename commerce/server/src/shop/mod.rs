@@ -6,8 +6,8 @@
 mod convert;
 pub(crate) mod secret;
 
-use domain::shop::{self, AddTerminal, PutShop, RevokeTerminal, UnlockTerminal};
-use domain::{CommandKind, Reply};
+use commerce_rules::shop::{self, AddTerminal, PutShop, RevokeTerminal, UnlockTerminal};
+use commerce_rules::{CommandKind, Reply};
 use node::Node;
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};

@@ -1,4 +1,4 @@
-//! Runs cross-partition steps (`domain::remote`). The leader sends each step to the leader of the target partition, and
+//! Runs cross-partition steps (`commerce_rules::remote`). The leader sends each step to the leader of the target partition, and
 //! commits the reply.
 //!
 //! A step is a trigger, which a *built-in executor* inside the leader's node runs. Steps have their own executor
@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use domain::Reply;
-use domain::remote::Step;
-use domain::triggers::REMOTE_STEP_TOPIC;
+use commerce_rules::Reply;
+use commerce_rules::remote::Step;
+use commerce_rules::triggers::REMOTE_STEP_TOPIC;
 use node::Node;
 use node::call::CallContext;
 use node::error::Error;

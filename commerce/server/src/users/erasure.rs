@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use domain::gift::{self, GiftPrivacyBusiness, PersonIdentifier, PrivacyAction, PrivacyCommand};
-use domain::users::{self, CommandKind};
+use commerce_rules::gift::{self, GiftPrivacyBusiness, PersonIdentifier, PrivacyAction, PrivacyCommand};
+use commerce_rules::users::{self, CommandKind};
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal};
 use node::partition::Partition;
@@ -65,7 +65,7 @@ impl AnyNodeHandler<v1::EraseGiftsRequest> for UserHandler {
         message: v1::EraseGiftsRequest,
         call: CallContext,
     ) -> Result<v1::EraseGiftsResponse, Error> {
-        domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
+        commerce_rules::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
         let partition = self.node.partition(message.partition)?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);

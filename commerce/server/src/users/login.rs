@@ -2,7 +2,7 @@
 //! stands for afterwards.
 
 use bytes::Bytes;
-use domain::users::{self, CommandKind, LogIn, Session, SignUp, User};
+use commerce_rules::users::{self, CommandKind, LogIn, Session, SignUp, User};
 use node::call::CallContext;
 use node::error::{Error, not_found};
 use node::partition::Partition;

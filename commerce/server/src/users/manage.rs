@@ -1,6 +1,6 @@
 //! The calls with which a seller's backend and operators manage the accounts of users.
 
-use domain::users::{Block, CommandKind, User};
+use commerce_rules::users::{Block, CommandKind, User};
 use node::call::CallContext;
 use node::error::{Error, not_found};
 use node::partition::Partition;

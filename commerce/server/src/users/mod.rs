@@ -14,7 +14,7 @@ mod user_ref;
 
 use std::sync::Arc;
 
-use domain::users::{Answer, Command, CommandKind, UserBusiness};
+use commerce_rules::users::{Answer, Command, CommandKind, UserBusiness};
 use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use argon2::{Algorithm, Argon2, Params, Version};
 use bytes::Bytes;
-use domain::users::PasswordHash;
+use commerce_rules::users::PasswordHash;
 use node::call::CallContext;
 use node::error::Error;
 use subtle::ConstantTimeEq;

@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use domain::keys;
-use domain::users::{self, CommandKind};
+use commerce_rules::keys;
+use commerce_rules::users::{self, CommandKind};
 use node::call::CallContext;
 use node::error::Error;
 use node::wire::RetryHorizon;

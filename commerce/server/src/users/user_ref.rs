@@ -1,7 +1,7 @@
 //! Parses logins (the names with which users sign in) and user ids, and maps each to its partition.
 
 use bytes::Bytes;
-use domain::users::{self, User};
+use commerce_rules::users::{self, User};
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::{Partition, Replica};

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use std::ops::{BitOr, ControlFlow};
 use std::time::{Duration, Instant};
 
-use domain::keys::{self, PRODUCT, SALE, SHOP};
-use domain::notification::Channel;
-use domain::triggers::{
+use commerce_rules::keys::{self, PRODUCT, SALE, SHOP};
+use commerce_rules::notification::Channel;
+use commerce_rules::triggers::{
     GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC, PARTIAL_REFUND_TOPIC, PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC,
     PAYMENT_REFUND_TOPIC,
 };

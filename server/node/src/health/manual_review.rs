@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use domain::review::ReviewList;
+use commerce_rules::review::ReviewList;
 
 use super::provider_errors;
 use super::report::Survey;

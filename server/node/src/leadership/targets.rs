@@ -23,7 +23,7 @@ fn specific_target(topic: &str, settings: &TopicSettings) -> Option<Delay> {
         "payment.refund" | "payment.refund-part" | "bosingak.internal" => Delay::from_secs(600),
         domain::series::TIMER_TOPIC | ALERT_TOPIC => Delay::from_secs(60),
         // Every sent gift is checked at its provider, which limits the rate. After 150,000 gifts, that takes 7 minutes.
-        domain::triggers::GIFT_SEND_CHECK_TOPIC => Delay::from_secs(3_600),
+        commerce_rules::triggers::GIFT_SEND_CHECK_TOPIC => Delay::from_secs(3_600),
         _ if topic.starts_with("gift.") || topic.starts_with("notify.") => Delay::from_secs(60),
         _ => return None,
     })

@@ -1,7 +1,8 @@
 //! Proposes commands, and decodes the replies and rejections of the business domains.
 
 use bytes::Bytes;
-use domain::{Business, BusinessCommand, Command, CommandKind, CommandOutcome, Refusal, Reply};
+use commerce_rules::{Command, CommandKind, Reply};
+use domain::{Business, BusinessCommand, CommandOutcome, Refusal};
 use prost::Message;
 use scheduler::command::{Business as BusinessEnvelope, CommandKind as SchedulerCommand};
 use scheduler::reply::{Refusal as SchedulerRefusal, Reply as SchedulerReply};

@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use domain::AllBusinesses;
+use commerce_rules::AllBusinesses;
 use parking_lot::RwLock;
 use raft::{Batch, CommittedEntry, CompactionFilter, Halt};
 use scheduler::machine::{ApplyOutput, Machine};

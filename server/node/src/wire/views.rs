@@ -1,6 +1,6 @@
 //! Converts the scheduler's types into response messages.
 
-use domain::notification::Channel;
+use commerce_rules::notification::Channel;
 use proto::admin::v1 as admin;
 use proto::gift::v1 as gift;
 use proto::v1;

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use domain::{gift, sale};
+use commerce_rules::{gift, sale};
 use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;

@@ -3,7 +3,7 @@
 //! Every text field has a rule. One without a rule is left out, and a test reports it.
 
 use bytes::Bytes;
-use domain::notification::mask;
+use commerce_rules::notification::mask;
 use node::error::Error;
 use prost::{Message, Name};
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Kind, Value};

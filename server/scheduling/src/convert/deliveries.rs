@@ -144,7 +144,7 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Reported
     let result = match outcome.outcome {
         Some(ProtoOutcome::Success(success)) => {
             v.require(
-                success.result.is_some() || !domain::results::is_result_required(&lease.id),
+                success.result.is_some() || !commerce_rules::results::is_result_required(&lease.id),
                 "success.result",
                 || "expected a result: a gift or an order waits for it".into(),
             );
@@ -155,8 +155,8 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Reported
                 None
             });
             // The triggers of gifts and orders keep no output, because an erasure of personal data would not reach it.
-            let keeps_output =
-                !success.output.is_empty() && domain::triggers::OwningRecordKind::from_trigger_id(&lease.id).is_none();
+            let keeps_output = !success.output.is_empty()
+                && commerce_rules::triggers::OwningRecordKind::from_trigger_id(&lease.id).is_none();
             let output = if keeps_output { success.output } else { Bytes::new() };
             v.check_payload("success.output", &output);
             business_result.unwrap_or(WorkResult::Success { business_command: Bytes::new(), output })
@@ -194,7 +194,7 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Reported
             };
             let reason =
                 if snooze.reason.is_empty() { "snoozed".to_owned() } else { validate::truncate_error(snooze.reason) };
-            match domain::triggers::OwningRecordKind::from_trigger_id(&lease.id) {
+            match commerce_rules::triggers::OwningRecordKind::from_trigger_id(&lease.id) {
                 // Older handlers of gifts and orders give no cause. They detect a possible duplicate by the attempt
                 // number, so their snooze has to count as an attempt.
                 Some(_) if cause == v1::SnoozeCause::Unspecified => WorkResult::Retry { error: reason, after, hints },
@@ -207,7 +207,7 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Reported
         }
     };
     // For the trigger that asks to approve an order, a success approves it, and a permanent failure rejects it.
-    let result = domain::results::convert_if_order_approval(&lease.id, result);
+    let result = commerce_rules::results::convert_if_order_approval(&lease.id, result);
     v.into_result(ReportedOutcome { sequence, lease, result })
 }
 

@@ -176,9 +176,9 @@ pub fn requeue_command(request: v1::RequeueDeadLetterRequest) -> Result<command:
     let namespace = v.check_namespace_or_default("namespace", namespace);
     v.check_trigger_id("id", &id);
     // Only the triggers of businesses belong to a record, such as a gift or an order.
-    if domain::triggers::OwningRecordKind::from_trigger_id(&id).is_none() {
+    if commerce_rules::triggers::OwningRecordKind::from_trigger_id(&id).is_none() {
         v.reject_internal_id("id", &id);
-    } else if let Err(advice) = domain::triggers::check_dead_letter_requeue(&id) {
+    } else if let Err(advice) = commerce_rules::triggers::check_dead_letter_requeue(&id) {
         v.push("id", format!("expected a dead letter that is safe to run again; drop this one, and {advice}"));
     }
     let request = v.parse_request_id("request_id", &request_id);
@@ -193,9 +193,9 @@ pub fn drop_dead_letter_command(request: v1::DropDeadLetterRequest) -> Result<co
     v.check_trigger_id("id", &id);
     // A series replaces a timer that was dead-lettered, so nothing depends on it.
     let is_timer = domain::series::series_id_of_timer(&id).is_some();
-    if !is_timer && domain::triggers::OwningRecordKind::from_trigger_id(&id).is_none() {
+    if !is_timer && commerce_rules::triggers::OwningRecordKind::from_trigger_id(&id).is_none() {
         v.reject_internal_id("id", &id);
-    } else if let Err(advice) = domain::triggers::check_dead_letter_drop(&id) {
+    } else if let Err(advice) = commerce_rules::triggers::check_dead_letter_drop(&id) {
         v.push("id", format!("expected a dead letter that nothing waits for; {advice}"));
     }
     let request = v.parse_request_id("request_id", &request_id);
@@ -407,8 +407,8 @@ mod tests {
 
     #[test]
     fn every_dead_letter_of_a_business_can_be_requeued_or_dropped() {
-        use domain::triggers::Purpose::*;
-        use domain::triggers::{Purpose, id, shop_alert_id};
+        use commerce_rules::triggers::Purpose::*;
+        use commerce_rules::triggers::{Purpose, id, shop_alert_id};
         let allowed = |id: String| {
             let requeued = requeue_command(v1::RequeueDeadLetterRequest { id: id.clone(), ..Default::default() });
             (requeued.is_ok(), drop_dead_letter_command(v1::DropDeadLetterRequest { id, ..Default::default() }).is_ok())

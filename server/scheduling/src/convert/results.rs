@@ -1,9 +1,9 @@
 //! Converts the results that executors report to domain commands.
 
-use domain::gift::{ReportSent, ResolveSend, SendCheckResult, SendLater, SendUnknown};
-use domain::notification::NotificationReport;
-use domain::payment::{Outcome, RefundOutcome, SettlePayment, SettleRefund};
-use domain::{CommandKind, results};
+use commerce_rules::gift::{ReportSent, ResolveSend, SendCheckResult, SendLater, SendUnknown};
+use commerce_rules::notification::NotificationReport;
+use commerce_rules::payment::{Outcome, RefundOutcome, SettlePayment, SettleRefund};
+use commerce_rules::{CommandKind, results};
 use node::wire::channel_from_proto;
 use prost::Message;
 use prost_types::Any;
@@ -133,7 +133,7 @@ fn refund_outcome_to_command(outcome: payment::RefundOutcome) -> SettleRefund {
 
 #[cfg(test)]
 mod tests {
-    use domain::triggers::{self, Purpose};
+    use commerce_rules::triggers::{self, Purpose};
 
     use super::*;
 
@@ -175,7 +175,7 @@ mod tests {
             ..NotificationReport::default()
         };
         assert_eq!(
-            domain::Command::decode(business).expect("read").kind,
+            commerce_rules::Command::decode(business).expect("read").kind,
             Some(CommandKind::ReportNotification(expected))
         );
     }

@@ -3,7 +3,7 @@
 //! An outcome does not name its topic, so the trigger is looked up. Unrestricted keys need no lookup.
 
 use bytes::Bytes;
-use domain::triggers::{
+use commerce_rules::triggers::{
     GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC, PARTIAL_REFUND_TOPIC, PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC,
     PAYMENT_REFUND_TOPIC,
 };

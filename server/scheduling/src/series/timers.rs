@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use commerce_rules::CommandKind as DomainKind;
+use domain::BusinessCommand;
 use domain::series::{self, AdvanceSeries, Command, CommandKind, Rule, Series, SeriesBusiness, State, TIMER_TOPIC};
-use domain::{BusinessCommand, CommandKind as DomainKind};
 use node::error::Error;
 use node::partition::{Partition, Replica, commands};
 use node::{Node, validate};

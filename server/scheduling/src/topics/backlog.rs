@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use domain::gift::{self, SendWork, State};
-use domain::triggers::GIFT_SEND_TOPIC;
+use commerce_rules::gift::{self, SendWork, State};
+use commerce_rules::triggers::GIFT_SEND_TOPIC;
 use node::call::CallContext;
 use node::error::Error;
 use node::leadership::dispatch::DispatchStatus;

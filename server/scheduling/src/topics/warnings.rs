@@ -140,8 +140,8 @@ impl Query for TopicsPerNamespaceQuery {
 
 #[cfg(test)]
 mod tests {
-    use domain::notification::Channel;
-    use domain::triggers::*;
+    use commerce_rules::notification::Channel;
+    use commerce_rules::triggers::*;
 
     use super::*;
 

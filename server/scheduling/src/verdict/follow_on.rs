@@ -7,10 +7,10 @@
 
 use std::collections::BTreeMap;
 
-use domain::gift::{self, SendWork};
-use domain::payment::WALLET_PROVIDER;
-use domain::sale::{self, Availability, Sale};
-use domain::triggers::{GIFT_SEND_TOPIC, PAYMENT_CONFIRM_TOPIC};
+use commerce_rules::gift::{self, SendWork};
+use commerce_rules::payment::WALLET_PROVIDER;
+use commerce_rules::sale::{self, Availability, Sale};
+use commerce_rules::triggers::{GIFT_SEND_TOPIC, PAYMENT_CONFIRM_TOPIC};
 use prost::Message;
 use scheduler::read::{self, ListQuery};
 use scheduler::record::Topic;

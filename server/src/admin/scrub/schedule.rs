@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use domain::ledger::KoreanDay;
+use commerce_rules::ledger::KoreanDay;
 use node::Node;
 use node::call::CallContext;
 use node::health::report::LONG_SURVEY_TIMEOUT;

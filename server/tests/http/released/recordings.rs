@@ -11,7 +11,7 @@
 use std::fs;
 use std::path::Path;
 
-use domain::gift;
+use commerce_rules::gift;
 use golden::Exchanges;
 use scheduler::store::Read;
 use serde_json::Value;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use checkers::convert;
 use checkers::history::Event as Recorded;
-use domain::triggers;
+use commerce_rules::triggers;
 use leader::driver::{DispatcherProposal, Driver, LEADER_LEASE_RECHECK};
 use leader::due_times::AppliedEntry;
 use leader::rows::StoreAsRowSource;
@@ -371,8 +371,8 @@ impl World {
     /// Withdraws an undelivered payment at the end of its order's hold, as the server does.
     fn withdraw_payment(&mut self, number: usize, desk: &mut Desk, lease: &ExecutorLeaseRef) {
         let rows = &self.nodes[number].store;
-        let withdrawn =
-            domain::sale::find_capture_trigger_to_withdraw(rows, &lease.namespace, &lease.id).and_then(|found| {
+        let withdrawn = commerce_rules::sale::find_capture_trigger_to_withdraw(rows, &lease.namespace, &lease.id)
+            .and_then(|found| {
                 found.map_or(Ok(false), |found| {
                     desk.driver.dispatcher.withdraw_if_never_delivered(found, &StoreAsRowSource(rows))
                 })

@@ -174,5 +174,5 @@ pub enum Response {
     /// A trigger, if there is one.
     View(Option<Box<TriggerView>>),
     /// A gift, if there is one.
-    Gift(Option<Box<domain::gift::Gift>>),
+    Gift(Option<Box<commerce_rules::gift::Gift>>),
 }

@@ -511,7 +511,7 @@ impl World {
     }
 
     fn look_at_gift(&mut self, number: usize, id: &str) -> Result<Response, client::Error> {
-        match domain::gift::get(&self.nodes[number].store, gifts::NAMESPACE, id) {
+        match commerce_rules::gift::get(&self.nodes[number].store, gifts::NAMESPACE, id) {
             Ok(gift) => Ok(Response::Gift(gift.map(Box::new))),
             Err(error) => {
                 self.broke(format!("node {number} cannot read gift {id}: {error}"));

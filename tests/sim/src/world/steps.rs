@@ -1,4 +1,4 @@
-//! Replaces the server's task for cross-partition steps ([`domain::remote`]). The leader of the sales sends each step
+//! Replaces the server's task for cross-partition steps ([`commerce_rules::remote`]). The leader of the sales sends each step
 //! to the leader of the wallet's partition, and completes the step's trigger with the reply.
 //!
 //! Each partition's network has a gateway. A message crosses the sender's network to its gateway, and the receiver's
@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use domain::remote::Step;
+use commerce_rules::remote::Step;
 use leader::entry::{self, EncodedCommands};
 use prost::Message as _;
 use scheduler::command::{Business, CommandKind};
@@ -161,16 +161,18 @@ impl World {
 
     fn step_answered(&mut self, number: u64, reply: Bytes) {
         let Some(attempt) = self.link.as_ref().and_then(|link| link.attempts.get(&number)) else { return };
-        let reply = domain::Reply::decode(reply).expect("a reply of the domain");
-        let answered =
-            reply.clone().decode_business_answer::<domain::wallet::WalletBusiness>().expect("a reply of wallets");
+        let reply = commerce_rules::Reply::decode(reply).expect("a reply of the domain");
+        let answered = reply
+            .clone()
+            .decode_business_answer::<commerce_rules::wallet::WalletBusiness>()
+            .expect("a reply of wallets");
         let result = attempt.step.completion_command(reply).expect("a reply to this step");
         if attempt.target != FIRST {
             let (movement, coverage) = (answered.answer.movement, &mut self.coverage);
             coverage.steps_across += 1;
             coverage.steps_repeated += u64::from(answered.replayed);
             coverage.debits_refused_across += u64::from(movement.is_rejected_for_low_balance);
-            coverage.refunds_across += u64::from(movement.kind() == domain::wallet::MovementKind::Refund);
+            coverage.refunds_across += u64::from(movement.kind() == commerce_rules::wallet::MovementKind::Refund);
         }
         self.end_step(number, WorkResult::success(encoded(result)));
     }

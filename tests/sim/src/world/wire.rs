@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use checkers::triggers::content::checksum;
 use client::{Error, Reason, Refusal as Refused};
-use domain::results;
+use commerce_rules::results;
 use prost::Message as _;
 
+use crate::world::workloads::links;
+use crate::world::{Response, endpoint};
 use proto::v1;
 use scheduler::command::{FencingToken, Label};
 use scheduler::dispatcher::{
@@ -20,9 +22,6 @@ use scheduler::record::Trigger;
 use scheduler::reply::{Receipt, Refusal, Reply, TriggerStatus as State};
 use scheduler::time::{Delay, Timestamp};
 use tonic::Code;
-
-use crate::world::workloads::links;
-use crate::world::{Response, endpoint};
 
 /// Converts a timestamp to its message.
 #[must_use]
@@ -234,7 +233,7 @@ fn done(trigger: &str, result: Option<prost_types::Any>) -> Result<WorkResult, S
             false => Ok(WorkResult::success(bytes::Bytes::new())),
         };
     };
-    let command = domain::Command::decode(&result.value[..]).map_err(|error| format!("{trigger}: {error}"))?;
+    let command = commerce_rules::Command::decode(&result.value[..]).map_err(|error| format!("{trigger}: {error}"))?;
     let kind = command.kind.ok_or_else(|| format!("{trigger}: expected a command"))?;
     results::to_work_result(trigger, kind).map_err(|expected| format!("{trigger}: {expected}"))
 }

@@ -3,15 +3,14 @@
 //! One command cannot rewrite all gifts. So each command handles the next few, in all namespaces, and stores where the
 //! pass has got to.
 
+use domain::{Business, CommandOutcome, Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use super::backfill_progress::{BACKFILL_PROGRESS_KEY, CLEANUP_PROGRESS_KEY, PassProgress, read_progress};
 use super::{phone_index, time_index};
-use crate::base::business::{Business, CommandOutcome};
-use crate::base::context::Context;
-use crate::base::{keys, stored};
+use crate::base::keys;
 use crate::gift::personal_data::redaction;
 use crate::gift::sending::undelivered;
 use crate::gift::{Gift, save};

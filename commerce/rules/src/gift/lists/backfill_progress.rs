@@ -2,9 +2,10 @@
 //! feature level, such as by adding them to a new index. Queries use an index only after its pass is complete.
 
 use bytes::Bytes;
+use domain::stored;
 use scheduler::store::{Read, StoreError};
 
-use crate::base::{keys, stored};
+use crate::base::keys;
 
 /// The key of the progress of [`IndexBackfillBusiness`](crate::gift::IndexBackfillBusiness).
 pub(super) const BACKFILL_PROGRESS_KEY: &[u8] = &[keys::GIFT_INDEXING_AND_ERASURE_CURSORS];

@@ -1,13 +1,12 @@
 //! The list of gifts that need manual review ("attention" in the API).
 
+use domain::Context;
 use scheduler::domain::DomainError;
 
-use crate::base::context::Context;
 use crate::base::keys;
-use crate::payment::REFUND_REVIEW_REASONS;
-
 use crate::gift::State;
 use crate::gift::record::Gift;
+use crate::payment::REFUND_REVIEW_REASONS;
 
 /// The review reason of a gift whose link (the recipient's secret URL) no longer works, because a backup was restored
 /// without the key that protects links.

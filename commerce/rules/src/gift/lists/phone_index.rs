@@ -6,11 +6,11 @@
 //! gifts of a partition, queries read all gifts. Either way they return gifts in the order of their ids, so a page
 //! token stays valid.
 
+use domain::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
-use crate::base::context::Context;
-use crate::base::{keys, stored};
+use crate::base::keys;
 use crate::gift::{Gift, Party, get, is_e164_phone, is_index_backfill_complete, list, normalized_phone};
 
 /// Returns the numbers by which searches and erasures find a sender or a recipient, in E.164.

@@ -1,10 +1,10 @@
 //! Queries for gifts. A gift's *secrets* are its link (the recipient's secret URL) and its redemption code.
 
+use domain::stored;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 
-use crate::base::{keys, stored};
-
+use crate::base::keys;
 use crate::gift::prepared::PreparedGift;
 use crate::gift::{Gift, GiftSecrets, State};
 

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
+use domain::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use crate::base::context::Context;
-use crate::base::{keys, stored};
+use crate::base::keys;
 use crate::gift::{Gift, get, is_index_backfill_complete, list};
 use crate::ledger::KoreanDay;
 

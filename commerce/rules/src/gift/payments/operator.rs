@@ -1,14 +1,11 @@
 //! Operators' decisions about the payment of a gift. The gift records who decided what, and recognizes duplicate
 //! requests.
 
+use domain::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::base::idempotency::IdempotentRequest;
-use crate::base::refusal::Refusal;
-
 use crate::gift::{Gift, add_history_event, end_review_unless_link_lost, get, require_for_update, save};
 
 /// The age from which a payment without a result counts as stalled. By then, executors would have used up their

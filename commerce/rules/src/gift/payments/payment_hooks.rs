@@ -1,15 +1,13 @@
 //! The callbacks through which the shared [`payment`] module reads and updates the gift that a payment is for.
 
+use domain::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
 
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::idempotency::IdempotentRequest;
-use crate::payment::{self, Payment};
-
 use super::operator;
+use crate::base::idempotency::IdempotentRequest;
 use crate::gift::{Gift, request_review, reserve};
+use crate::payment::{self, Payment};
 
 pub(crate) struct GiftPaymentHooks;
 

@@ -1,12 +1,11 @@
 //! Refunds of gifts.
 
+use domain::Context;
 use scheduler::domain::DomainError;
 
-use crate::base::context::Context;
+use crate::gift::record::Gift;
 use crate::ledger::{self, Account};
 use crate::payment::{self, Payment};
-
-use crate::gift::record::Gift;
 
 /// Moves the gift's money from the ledger account `from` to `InTransit`, and requests the refund. That account holds
 /// refunds in flight, and also gifts that are being sent, whose money therefore need not move.

@@ -2,10 +2,9 @@
 //! erasure therefore only marks them. Each time that a marked gift is saved, the personal data that it no longer needs
 //! is overwritten ([`redaction`](super::redaction)).
 
+use domain::{Context, Refusal};
 use scheduler::domain::DomainError;
 
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
 use crate::gift::lists::phone_index;
 use crate::gift::lists::read::{get, list_by_sender};
 use crate::gift::{Gift, require_for_update, save};

@@ -3,13 +3,12 @@
 //! The leader searches for the gifts outside the log and proposes their ids, so no log entry holds a phone number or an
 //! email address.
 
+use domain::{Business, CommandOutcome, Context};
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_3;
 
 use super::erase::{self, Erase};
 use super::retention::{self, DeleteGifts};
-use crate::base::business::{Business, CommandOutcome};
-use crate::base::context::Context;
 
 /// The business of [`PrivacyCommand`]. It answers whether the command is complete.
 #[derive(Clone, Copy, Debug)]

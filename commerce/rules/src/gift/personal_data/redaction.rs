@@ -6,9 +6,9 @@
 //! gift no longer needs it. A gift has *ended* when its state is final; a failed gift that was paid must be refunded
 //! first.
 
+use domain::Context;
 use scheduler::domain::DomainError;
 
-use crate::base::context::Context;
 use crate::gift::lists::phone_index;
 use crate::gift::lists::phone_index::phones_of;
 use crate::gift::{Gift, Party, SendAttempt, SendProgress, State, get};

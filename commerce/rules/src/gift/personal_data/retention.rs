@@ -8,14 +8,13 @@ use std::collections::BTreeSet;
 use std::ops::{ControlFlow, RangeInclusive};
 
 use bytes::Bytes;
+use domain::{Context, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
-use crate::base::{idempotency, keys, stored};
+use crate::base::{idempotency, keys};
 use crate::gift::lists::{phone_index, time_index};
 use crate::gift::{Gift, get, watch_id};
 use crate::{notification, payment};

@@ -33,11 +33,10 @@ pub use search::{UnsettledGift, gifts_to_prepare, list_prepared, list_unsettled,
 pub(super) use transitions::merge_into_gift_row;
 pub(crate) use transitions::try_record_first_send;
 
+use domain::{Business, CommandOutcome, Context, Refusal};
+
 use super::{GiftSecrets, HashedAndEncryptedSecret, SendTurn};
-use crate::base::business::{Business, CommandOutcome};
-use crate::base::context::Context;
 use crate::base::keys;
-use crate::base::refusal::Refusal;
 
 /// The most gifts in one list of a [`Command`].
 pub const BATCH_GIFTS_MAX: usize = 100;

@@ -1,8 +1,9 @@
 //! The stored row of a prepared gift. It exists until the gift is *settled*, which merges it into the gift's own row.
 
+use domain::stored;
 use scheduler::store::{Read, StoreError};
 
-use crate::base::{keys, stored};
+use crate::base::keys;
 use crate::gift::record::{SENDING_STARTED_EVENT, sent_event_text};
 use crate::gift::sending::channels::skipped_channel_rejection;
 use crate::gift::{Event, Gift, GiftSecrets, SendAttempt, SendProgress, State};

@@ -1,13 +1,14 @@
 //! Searches for gifts to prepare, for prepared gifts, and for those to settle. To *settle* a prepared gift is to merge
 //! its second, small row into its main row.
 
+use domain::stored;
 use scheduler::lane::{LaneId, Position};
 use scheduler::read;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
 use super::PreparedGift;
-use crate::base::{keys, stored, triggers};
+use crate::base::{keys, triggers};
 use crate::gift::{EDIT_CUTOFF_BEFORE_SEND, Gift, State};
 
 const MINUTE: Delay = Delay::from_secs(60);

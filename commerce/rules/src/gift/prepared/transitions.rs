@@ -3,14 +3,14 @@
 //! A prepared gift has two rows: the usual `Gift`, and a small `PreparedGift`. To *settle* it is to merge the small row
 //! into the usual one.
 
+use domain::Context;
+use domain::text::truncate;
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 
 use super::record::{LogEntryRef, PreparedGift};
 use super::{BeginFirstTurn, Prepare, UnsettledGift};
-use crate::base::context::Context;
 use crate::base::keys;
-use crate::base::text::truncate;
 use crate::gift::sending::outcomes;
 use crate::gift::store::secrets;
 use crate::gift::{Gift, GiftSecrets, ReportSent, State, store, validate, watch_id};

@@ -5,9 +5,9 @@
 //! page is not recorded, because scanners and previews fetch links too. Instead, the holder is assumed to be able to
 //! open every message that has not failed.
 
+use domain::Context;
 use scheduler::domain::DomainError;
 
-use crate::base::context::Context;
 use crate::gift::{Event, Gift, State};
 use crate::notification::{self, Channel, NotificationStatus};
 

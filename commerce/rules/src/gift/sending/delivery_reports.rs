@@ -8,16 +8,14 @@
 //! If the provider or the seller's account there caused the failure, the channel is not given up. The link is sent
 //! again, for up to a day.
 
+use domain::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
-
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::gift::timers::schedule_delivery_check;
-use crate::notification::{self, Channel, Notification, NotificationKind, NotificationReport, NotificationStatus};
 
 use super::send::PROVIDER_OUTAGE_WAIT_MAX;
 use super::{arrival, undelivered};
+use crate::gift::timers::schedule_delivery_check;
 use crate::gift::{Gift, ResolveSend, SendCheckResult, State, add_history_event, load_for_update, notify, save};
+use crate::notification::{self, Channel, Notification, NotificationKind, NotificationReport, NotificationStatus};
 
 /// The error stored for a channel that accepted the message and did not deliver it.
 const NOT_DELIVERED: &str = "NOT_DELIVERED";

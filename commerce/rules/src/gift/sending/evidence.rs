@@ -6,11 +6,10 @@
 //! - **The use of the link**, the gift's secret URL. A recipient who accepts or transfers the gift must have received
 //!   it.
 
+use domain::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 
 use super::outcomes::mark_sent;
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::gift::timers::schedule_send;
 use crate::gift::{
     Gift, ResolveSend, SendCheckResult, SendProgress, State, change_state, end_review_unless_link_lost, save,

@@ -1,5 +1,7 @@
 //! The three ways in which the sending of a gift ends (SENT, SEND_UNKNOWN and FAILED), and their counters.
 
+use domain::Context;
+use domain::text::truncate;
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
@@ -7,9 +9,7 @@ use scheduler::overlay::decode_counter;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Delay;
 
-use crate::base::context::Context;
 use crate::base::keys;
-use crate::base::text::truncate;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::gift::record::sent_event_text;
 use crate::gift::store::secrets;

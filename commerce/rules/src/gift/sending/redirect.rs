@@ -3,12 +3,11 @@
 //! - An edit changes the recipient, if the link (the gift's secret URL) was not delivered.
 //! - Support corrects the phone number, even if the link has reached a stranger.
 
+use domain::{Context, Refusal};
 use scheduler::domain::DomainError;
 
 use super::arrival;
-use crate::base::context::Context;
 use crate::base::keys;
-use crate::base::refusal::Refusal;
 use crate::gift::personal_data::redaction;
 use crate::gift::{Edit, Gift, GiftSecrets, Party, State, add_history_event, notify, receive, validate};
 use crate::notification::{Channel, NotificationKind};

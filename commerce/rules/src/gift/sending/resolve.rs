@@ -1,13 +1,11 @@
 //! Applies what a provider, an executor or an operator found out about a gift's message after the send attempt.
 
+use domain::text::truncate;
+use domain::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 
 use super::outcomes::{fail_and_refund, mark_sent};
 use super::{delivery_reports, evidence};
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
-use crate::base::text::truncate;
 use crate::gift::{
     Gift, ResolveSend, SendAttempt, SendCheckResult, State, add_history_event, request_review, require_for_update, save,
 };

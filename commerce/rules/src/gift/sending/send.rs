@@ -20,16 +20,11 @@
 //! round 2   turn 3   SMS         accepted                Sent
 //! ```
 
+use domain::text::truncate;
+use domain::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::time::{Delay, Timestamp};
-
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::refusal::Refusal;
-use crate::base::text::truncate;
-use crate::ledger::{self, Account};
-use crate::notification::Channel;
 
 use super::channels::skipped_channel_rejection;
 use super::outcomes::{fail_and_refund, mark_send_unknown, mark_sent};
@@ -41,6 +36,8 @@ use crate::gift::{
     BeginSend, Gift, GiftSecrets, ReportSent, SendLater, SendProgress, SendTurn, SendUnknown, State, add_history_event,
     change_state, require_for_update, save,
 };
+use crate::ledger::{self, Account};
+use crate::notification::Channel;
 
 /// The number of retries after the first attempt.
 const RETRIES_MAX: u32 = 3;

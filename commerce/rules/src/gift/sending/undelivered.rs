@@ -7,13 +7,12 @@
 //!
 //! A *lost* link is a different problem: a restore from a backup has made it unusable.
 
+use domain::Context;
 use scheduler::domain::DomainError;
-
-use crate::base::context::Context;
-use crate::notification::{Notification, NotificationKind};
 
 use super::arrival;
 use crate::gift::{Gift, RestoreMarks, end_review_unless_link_lost, get, request_review, require_for_update, save};
+use crate::notification::{Notification, NotificationKind};
 
 /// The review reason of such a gift, which is stored in [`Gift::trouble`].
 const REVIEW_REASON: &str = "its link reached nobody: tell it again, or pass it on by hand";

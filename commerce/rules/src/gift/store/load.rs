@@ -2,11 +2,10 @@
 //!
 //! The row of a [prepared] gift can be out of date, so commands load gifts through this file.
 
+use domain::{Context, Refusal};
 use scheduler::domain::DomainError;
 
-use crate::base::context::Context;
 use crate::base::keys;
-use crate::base::refusal::Refusal;
 use crate::gift::{Gift, prepared};
 
 /// Returns a gift that the command may change. A prepared gift is first turned back into an ordinary gift with one row.

@@ -1,8 +1,8 @@
 //! Hands a gift over to the operators when automatic handling cannot continue.
 
+use domain::Context;
 use scheduler::domain::DomainError;
 
-use crate::base::context::Context;
 use crate::base::keys;
 use crate::gift::{Gift, add_history_event, notify, require_for_update, save};
 use crate::notification::NotificationKind;

@@ -1,12 +1,10 @@
 //! Changes and saves the row of a gift.
 
+use domain::{Context, Refusal};
 use scheduler::domain::DomainError;
 
-use crate::base::context::Context;
-use crate::base::keys;
-use crate::base::refusal::Refusal;
-
 use super::seller_events;
+use crate::base::keys;
 use crate::gift::personal_data::redaction;
 use crate::gift::{Event, Gift, State};
 

@@ -1,8 +1,8 @@
 //! The indexes that lead to a gift from the hash of its link (the recipient's secret URL) or of its code.
 
+use domain::Context;
 use scheduler::domain::DomainError;
 
-use crate::base::context::Context;
 use crate::base::keys;
 use crate::gift::GiftSecrets;
 

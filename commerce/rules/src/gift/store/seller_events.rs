@@ -1,8 +1,8 @@
 //! Reports the changes of a gift to the seller. Each event is a trigger in the topic that the gift's product names.
 
+use domain::Context;
 use scheduler::domain::DomainError;
 
-use crate::base::context::Context;
 use crate::base::event::{self, SellerEvent};
 use crate::base::keys;
 use crate::base::triggers::Purpose;

@@ -2,6 +2,7 @@
 //!
 //! A *gift card* is a voucher with a balance. The second argument of `Refusal::invalid` is the expected value.
 
+use domain::{CommandOutcome, Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
@@ -10,11 +11,8 @@ use super::order_record::{Order, OrderState, VoucherState};
 use super::quote::CancelQuote;
 use super::seller_events::OrderChange;
 use super::transition::{self, wrong_state_error};
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::base::event;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
-use crate::base::refusal::{Detail, Refusal};
 use crate::sale::command::{Answer, ExtendVoucher, RefundOrder};
 
 /// The longest time from now to an extended expiry.

@@ -1,15 +1,14 @@
 //! Orders that the seller's executor approves or rejects. Their units stay reserved meanwhile, until the hold expires.
 
+use domain::text::truncate;
+use domain::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
 use super::order_record::{Order, OrderState};
 use super::seller_events::{self, OrderChange};
 use super::{holds, transition};
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::base::secret::HashedAndEncryptedSecret;
-use crate::base::text::truncate;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::sale::command::{Answer, DecideOrder};
 use crate::sale::read;

@@ -1,16 +1,14 @@
 //! Cancels an order or some of its units: revokes their vouchers, frees the units and starts the refund. A quote
 //! lists the units to cancel, with the refund for each.
 
+use domain::{CommandOutcome, Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 
 use super::order_record::{Order, OrderState};
 use super::quote::{CancelQuote, quote_cancellation};
 use super::seller_events::OrderChange;
 use super::{holds, payment_hooks, transition};
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
-use crate::base::refusal::{Detail, Refusal};
 use crate::ledger::{self, Account};
 use crate::payment::{self, RefundState};
 use crate::sale::command::{Answer, CancelOrder};

@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 
+use domain::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
@@ -9,8 +10,6 @@ use scheduler::time::Timestamp;
 use super::order_record::{Order, OrderState};
 use super::seller_events::{self, OrderChange};
 use super::transition::{self, add_history_event, change_state, save};
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::triggers::{self, Purpose};
 use crate::sale::command::{Answer, CommandKind, ExpireOrder};

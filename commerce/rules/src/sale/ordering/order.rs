@@ -4,6 +4,7 @@
 //! between, the counters still include the expired order. The checks here correct for that: a user's newest order no
 //! longer counts toward the limit, and a new order can *take over* its seats.
 
+use domain::{CommandOutcome, Context, Detail, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::Generation;
@@ -13,11 +14,8 @@ use scheduler::time::{Delay, Timestamp};
 use super::order_record::{BuyerUnits, Order, OrderLocation, OrderState};
 use super::seller_events::{self, OrderChange};
 use super::{approval, holds};
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::base::idempotency::OriginalLogEntry;
-use crate::base::refusal::{Detail, Refusal};
-use crate::base::{keys, stored};
+use crate::base::keys;
 use crate::sale::command::{Answer, PlaceOrder};
 use crate::sale::record::{Item, ItemCounts, Sale};
 use crate::sale::seating::seats;

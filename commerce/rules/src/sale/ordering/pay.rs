@@ -1,15 +1,13 @@
 //! Starts the payment of an order.
 
+use domain::{CommandOutcome, Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 
 use super::holds;
 use super::order_record::{Order, OrderState};
 use super::transition::{self, add_history_event, save, wrong_state_error};
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::base::idempotency::OriginalLogEntry;
-use crate::base::refusal::{Detail, Refusal};
 use crate::payment::{self, Payment};
 use crate::sale::command::{Answer, PayOrder};
 use crate::sale::seating::seats;

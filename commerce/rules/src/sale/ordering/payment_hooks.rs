@@ -3,16 +3,14 @@
 //! A *hold* reserves the units of a pending order until a deadline. In the ledger, captured money starts in the account
 //! `Held`. It moves to `Delivered` when the order completes, or to `InTransit` for a refund.
 
+use domain::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
 use super::order_record::{Order, OrderState};
 use super::transition::{self, add_history_event, change_state, save, wrong_state_error};
 use super::{holds, payment_metrics};
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::base::idempotency::IdempotentRequest;
-use crate::base::refusal::Refusal;
 use crate::base::triggers::{ParsedTriggerId, Purpose};
 use crate::base::{keys, subject};
 use crate::ledger::{self, Account};

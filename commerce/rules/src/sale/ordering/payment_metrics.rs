@@ -1,12 +1,12 @@
 //! Metrics about the payments of orders.
 
+use domain::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
 use super::order_record::Order;
 use super::transition;
-use crate::base::context::Context;
-use crate::base::{keys, stored};
+use crate::base::keys;
 use crate::payment::{Outcome, Payment};
 
 /// The most UNKNOWN payments that one query counts.

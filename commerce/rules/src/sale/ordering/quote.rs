@@ -1,11 +1,11 @@
 //! Calculates which units a cancellation takes and how much it refunds.
 
+use domain::{Detail, Refusal};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use super::order_record::{Order, OrderState, VoucherState};
 use super::transition::wrong_state_error;
-use crate::base::refusal::{Detail, Refusal};
 use crate::ledger::KoreanDay;
 use crate::sale::command::CancelOrder;
 use crate::sale::terms::RefundTerms;

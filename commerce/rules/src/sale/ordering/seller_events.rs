@@ -1,10 +1,10 @@
 //! Reports the changes of an order to the seller. Each *event* is a trigger with a JSON payload, in the topic that the
 //! order's item names.
 
+use domain::Context;
 use scheduler::domain::DomainError;
 
 use super::order_record::{Order, OrderState};
-use crate::base::context::Context;
 use crate::base::event::{self, SellerEvent};
 use crate::base::triggers::Purpose;
 

@@ -3,11 +3,10 @@
 //! The leader answers rejections and duplicates directly, and proposes their counts once a second, as *tallies*.
 //! Tallies are numbered within the leader's term, so one that is proposed again counts once.
 
+use domain::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 
 use super::rejections::{self, RejectedOrder};
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::base::keys;
 use crate::sale::command::Answer;
 use crate::sale::record::{ItemCounts, RejectionCount, TallyId};

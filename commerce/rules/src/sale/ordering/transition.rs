@@ -1,12 +1,11 @@
 //! State changes of an order, with their effects on the counters of its item and its user.
 
+use domain::{Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 
 use super::order_record::{BuyerUnits, EVENTS_MAX, Event, Order, OrderState};
 use super::seller_events::{self, OrderChange};
-use crate::base::context::Context;
 use crate::base::keys;
-use crate::base::refusal::{Detail, Refusal};
 use crate::sale::record::{Item, ItemCounts};
 use crate::sale::seating::seats;
 use crate::sale::waiting_line::line;

@@ -4,11 +4,11 @@
 //! *withdrawn*: deleted, so that the order fails and its units are free. Only the leader's dispatcher knows what it has
 //! delivered, so apply cannot decide this.
 
+use domain::stored;
 use scheduler::dispatcher::Withdrawal;
 use scheduler::read;
 use scheduler::store::{Read, StoreError};
 
-use crate::base::stored;
 use crate::base::triggers::{self, Purpose};
 use crate::payment::{self, Outcome, Payment, SettlePayment};
 

@@ -10,15 +10,14 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use domain::{Context, Detail, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
 use super::seat_map::{SeatBlock, SeatName};
-use crate::base::context::Context;
-use crate::base::refusal::{Detail, Refusal};
-use crate::base::{keys, stored};
+use crate::base::keys;
 use crate::sale::command::PlaceOrder;
 use crate::sale::ordering::order_record::{Order, OrderState};
 use crate::sale::record::Item;

@@ -4,8 +4,9 @@
 //! ([`Item::storage_name`]). Any two items have the same seats or none in common, so their free seats can be calculated
 //! from their counts of sold and held units.
 
+use domain::Refusal;
+
 use super::seat_map::SeatBlock;
-use crate::base::refusal::Refusal;
 use crate::sale::command::ItemWithCounts;
 use crate::sale::record::Item;
 

@@ -7,8 +7,9 @@
 
 use std::collections::BTreeSet;
 
+use domain::{Detail, Refusal};
+
 use super::show::share_show_and_seats;
-use crate::base::refusal::{Detail, Refusal};
 use crate::sale::command::ItemWithCounts;
 use crate::sale::ordering::order_record::Order;
 use crate::sale::record::Item;

@@ -3,15 +3,13 @@
 //! A voucher's *holder* is the user who has it now. The order still belongs to its buyer, with its payment, and still
 //! counts toward the buyer's limit. Another holder finds the order through a row in the index of that user's orders.
 
+use domain::{CommandOutcome, Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 
 use super::voucher;
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::keys;
-use crate::base::refusal::{Detail, Refusal};
 use crate::base::user_id::check_user_id;
 use crate::sale::command::{Answer, ReissueVoucher};
 use crate::sale::ordering::order_record::{Order, OrderLocation, OrderState, VoucherState};

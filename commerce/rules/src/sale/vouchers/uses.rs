@@ -5,11 +5,11 @@
 //! own, so that every request id stays known.
 
 use bytes::Bytes;
+use domain::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
-use crate::base::context::Context;
-use crate::base::{keys, stored};
+use crate::base::keys;
 use crate::sale::ordering::order_record::{INLINE_USES_MAX, VoucherUse};
 use crate::sale::read::VoucherWithOrder;
 

@@ -4,15 +4,13 @@
 //! To *return* a use is to undo it. The return names the use by its request id or its number.
 
 use bytes::Bytes;
+use domain::{CommandOutcome, Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 
 use super::uses::{self, KnownRequest};
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
 use crate::base::keys;
-use crate::base::refusal::{Detail, Refusal};
 use crate::base::secret::HashedAndEncryptedSecret;
 use crate::redemption::{ShopApiKey, ShopCallAllowance, other_shops_use_error, redemption_already_undone_error};
 use crate::sale::command::{Answer, ReturnVoucher, UseVoucher};

@@ -5,10 +5,10 @@
 //! passes it or its user joins again, and an empty block has no row. While [`Queue::leavers_to_skip`] is 0, admission
 //! reads nothing.
 
+use domain::Context;
 use scheduler::domain::DomainError;
 
 use super::line_record::{Place, Queue};
-use crate::base::context::Context;
 use crate::base::keys;
 
 const NUMBERS_PER_BLOCK: u64 = 4_096;

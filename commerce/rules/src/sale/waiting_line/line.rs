@@ -8,6 +8,7 @@
 //! A place's *position* is 1 if it gets the next offer of its queue, and 0 if it has had its offer or does not wait. A
 //! user who has entered is *active*, and may order.
 
+use domain::{CommandOutcome, Context, Detail, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::store::{Read, StoreError};
@@ -15,12 +16,9 @@ use scheduler::time::Timestamp;
 
 use super::departures;
 use super::line_record::{LineCounters, LineSettings, Place, PlaceState};
-use crate::base::business::CommandOutcome;
-use crate::base::context::Context;
-use crate::base::refusal::{Detail, Refusal};
 use crate::base::triggers::{self, Purpose};
 use crate::base::user_id::check_user_id;
-use crate::base::{keys, stored, subject};
+use crate::base::{keys, subject};
 use crate::sale::command::{Answer, ChangePlaceInLine, CommandKind, ExpireOffers, LineAction};
 use crate::sale::ordering::order_record::Order;
 use crate::sale::record::{Sale, State};

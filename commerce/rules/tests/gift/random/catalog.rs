@@ -1,14 +1,15 @@
 //! The names of all commands about gifts. The patterns have no wildcards, so a new command does not compile until it
 //! has a name here. The test then fails until the command succeeds in a run.
 
-use domain::gift::prepared::{self, PreparedGiftBusiness};
-use domain::gift::{
+use commerce_rules::gift::prepared::{self, PreparedGiftBusiness};
+use commerce_rules::gift::{
     FeatureLevel4MigrationBusiness, GiftPrivacyBusiness, GiftSupportBusiness, IndexBackfillBusiness, PrivacyAction,
     SupportAction, TimeZoneMoveBusiness, UndoRedemptionBusiness,
 };
-use domain::recovery::{self, BackupRestoreBusiness};
-use domain::users::{self, UserBusiness};
-use domain::{Business, BusinessCommand, CommandKind, audit, calendar, debounce, sale, series, wallet};
+use commerce_rules::recovery::{self, BackupRestoreBusiness};
+use commerce_rules::users::{self, UserBusiness};
+use commerce_rules::{CommandKind, sale, wallet};
+use domain::{Business, BusinessCommand, audit, calendar, debounce, series};
 use prost::Message;
 
 use crate::world::*;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use domain::AllBusinesses;
-use domain::gift::prepared::PreparedGift;
-use domain::gift::{self, Gift, GiftSecrets, State};
-use domain::ledger::report;
-use domain::notification::NotificationKind;
+use commerce_rules::AllBusinesses;
+use commerce_rules::gift::prepared::PreparedGift;
+use commerce_rules::gift::{self, Gift, GiftSecrets, State};
+use commerce_rules::ledger::report;
+use commerce_rules::notification::NotificationKind;
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
 use scheduler::read;

@@ -1,12 +1,13 @@
 //! The actions of senders, recipients and shops.
 
 use bytes::Bytes;
-use domain::gift::{
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{
     Accept, Cancel, Edit, Gift, Party, Redeem, Reserve, State, Transfer, UndoRedemption, UndoRedemptionBusiness,
 };
-use domain::product::PutProduct;
-use domain::shop::{AddTerminal, CountAttempt, ForgetAttempt, PutShop, RevokeTerminal, UnlockTerminal};
-use domain::{BusinessCommand, CommandKind};
+use commerce_rules::product::PutProduct;
+use commerce_rules::shop::{AddTerminal, CountAttempt, ForgetAttempt, PutShop, RevokeTerminal, UnlockTerminal};
+use domain::BusinessCommand;
 use scheduler::command::LocalTime;
 use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
 

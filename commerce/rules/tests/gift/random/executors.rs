@@ -1,13 +1,13 @@
 //! Executors and providers. They are honest, but they crash, lose responses, and fail to deliver.
 
-use domain::gift::prepared::{self, PreparedGiftBusiness};
-use domain::gift::{
+use commerce_rules::gift::prepared::{self, PreparedGiftBusiness};
+use commerce_rules::gift::{
     BeginSend, ReportSent, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendTurn, SendUnknown, SendWork,
 };
-use domain::notification::{Channel, NotificationKind, NotificationReport};
-use domain::payment::{Outcome, RefundOutcome, RefundWork};
-use domain::triggers::{self, Purpose};
-use domain::{Command, CommandKind};
+use commerce_rules::notification::{Channel, NotificationKind, NotificationReport};
+use commerce_rules::payment::{Outcome, RefundOutcome, RefundWork};
+use commerce_rules::triggers::{self, Purpose};
+use commerce_rules::{Command, CommandKind};
 use prost::Message as _;
 use scheduler::command::{CommandKind as Asked, Fail, Retry};
 use scheduler::upgrade::LEVEL_0_4;

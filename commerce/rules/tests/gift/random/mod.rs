@@ -16,7 +16,7 @@ mod staff;
 
 use std::collections::BTreeSet;
 
-use domain::gift::State;
+use commerce_rules::gift::State;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 
 use crate::world::*;

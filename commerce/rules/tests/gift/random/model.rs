@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::gift::{GiftSecrets, Party, Redeem, SendCheckResult};
-use domain::notification::{Channel, NotificationKind};
+use commerce_rules::gift::{GiftSecrets, Party, Redeem, SendCheckResult};
+use commerce_rules::notification::{Channel, NotificationKind};
 use scheduler::upgrade::LEVEL_0_4;
 
 /// The model of one gift.

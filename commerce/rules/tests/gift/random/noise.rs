@@ -2,16 +2,17 @@
 //! they must not halt the replica or break an invariant.
 
 use bytes::Bytes;
-use domain::gift::prepared::{self, Prepare};
-use domain::gift::{
+use commerce_rules::CommandKind;
+use commerce_rules::gift::prepared::{self, Prepare};
+use commerce_rules::gift::{
     Accept, BeginSend, Cancel, Edit, Expire, GiftSecrets, HashedAndEncryptedSecret, Party, PhoneCorrection, Redeem,
     Remind, ReportSent, Reserve, ResolveSend, SendAttempt, SendLater, SendUnknown, SupportAction, SupportCommand,
     Transfer,
 };
-use domain::notification::NotificationReport;
-use domain::payment::{ResolvePayment, ResolveRefund, RetryRefund, SettlePayment, SettleRefund};
-use domain::recovery::{self, BackupRestoreBusiness};
-use domain::{BusinessCommand, CommandKind};
+use commerce_rules::notification::NotificationReport;
+use commerce_rules::payment::{ResolvePayment, ResolveRefund, RetryRefund, SettlePayment, SettleRefund};
+use commerce_rules::recovery::{self, BackupRestoreBusiness};
+use domain::BusinessCommand;
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
 
 use super::run::Run;

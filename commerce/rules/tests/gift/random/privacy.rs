@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use domain::gift::{
+use commerce_rules::gift::{
     self, DeleteGifts, FeatureLevel4MigrationBusiness, GiftPrivacyBusiness, GiftToDelete, IndexBackfillBusiness, Party,
     PersonIdentifier, PrivacyAction, PrivacyCommand,
 };
-use domain::users::{self, Block, LogIn, PasswordHash, Session, SignUp, UserBusiness};
+use commerce_rules::users::{self, Block, LogIn, PasswordHash, Session, SignUp, UserBusiness};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::FEATURE_LEVEL;
 

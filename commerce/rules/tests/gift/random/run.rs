@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use domain::gift::{self, Gift};
-use domain::ledger::Report;
-use domain::{Business, BusinessCommand, CommandKind, Refusal, Reply};
+use commerce_rules::gift::{self, Gift};
+use commerce_rules::ledger::Report;
+use commerce_rules::{CommandKind, Reply};
+use domain::{Business, BusinessCommand, Refusal};
 use scheduler::memory::MemoryStore;
 use scheduler::reply::Reply as Answer;
 

@@ -1,15 +1,16 @@
 //! The actions of support, of operators, and of the leader's background tasks.
 
-use domain::gift::prepared::{self, Prepare, PreparedGiftBusiness};
-use domain::gift::{
+use commerce_rules::CommandKind;
+use commerce_rules::gift::prepared::{self, Prepare, PreparedGiftBusiness};
+use commerce_rules::gift::{
     Gift, Party, PhoneCorrection, ResolveSend, SendCheckResult, State, SupportAction, SupportCommand, TimeZoneMove,
     TimeZoneMoveBusiness,
 };
-use domain::notification::NotificationKind;
-use domain::payment::{RefundState, ResolvePayment, ResolveRefund, RetryRefund};
-use domain::recovery::{self, BackupRestoreBusiness};
-use domain::triggers::{self, Purpose};
-use domain::{BusinessCommand, CommandKind};
+use commerce_rules::notification::NotificationKind;
+use commerce_rules::payment::{RefundState, ResolvePayment, ResolveRefund, RetryRefund};
+use commerce_rules::recovery::{self, BackupRestoreBusiness};
+use commerce_rules::triggers::{self, Purpose};
+use domain::BusinessCommand;
 use scheduler::command::{CommandKind as Asked, Requeue};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_4;

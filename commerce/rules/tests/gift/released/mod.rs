@@ -21,7 +21,7 @@ use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
-use domain::AllBusinesses;
+use commerce_rules::AllBusinesses;
 use prost::Message;
 use scheduler::command::Entry;
 use scheduler::machine::Machine;

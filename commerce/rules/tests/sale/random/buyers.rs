@@ -1,12 +1,12 @@
 //! The steps of buyers: the line, and placing, paying and cancelling orders.
 
-use domain::payment::{PaymentAuthorization, WALLET_PROVIDER};
-use domain::sale::{
+use commerce_rules::payment::{PaymentAuthorization, WALLET_PROVIDER};
+use commerce_rules::sale::{
     self, CancelOrder, CancelQuote, ChangePlaceInLine, CommandKind, LineAction, OrderState, PayOrder, PlaceOrder,
     PlaceState, State,
 };
-use domain::secret::HashedAndEncryptedSecret;
-use domain::subject;
+use commerce_rules::secret::HashedAndEncryptedSecret;
+use commerce_rules::subject;
 
 use super::commands::of_sales;
 use super::model::{Bought, USERS};

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::sale::{self, ItemWithCounts, Order, OrderState, PlaceState, VoucherState};
-use domain::triggers::{self, Purpose};
-use domain::{keys, ledger, subject, wallet};
+use commerce_rules::sale::{self, ItemWithCounts, Order, OrderState, PlaceState, VoucherState};
+use commerce_rules::triggers::{self, Purpose};
+use commerce_rules::{keys, ledger, subject, wallet};
 use serde_json::{Value, json};
 
 use super::model::{Bought, Held, USERS};

@@ -1,11 +1,11 @@
 //! Runs the triggers that are due, as executors and the leader do. Some crash, give up, or get no response.
 
-use domain::payment::{Outcome, PayWork, RefundOutcome, RefundWork, SettlePayment, SettleRefund};
-use domain::remote::Step;
-use domain::sale::{CommandKind, DecideOrder, OrderState};
-use domain::triggers::{self, Purpose};
-use domain::wallet::{self, WalletBusiness};
-use domain::{CommandKind as Asked, subject};
+use commerce_rules::payment::{Outcome, PayWork, RefundOutcome, RefundWork, SettlePayment, SettleRefund};
+use commerce_rules::remote::Step;
+use commerce_rules::sale::{CommandKind, DecideOrder, OrderState};
+use commerce_rules::triggers::{self, Purpose};
+use commerce_rules::wallet::{self, WalletBusiness};
+use commerce_rules::{CommandKind as Asked, subject};
 use prost::Message;
 
 use super::commands::{self, LATE_CAPTURE, WHOLE_AFTER_PART, of_sales};
@@ -45,7 +45,9 @@ pub fn execute(run: &mut Run, work: &Work, fault: Fault) {
     let is_first = run.provider.delivered.insert(work.id.clone());
     let result = match named.purpose {
         _ if fault == (Fault::DeadLetter { has_acted: false }) => None,
-        _ if work.topic == triggers::INTERNAL_TOPIC => domain::Command::decode(work.payload.clone()).expect("one").kind,
+        _ if work.topic == triggers::INTERNAL_TOPIC => {
+            commerce_rules::Command::decode(work.payload.clone()).expect("one").kind
+        }
         _ if work.topic == triggers::REMOTE_STEP_TOPIC => Some(move_in_wallet(run, order, work)),
         Purpose::ConfirmPayment | Purpose::QueryPayment => {
             Some(confirm(run, order, work, (named.purpose, is_first), fault))

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use domain::CommandKind as Asked;
-use domain::ledger::KoreanDay;
-use domain::sale::{Item, Order, OrderState};
+use commerce_rules::CommandKind as Asked;
+use commerce_rules::ledger::KoreanDay;
+use commerce_rules::sale::{Item, Order, OrderState};
 use scheduler::time::Timestamp;
 
 use super::provider::Charge;

@@ -1,8 +1,8 @@
 //! The steps of operators, and the end of a sequence, at which all debts must be paid.
 
-use domain::payment::{Payment, RefundState, ResolvePayment, ResolveRefund, RetryRefund};
-use domain::sale::{CommandKind, OrderState, RefundOrder};
-use domain::{CommandKind as Asked, ledger};
+use commerce_rules::payment::{Payment, RefundState, ResolvePayment, ResolveRefund, RetryRefund};
+use commerce_rules::sale::{CommandKind, OrderState, RefundOrder};
+use commerce_rules::{CommandKind as Asked, ledger};
 
 use super::checks;
 use super::commands::of_sales;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::payment::RefundWork;
+use commerce_rules::payment::RefundWork;
 
 /// The provider's records. No restore changes them.
 #[derive(Default)]

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use domain::recovery::{self, BackupRestoreBusiness};
-use domain::{AllBusinesses, BusinessCommand, CommandKind as Asked};
+use commerce_rules::recovery::{self, BackupRestoreBusiness};
+use commerce_rules::{AllBusinesses, CommandKind as Asked};
+use domain::BusinessCommand;
 use scheduler::command::TopicSettings;
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
@@ -60,7 +61,7 @@ pub fn back_up_or_restore(run: &mut Run) {
 fn restore(run: &mut Run, backup: Backup) {
     run.print(|| "restores the backup".into());
     let mut heir = Heir::default();
-    domain::split::divide_rows(&backup.store, &mut heir).expect("divided");
+    commerce_rules::split::divide_rows(&backup.store, &mut heir).expect("divided");
     run.world.machine = Machine::open(AllBusinesses, &heir.0).expect("opened");
     (run.world.store, run.model) = (heir.0, backup.model);
     for (id, charge) in run.provider.charges.iter().filter(|(id, charge)| backup.charges.get(*id) != Some(charge)) {

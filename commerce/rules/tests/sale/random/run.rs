@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use domain::payment::{self, Payment};
-use domain::sale::{self, Order, Sale};
-use domain::{CommandKind as Asked, keys, subject};
+use commerce_rules::payment::{self, Payment};
+use commerce_rules::sale::{self, Order, Sale};
+use commerce_rules::{CommandKind as Asked, keys, subject};
 use scheduler::time::Timestamp;
 
 use super::commands;

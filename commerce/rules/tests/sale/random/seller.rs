@@ -1,6 +1,6 @@
 //! The seller's steps, and the counts that a leader proposes.
 
-use domain::sale::{
+use commerce_rules::sale::{
     self, CancelOrder, CancelTerms, CloseSale, CommandKind, GiftCardTerms, Item, LineSettings, OpenSale, Order,
     PutSale, RefundStep, RejectedOrder, RejectionCount, Sale, State, TallyOfItem, UnloggedOrderTally,
 };

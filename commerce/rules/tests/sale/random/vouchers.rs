@@ -1,7 +1,7 @@
 //! The steps of shops and of support. The model predicts whether each takes effect.
 
 use bytes::Bytes;
-use domain::sale::{CommandKind, ExtendVoucher, ReissueVoucher, ReturnVoucher, ShopApiKey, UseVoucher};
+use commerce_rules::sale::{CommandKind, ExtendVoucher, ReissueVoucher, ReturnVoucher, ShopApiKey, UseVoucher};
 
 use super::commands::of_sales;
 use super::model::{Bought, Held, USERS};

@@ -1,7 +1,7 @@
 //! Builds the data for a gift's page from the response of `OpenGift`.
 
-use domain::gift::{ERASED_NAME_EN, ERASED_NAME_KO};
-use domain::gifticon;
+use commerce_rules::gift::{ERASED_NAME_EN, ERASED_NAME_KO};
+use commerce_rules::gifticon;
 use pages::{CodeView, GiftState, GiftView, Language, NoChangeNotice, ProductView};
 use prost_types::Timestamp;
 use proto::gift::v1;

@@ -2,7 +2,7 @@
 //! partitions one after the other. A step is one request to a partition's leader, which searches and erases one page of
 //! its gifts.
 
-use domain::gift::{GiftPrivacyBusiness, PrivacyAction, PrivacyCommand};
+use commerce_rules::gift::{GiftPrivacyBusiness, PrivacyAction, PrivacyCommand};
 use node::call::CallContext;
 use node::error::Error;
 use node::validate::Violations;

@@ -1,6 +1,6 @@
 //! Parses the person whose data is to be erased or searched for.
 
-use domain::gift::PersonIdentifier;
+use commerce_rules::gift::PersonIdentifier;
 use input::text::fold_lookalikes_and_trim;
 use node::error::Error;
 use proto::gift::v1;
@@ -21,7 +21,7 @@ pub(crate) fn parse_person_to_erase(
             Err(Error::invalid("sender_id", "expected one of sender_id, recipient_address and recipient_kakao"))
         }
         (sender, "", "") => {
-            domain::check_user_id("sender_id", sender).map_err(node::error::invalid_field_from_refusal)?;
+            commerce_rules::check_user_id("sender_id", sender).map_err(node::error::invalid_field_from_refusal)?;
             Ok(PersonIdentifier::Id(sender.to_owned()))
         }
         ("", address, "") => parse_search_email_or_phone(address)
@@ -48,12 +48,12 @@ pub(crate) fn parse_search_email_or_phone(text: &str) -> Option<PersonIdentifier
 /// Parses a phone number that is searched for, and returns it in E.164. It also accepts a number from a spreadsheet
 /// cell that has lost its leading 0 or +.
 pub(crate) fn parse_search_phone(text: &str) -> Option<String> {
-    input::contact::normalize_phone_in_cell(text).filter(|phone| domain::gift::is_e164_phone(phone))
+    input::contact::normalize_phone_in_cell(text).filter(|phone| commerce_rules::gift::is_e164_phone(phone))
 }
 
 #[cfg(test)]
 mod tests {
-    use domain::gift::Party;
+    use commerce_rules::gift::Party;
 
     use super::*;
 

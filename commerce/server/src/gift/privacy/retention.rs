@@ -5,10 +5,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use domain::gift::{
+use commerce_rules::gift::{
     self, DELETE_GIFTS_MAX, DeleteGifts, GiftPrivacyBusiness, GiftToDelete, PrivacyAction, PrivacyCommand,
 };
-use domain::ledger::KoreanDay;
+use commerce_rules::ledger::KoreanDay;
 use node::call::CallContext;
 use node::error::Error;
 use node::partition::{Partition, Replica};

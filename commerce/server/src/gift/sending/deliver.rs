@@ -1,8 +1,8 @@
 //! Starts a turn of a gift, and serves the other calls of the executors that send gifts. A *link* here is the
 //! recipient's secret URL. Prepared gifts have a faster path, in `turns`.
 
-use domain::CommandKind;
-use domain::gift::{self, Gift, GiftSecrets, SendAttempt, SendTurn};
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{self, Gift, GiftSecrets, SendAttempt, SendTurn};
 use node::error::{Error, not_found};
 use node::partition::Replica;
 use proto::gift::v1;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use domain::gift::prepared::{self, BATCH_GIFTS_MAX, Prepare, PreparedGiftBusiness};
-use domain::triggers::GIFT_SEND_TOPIC;
+use commerce_rules::gift::prepared::{self, BATCH_GIFTS_MAX, Prepare, PreparedGiftBusiness};
+use commerce_rules::triggers::GIFT_SEND_TOPIC;
 use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};

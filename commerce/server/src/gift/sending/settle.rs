@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use domain::gift::prepared::{self, PreparedGiftBusiness, UnsettledGift};
+use commerce_rules::gift::prepared::{self, PreparedGiftBusiness, UnsettledGift};
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::time::clock::sleep_until_process_wide_tick;

@@ -1,8 +1,8 @@
 //! Reads the lists of channels in an executor's request for a turn: those on which it has no provider
 //! (`without_provider`) or no capacity (`busy`), and those whose provider has `rejected` the gift's message.
 
-use domain::gift::{Gift, NextChannel, State};
-use domain::notification::Channel;
+use commerce_rules::gift::{Gift, NextChannel, State};
+use commerce_rules::notification::Channel;
 use node::error::Error;
 use node::wire::channel_from_proto;
 use proto::gift::v1::BeginSendRequest;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use domain::gift::prepared::{self, BeginFirstTurn, PreparedGiftBusiness};
-use domain::gift::{self, Gift, GiftSecrets, SendProgress};
+use commerce_rules::gift::prepared::{self, BeginFirstTurn, PreparedGiftBusiness};
+use commerce_rules::gift::{self, Gift, GiftSecrets, SendProgress};
 use futures::future::join_all;
 use node::call::CallContext;
 use node::error::Error;

@@ -11,7 +11,7 @@ pub(crate) mod waiting_room;
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
-use domain::sale::{self, ChangePlaceInLine, CommandKind, LineAction, LineStatus, PlaceState, State};
+use commerce_rules::sale::{self, ChangePlaceInLine, CommandKind, LineAction, LineStatus, PlaceState, State};
 use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::{Error, invalid_field_from_refusal, not_found};
@@ -81,7 +81,7 @@ impl SaleHandler {
     ) -> Result<PlaceRef, Error> {
         sale::check_id("sale_id", sale_id).map_err(invalid_field_from_refusal)?;
         if token.is_empty() {
-            domain::check_user_id("user_id", user).map_err(invalid_field_from_refusal)?;
+            commerce_rules::check_user_id("user_id", user).map_err(invalid_field_from_refusal)?;
             return Ok(PlaceRef { user: user.to_owned(), created_generation: 0 });
         }
         let place_ref = PlaceRef::from_token(token, self.node.require_commerce_vault()?, namespace, sale_id);

@@ -1,7 +1,7 @@
 //! Enforces the setting `restrict_reads` of a sale's waiting line: users may read its dates and seats only while their
 //! place (their entry in the line) is ACTIVE, which means that they have been let in.
 
-use domain::sale::{self, PlaceState, State};
+use commerce_rules::sale::{self, PlaceState, State};
 use node::call::CallContext;
 use node::error::Error;
 use node::wire::status::Reason;

@@ -1,6 +1,6 @@
 //! An operator's changes to an order: refunding a chosen amount, and extending vouchers.
 
-use domain::sale::{self, CommandKind, ExtendVoucher, RefundOrder};
+use commerce_rules::sale::{self, CommandKind, ExtendVoucher, RefundOrder};
 use node::error::{Error, invalid_field_from_refusal};
 use node::validate::Violations;
 use proto::sale::v1;

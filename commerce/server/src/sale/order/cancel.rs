@@ -1,7 +1,7 @@
 //! Cancels an order, or returns the refund that a cancellation would make.
 
-use domain::payment::{self, RefundObstacle};
-use domain::sale::{self, CancelOrder, CommandKind};
+use commerce_rules::payment::{self, RefundObstacle};
+use commerce_rules::sale::{self, CancelOrder, CommandKind};
 use node::error::{Error, invalid_field_from_refusal};
 use node::validate::Violations;
 use proto::payment::v1::RefundObstacle as Obstacle;

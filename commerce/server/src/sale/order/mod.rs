@@ -7,7 +7,7 @@ mod adjust;
 mod cancel;
 mod pay;
 
-use domain::sale::{self, CommandKind, Order, OrderEvaluation, PlaceOrder};
+use commerce_rules::sale::{self, CommandKind, Order, OrderEvaluation, PlaceOrder};
 use domain::{CommandOutcome, Reason};
 use node::admission::NamespaceAdmission;
 use node::call::CallContext;

@@ -1,8 +1,8 @@
 //! Pays an order, and waits for the result.
 
-use domain::payment::{self, Payment, WALLET_PROVIDER};
-use domain::sale::{self, CommandKind, Order, OrderState, PayOrder};
-use domain::subject;
+use commerce_rules::payment::{self, Payment, WALLET_PROVIDER};
+use commerce_rules::sale::{self, CommandKind, Order, OrderState, PayOrder};
+use commerce_rules::subject;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::validate::Violations;
 use proto::sale::v1;

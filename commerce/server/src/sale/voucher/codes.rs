@@ -1,9 +1,9 @@
 //! Voucher codes. The node that proposes an order generates them, and they are looked up by their keyed hashes.
 
+use commerce_rules::product::CodeForm;
+use commerce_rules::sale::{CommandKind, Order};
+use commerce_rules::secret::HashedAndEncryptedSecret;
 use domain::CommandOutcome;
-use domain::product::CodeForm;
-use domain::sale::{CommandKind, Order};
-use domain::secret::HashedAndEncryptedSecret;
 use node::error::Error;
 use node::replica::routing;
 use node::security::vault::Vault;

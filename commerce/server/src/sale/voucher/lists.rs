@@ -1,8 +1,9 @@
 //! Lists the uses of a voucher, and the usable vouchers of a user.
 
 use bytes::Bytes;
-use domain::sale::{self, Order, Sale, VoucherState, VoucherUse};
-use domain::{keys, stored};
+use commerce_rules::keys;
+use commerce_rules::sale::{self, Order, Sale, VoucherState, VoucherUse};
+use domain::stored;
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::validate::Violations;
@@ -66,7 +67,7 @@ impl AnyNodeHandler<v1::ListVouchersRequest> for SaleHandler {
         call: CallContext,
     ) -> Result<v1::ListVouchersResponse, Error> {
         let vault = self.node.require_commerce_vault()?;
-        domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
+        commerce_rules::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
         let list = UsableVouchers { namespace: namespace.to_owned(), user: message.user_id };
         // `None`: the list covers all partitions.
         let (orders, next_page_token) =

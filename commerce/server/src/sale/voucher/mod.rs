@@ -7,7 +7,7 @@ pub(crate) mod lists;
 pub(super) mod reissue;
 
 use bytes::Bytes;
-use domain::sale::{self, Answer, CommandKind, ReturnVoucher, UseVoucher};
+use commerce_rules::sale::{self, Answer, CommandKind, ReturnVoucher, UseVoucher};
 use domain::{Detail, Reason, Refusal};
 use node::error::{Error, not_found};
 use node::security::api_keys::{SHOP_CHARS_MAX, shop_from_key_or_request};

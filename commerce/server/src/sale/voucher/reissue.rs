@@ -1,6 +1,6 @@
 //! Replaces the code of a voucher, or transfers the voucher to another user.
 
-use domain::sale::{self, CommandKind, ReissueVoucher};
+use commerce_rules::sale::{self, CommandKind, ReissueVoucher};
 use node::cluster::queries::Query;
 use node::error::{Error, invalid_field_from_refusal};
 use node::partition::Replica;
@@ -24,7 +24,7 @@ impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
         sale::check_id("sale_id", &sale).map_err(invalid_field_from_refusal)?;
         // Without a user, the voucher keeps its holder and only gets a new code.
         if !user.is_empty() {
-            domain::check_user_id("user_id", &user).map_err(invalid_field_from_refusal)?;
+            commerce_rules::check_user_id("user_id", &user).map_err(invalid_field_from_refusal)?;
         }
         let mut v = Violations::new();
         v.check_trigger_id("order_id", &order);
@@ -89,6 +89,6 @@ impl Query for UserExistsQuery {
     type Response = bool;
 
     async fn run(&self, replica: &Replica) -> Result<bool, Error> {
-        Ok(replica.read_few_rows_local(|rows| domain::users::get(rows, &self.namespace, &self.id))?.is_some())
+        Ok(replica.read_few_rows_local(|rows| commerce_rules::users::get(rows, &self.namespace, &self.id))?.is_some())
     }
 }

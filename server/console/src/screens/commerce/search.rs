@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use domain::gifticon::CodeError;
+use commerce_rules::gifticon::CodeError;
 use futures::future::try_join_all;
 use node::error::Error;
 use proto::calls::Request;

@@ -1,6 +1,6 @@
 //! The actions that change a single trigger, and the conditions under which the API accepts each.
 
-use domain::triggers::{self as business, OwningRecordKind};
+use commerce_rules::triggers::{self as business, OwningRecordKind};
 use node::error::Error;
 use node::validate::{INTERNAL_NAME_PREFIX, Violations};
 use proto::v1::{
@@ -211,7 +211,7 @@ pub fn is_application_trigger(id: &str) -> bool {
 pub fn owning_record_link(cx: &Cx, id: &str) -> Option<Link> {
     // The subject is a gift id, `SALE=ORDER`, or `SALE=` for a sale.
     let subject = business::parse_id(id)?.subject;
-    match domain::subject::parse_sale_and_order(&subject) {
+    match commerce_rules::subject::parse_sale_and_order(&subject) {
         None => cx.link_if_permitted(tr!(cx, "선물 {subject}", "Gift {subject}"), "gift", &[("id", &subject)]),
         Some((sale, "")) => cx.link_if_permitted(tr!(cx, "판매 {sale}", "Sale {sale}"), "sale", &[("id", sale)]),
         Some((sale, id)) => {

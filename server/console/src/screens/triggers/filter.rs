@@ -1,7 +1,7 @@
 //! The trigger filter that lists and bulk changes share, so that a bulk change affects the triggers of the list from
 //! which it was started.
 
-use domain::triggers::{
+use commerce_rules::triggers::{
     GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC, PARTIAL_REFUND_TOPIC, PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC,
     PAYMENT_REFUND_TOPIC,
 };

@@ -209,7 +209,7 @@ impl DispatchLoop {
         let rows = StoreReadAdapter(&snapshot);
         for ReportedOutcome { lease, .. } in outcomes {
             if let Some(withdrawal) =
-                domain::sale::find_capture_trigger_to_withdraw(&rows, &lease.namespace, &lease.id)?
+                commerce_rules::sale::find_capture_trigger_to_withdraw(&rows, &lease.namespace, &lease.id)?
             {
                 self.driver.dispatcher.withdraw_if_never_delivered(withdrawal, &StoreAsRowSource(&rows))?;
             }

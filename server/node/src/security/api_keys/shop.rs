@@ -1,6 +1,6 @@
 //! API keys of the role `shop`. Such a key can be *bound* to one shop, and then acts only in that shop's name.
 
-use domain::sale::ShopApiKey;
+use commerce_rules::sale::ShopApiKey;
 
 use super::{ApiKeys, Role};
 use crate::error::Error;

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use domain::gift::State;
+use commerce_rules::gift::State;
 use scheduler::lane::Generation;
 use scheduler::reply::{FiringEntry, TriggerStatus};
 use tonic_types::StatusExt;

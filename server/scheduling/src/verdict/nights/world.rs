@@ -4,10 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use commerce_rules::AllBusinesses;
+use domain::BusinessCommand;
 use domain::series::{
     self, Command as SeriesCommand, CommandKind as SeriesKind, SeriesBusiness, Settings, TIMER_TOPIC,
 };
-use domain::{AllBusinesses, BusinessCommand};
 use leader::driver::{DispatcherProposal, Driver};
 use leader::due_times::{DueTracker, NextEntry};
 use leader::rows::StoreAsRowSource;
@@ -89,7 +90,7 @@ fn clock(ms: u64) -> Now {
 }
 
 fn series_command(id: &str, kind: SeriesKind) -> bytes::Bytes {
-    commands::encode_business_command(domain::CommandKind::Business(BusinessCommand::wrap::<SeriesBusiness>(
+    commands::encode_business_command(commerce_rules::CommandKind::Business(BusinessCommand::wrap::<SeriesBusiness>(
         &SeriesCommand { series: id.into(), kind: Some(kind) },
     )))
 }

@@ -342,11 +342,11 @@ impl World {
         let (About::Work(_), Rpc::Decide(CommandKind::Business(business))) = (&current.about, &mut current.ask) else {
             return;
         };
-        if let Ok(domain::Command { kind: Some(domain::CommandKind::BeginSend(begin)) }) =
+        if let Ok(commerce_rules::Command { kind: Some(commerce_rules::CommandKind::BeginSend(begin)) }) =
             prost::Message::decode(business.body.clone())
         {
-            let begin = domain::gift::BeginSend { secrets: Some(gifts.draw()), ..begin };
-            business.body = super::gifts::encoded(domain::CommandKind::BeginSend(begin));
+            let begin = commerce_rules::gift::BeginSend { secrets: Some(gifts.draw()), ..begin };
+            business.body = super::gifts::encoded(commerce_rules::CommandKind::BeginSend(begin));
         }
     }
 

@@ -4,12 +4,13 @@
 use bytes::Bytes;
 use checkers::gifts::history::{self, Outcome, Request, State};
 use client::Error;
-use domain::gift::{
+use commerce_rules::gift::{
     Accept, Cancel, Edit, GiftSupportBusiness, Party, Redeem, Reserve, SupportAction, SupportCommand, Transfer,
 };
-use domain::payment::PaymentAuthorization as Payment;
-use domain::product::Product;
-use domain::{Business as _, BusinessCommand, Command, CommandKind, Refusal, Reply};
+use commerce_rules::payment::PaymentAuthorization as Payment;
+use commerce_rules::product::Product;
+use commerce_rules::{Command, CommandKind, Reply};
+use domain::{Business as _, BusinessCommand, Refusal};
 use prost::Message as _;
 use scheduler::command::{Business, CommandKind as Proposed};
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
@@ -246,7 +247,7 @@ pub fn outcome(request: &Request, answer: &Result<Response, Error>, otherwise: O
         Ok(Response::Decided(Answer::Business(body))) => done(request, Reply::decode(body.clone()).unwrap_or_default()),
         Ok(Response::Decided(Answer::Refused(Refused::Business(body)))) => {
             let refusal = Refusal::decode(body.clone()).unwrap_or_default();
-            let state = domain::gift::State::try_from(refusal.state).ok().map(|state| state.name());
+            let state = commerce_rules::gift::State::try_from(refusal.state).ok().map(|state| state.name());
             let reason = name(refusal.reason());
             (Outcome::Refused { reason, state: state.and_then(State::from_name) }, None)
         }

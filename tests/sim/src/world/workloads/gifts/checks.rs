@@ -4,9 +4,9 @@ use std::ops::ControlFlow;
 
 use checkers::gifts::history::{self, Books, FinalGift, State};
 use checkers::gifts::{self, Options};
-use domain::gift::{self, Gift};
-use domain::notification::Channel;
-use domain::{keys, ledger, payment};
+use commerce_rules::gift::{self, Gift};
+use commerce_rules::notification::Channel;
+use commerce_rules::{keys, ledger, payment};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 

@@ -2,7 +2,7 @@
 //! [`crate::world::upgrade`].
 
 use bytes::Bytes;
-use domain::AllBusinesses;
+use commerce_rules::AllBusinesses;
 use scheduler::domain::{Domain, DomainContext, DomainError};
 
 use crate::world::upgrade::{self, Changed};

@@ -8,10 +8,10 @@ use checkers::effects::Effect;
 use checkers::gifts::history::Kind;
 use checkers::history::Key;
 use client::Error;
-use domain::gift::{Gift, SendWork};
-use domain::notification::{Channel, Notice, NotificationKind};
-use domain::payment::{PayWork, RefundWork};
-use domain::triggers;
+use commerce_rules::gift::{Gift, SendWork};
+use commerce_rules::notification::{Channel, Notice, NotificationKind};
+use commerce_rules::payment::{PayWork, RefundWork};
+use commerce_rules::triggers;
 use executor::Outcome;
 use executor::engine::Event as Told;
 use prost::Message as _;
@@ -64,7 +64,7 @@ pub enum Happened {
     /// The job has just started.
     Begun,
     /// The cluster responded to a command.
-    Decided(Result<Box<domain::Reply>, Refused>),
+    Decided(Result<Box<commerce_rules::Reply>, Refused>),
     /// The cluster responded to a read.
     Read(Result<Option<Box<Gift>>, Refused>),
     /// A provider responded, or the request failed.
@@ -81,7 +81,7 @@ pub struct Refused(pub String);
 #[derive(Debug)]
 pub enum Next {
     /// Send a command to the cluster.
-    Command(Box<domain::CommandKind>),
+    Command(Box<commerce_rules::CommandKind>),
     /// Read a gift from the cluster.
     Gift(String),
     /// Send a request to a provider.
@@ -96,7 +96,7 @@ pub enum Next {
 
 impl Next {
     /// Ends the job successfully, with a command as its result.
-    pub fn report(kind: domain::CommandKind) -> Next {
+    pub fn report(kind: commerce_rules::CommandKind) -> Next {
         let value = super::encoded(kind).to_vec();
         Next::End(Outcome::Result(Any { type_url: "command".to_owned(), value }))
     }
@@ -114,7 +114,7 @@ fn task(delivery: &v1::Delivery, missing: Vec<Channel>) -> Option<Task> {
         triggers::PAYMENT_CONFIRM_TOPIC => Task::Pay(Paying::Confirm(PayWork::decode(payload()).ok()?)),
         triggers::PAYMENT_QUERY_TOPIC => Task::Pay(Paying::Query(PayWork::decode(payload()).ok()?)),
         triggers::REMOTE_STEP_TOPIC => {
-            Task::Pay(Paying::Wallet(domain::remote::Step::from_trigger(&delivery.id, &delivery.payload)?))
+            Task::Pay(Paying::Wallet(commerce_rules::remote::Step::from_trigger(&delivery.id, &delivery.payload)?))
         }
         triggers::PAYMENT_REFUND_TOPIC | triggers::PARTIAL_REFUND_TOPIC => {
             Task::Pay(Paying::refund(RefundWork::decode(payload()).ok()?))
@@ -124,7 +124,8 @@ fn task(delivery: &v1::Delivery, missing: Vec<Channel>) -> Option<Task> {
         }
         triggers::GIFT_SEND_CHECK_TOPIC => Task::Find(Finding::new(SendWork::decode(payload()).ok()?, missing)),
         sales::APPROVAL_TOPIC => {
-            let order = domain::subject::parse_sale_and_order(&triggers::parse_id(&delivery.id)?.subject)?.1.to_owned();
+            let order =
+                commerce_rules::subject::parse_sale_and_order(&triggers::parse_id(&delivery.id)?.subject)?.1.to_owned();
             Task::Approve(order, delivery.due.map(|due| due.seconds as u64 * 1_000 + due.nanos as u64 / 1_000_000)?)
         }
         super::EVENT_TOPIC => Task::Event(triggers::parse_id(&delivery.id)?, delivery.labels.get("event")?.clone()),
@@ -266,9 +267,9 @@ impl World {
         }
         let what = match answer {
             Ok(Response::Gift(gift)) => Happened::Read(Ok(gift)),
-            Ok(Response::Decided(Answer::Business(body))) => {
-                Happened::Decided(domain::Reply::decode(body).map(Box::new).map_err(|error| Refused(error.to_string())))
-            }
+            Ok(Response::Decided(Answer::Business(body))) => Happened::Decided(
+                commerce_rules::Reply::decode(body).map(Box::new).map_err(|error| Refused(error.to_string())),
+            ),
             Ok(other) => Happened::Decided(Err(Refused(format!("{other:?}")))),
             Err(error) => Happened::Decided(Err(Refused(error.to_string()))),
         };

@@ -24,11 +24,11 @@ pub mod upkeep;
 
 use std::collections::BTreeMap;
 
-use ::domain::gift::{GiftSecrets, HashedAndEncryptedSecret, Reserve};
-use ::domain::{Command, triggers};
 use bytes::Bytes;
 use checkers::gifts::history;
 use checkers::history::Key;
+use commerce_rules::gift::{GiftSecrets, HashedAndEncryptedSecret, Reserve};
+use commerce_rules::{Command, triggers};
 use prost::Message as _;
 use scheduler::read::{self, ListQuery};
 use scheduler::reply::TriggerStatus as Standing;
@@ -88,7 +88,7 @@ pub struct Gifts {
     /// The names of the events that executors handled, by gift and version.
     pub events: BTreeMap<(String, u64), String>,
     /// The gifts that a leader has tried to prepare, as it read them. They may have changed since.
-    pub prepared: BTreeMap<String, ::domain::gift::Gift>,
+    pub prepared: BTreeMap<String, commerce_rules::gift::Gift>,
 }
 
 impl Gifts {
@@ -164,7 +164,7 @@ pub fn key(id: &str) -> Key {
 
 /// Encodes a domain command.
 #[must_use]
-pub fn encoded(kind: ::domain::CommandKind) -> Bytes {
+pub fn encoded(kind: commerce_rules::CommandKind) -> Bytes {
     Command { kind: Some(kind) }.encode_to_vec().into()
 }
 
@@ -210,7 +210,7 @@ impl World {
         let Some(leader) = (0..NODES).find(|&node| self.nodes[node].office.is_some()) else {
             return Some(0);
         };
-        if ::domain::gift::prepared::list_unsettled(&self.nodes[leader].store, 0, 1) != Ok(Vec::new()) {
+        if commerce_rules::gift::prepared::list_unsettled(&self.nodes[leader].store, 0, 1) != Ok(Vec::new()) {
             return Some(0);
         }
         let query = ListQuery {
@@ -252,7 +252,7 @@ impl World {
 
 #[cfg(test)]
 mod tests {
-    use ::domain::gift;
+    use commerce_rules::gift;
     use executor::providers::address::Address;
     use proptest::prelude::*;
 

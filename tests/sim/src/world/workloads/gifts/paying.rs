@@ -1,9 +1,9 @@
 //! Captures, queries and refunds payments, by the rules of
 //! `executor/src/business/{confirm,query,refund,refund_part}.rs`.
 
-use domain::CommandKind;
-use domain::payment::{Outcome as Paid, PayWork, RefundOutcome, RefundWork, SettlePayment, SettleRefund};
-use domain::remote::Step;
+use commerce_rules::CommandKind;
+use commerce_rules::payment::{Outcome as Paid, PayWork, RefundOutcome, RefundWork, SettlePayment, SettleRefund};
+use commerce_rules::remote::Step;
 use scheduler::injected_bugs::{self, Bug};
 
 use super::executors::{Happened, Next};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use checkers::gifts::history::{Capture, Kind, Message, Refund};
-use domain::notification::Channel;
+use commerce_rules::notification::Channel;
 
 use super::shop::Shop;
 use crate::events::{MS, Micros, SECOND};

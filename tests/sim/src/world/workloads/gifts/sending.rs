@@ -4,12 +4,12 @@
 
 use bytes::Bytes;
 use checkers::gifts::history::Kind as Sort;
-use domain::CommandKind;
-use domain::gift::{
+use commerce_rules::CommandKind;
+use commerce_rules::gift::{
     BeginSend, Gift, NextChannel, ReportSent, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendUnknown,
     SendWork, prepared,
 };
-use domain::notification::Channel;
+use commerce_rules::notification::Channel;
 use executor::Outcome;
 use scheduler::injected_bugs::{self, Bug};
 
@@ -138,7 +138,7 @@ impl Sending {
         &mut self,
         gifts: &mut Gifts,
         coverage: &mut Coverage,
-        reply: domain::Reply,
+        reply: commerce_rules::Reply,
         true_ms: u64,
     ) -> Next {
         let granted = reply
@@ -153,7 +153,7 @@ impl Sending {
         let turn = Some(granted.to_send_turn());
         gift.send_progress.get_or_insert_default().retry_round = 1;
         gift.secrets.get_or_insert_default().link = granted.link;
-        self.begin(gifts, coverage, domain::Reply { turn, gift: Some(gift), ..Default::default() }, true_ms)
+        self.begin(gifts, coverage, commerce_rules::Reply { turn, gift: Some(gift), ..Default::default() }, true_ms)
     }
 
     fn ask(&mut self, gifts: &mut Gifts, at: Place, true_ms: u64) -> Next {
@@ -181,7 +181,13 @@ impl Sending {
         if injected_bugs::is_enabled(Bug::RetriesMissingChannel) { &[] } else { &self.missing }
     }
 
-    fn begin(&mut self, gifts: &mut Gifts, coverage: &mut Coverage, reply: domain::Reply, true_ms: u64) -> Next {
+    fn begin(
+        &mut self,
+        gifts: &mut Gifts,
+        coverage: &mut Coverage,
+        reply: commerce_rules::Reply,
+        true_ms: u64,
+    ) -> Next {
         let (turn, gift) = (reply.turn.unwrap_or_default(), reply.gift.unwrap_or_default());
         if turn.over {
             return Next::End(Outcome::Success);

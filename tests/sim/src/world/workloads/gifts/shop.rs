@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use domain::notification::Channel;
+use commerce_rules::notification::Channel;
 
 use crate::events::{Micros, SECOND};
 use crate::rng::Rng;

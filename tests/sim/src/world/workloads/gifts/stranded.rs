@@ -2,8 +2,8 @@
 //!
 //! The other checkers accept a refund or a manual review instead, because they do not know the shop's providers.
 
-use domain::gift::{Gift, SendAttempt, State};
-use domain::notification::Channel;
+use commerce_rules::gift::{Gift, SendAttempt, State};
+use commerce_rules::notification::Channel;
 
 use super::provider::{self, Class, Provider};
 

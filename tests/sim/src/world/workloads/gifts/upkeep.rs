@@ -3,9 +3,10 @@
 //! Every second gift is prepared as soon as it is paid, so that edits and cancellations meet prepared gifts. Settling
 //! is slow, so that recipients meet unsettled ones.
 
-use ::domain::gift::prepared::{self, BATCH_GIFTS_MAX, Command, Prepare, PreparedGift, PreparedGiftBusiness};
-use ::domain::gift::{self, State};
-use ::domain::{BusinessCommand, CommandKind};
+use ::domain::BusinessCommand;
+use commerce_rules::CommandKind;
+use commerce_rules::gift::prepared::{self, BATCH_GIFTS_MAX, Command, Prepare, PreparedGift, PreparedGiftBusiness};
+use commerce_rules::gift::{self, State};
 use scheduler::command::{Business, CommandKind as Proposed};
 use scheduler::upgrade::LEVEL_0_3;
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use checkers::sales::{CardAction, CardCall, CardOutcome};
-use domain::sale::{Answer, CommandKind, Order, RefundOrder, ReturnVoucher, UseVoucher, Voucher};
+use commerce_rules::sale::{Answer, CommandKind, Order, RefundOrder, ReturnVoucher, UseVoucher, Voucher};
 use domain::{CommandOutcome, Refusal};
 
 use super::Asked;

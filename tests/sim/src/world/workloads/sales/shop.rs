@@ -2,7 +2,7 @@
 //! items whose orders need approval. Callers decide by the rows of any replica, which may be far behind.
 
 use checkers::sales::Seen;
-use domain::sale::{
+use commerce_rules::sale::{
     self, CancelOrder, CommandKind, GiftCardTerms, Item, Order, OrderState, PlaceOrder, PutSale, RefundOrder, Sale,
     SeatBlock, UseVoucher,
 };

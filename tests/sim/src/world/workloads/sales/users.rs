@@ -2,12 +2,13 @@
 //! behind.
 
 use bytes::Bytes;
-use domain::sale::{
+use commerce_rules::sale::{
     self, CancelOrder, ChangePlaceInLine, CommandKind, Item, LineAction, LineSettings, Order, OrderState, PayOrder,
     PlaceOrder, PlaceState, PutSale, RefundStep, Sale, SeatBlock,
 };
-use domain::secret::HashedAndEncryptedSecret;
-use domain::{BusinessCommand, payment, wallet};
+use commerce_rules::secret::HashedAndEncryptedSecret;
+use commerce_rules::{payment, wallet};
+use domain::BusinessCommand;
 use scheduler::command::{Business, CommandKind as Proposed};
 use scheduler::store::Read;
 use scheduler::upgrade::LEVEL_0_3;
@@ -48,7 +49,8 @@ impl World {
             };
             (BusinessCommand::wrap::<sale::SaleBusiness>(&sale::Command { kind: Some(kind) }), About::Sale(asked))
         };
-        let business = Business { namespace: NAMESPACE.to_owned(), body: encoded(domain::CommandKind::Business(own)) };
+        let business =
+            Business { namespace: NAMESPACE.to_owned(), body: encoded(commerce_rules::CommandKind::Business(own)) };
         Some((Rpc::Decide(Proposed::Business(business)), about))
     }
 }

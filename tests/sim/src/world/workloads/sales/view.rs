@@ -1,7 +1,7 @@
 //! Converts the rows of a sale to protocol messages, for the checkers.
 
 use checkers::sales::Snapshot;
-use domain::sale::{self, ItemWithCounts, Order};
+use commerce_rules::sale::{self, ItemWithCounts, Order};
 use proto::sale::v1;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use domain::wallet::{self, Movement, MovementKind};
-use domain::{BusinessCommand, payment, sale};
+use commerce_rules::wallet::{self, Movement, MovementKind};
+use commerce_rules::{payment, sale};
+use domain::BusinessCommand;
 use scheduler::command::{Business, CommandKind as Proposed};
 
 use super::shop::{BUYERS, SHOP, buyer};
@@ -35,7 +36,8 @@ impl World {
         let (kind, reference) = (MovementKind::Charge.into(), id.clone());
         let command =
             wallet::Command { kind, user, deduplication_id: id, refund_number: 0, reference, won: TOP_UP_WON };
-        let body = encoded(domain::CommandKind::Business(BusinessCommand::wrap::<wallet::WalletBusiness>(&command)));
+        let body =
+            encoded(commerce_rules::CommandKind::Business(BusinessCommand::wrap::<wallet::WalletBusiness>(&command)));
         Some((Rpc::Decide(Proposed::Business(Business { namespace: NAMESPACE.to_owned(), body })), About::Nothing))
     }
 }
