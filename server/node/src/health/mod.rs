@@ -14,9 +14,11 @@ pub mod drain;
 mod episodes;
 pub mod forwarding;
 pub mod initial_members;
+#[path = "../../../../commerce/server/src/health/manual_review.rs"]
 pub mod manual_review;
 pub mod open_parents;
 pub mod placement;
+#[path = "../../../../commerce/server/src/health/provider_errors.rs"]
 pub mod provider_errors;
 mod replica_progress;
 pub mod report;

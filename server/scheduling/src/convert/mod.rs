@@ -14,6 +14,7 @@ mod fingerprint;
 mod links;
 mod occupancy;
 mod requests;
+#[path = "../../../../commerce/server/src/extension/results.rs"]
 mod results;
 pub(crate) mod rounded_payloads;
 mod topics;

@@ -28,6 +28,7 @@
 
 mod blocking_runs;
 mod evidence;
+#[path = "../../../../commerce/server/src/extension/follow_on.rs"]
 mod follow_on;
 mod load;
 mod metrics;
