@@ -78,7 +78,7 @@ fn main() {
     let mut partitions: Vec<Partition> = (0..stores)
         .map(|number| {
             let feed = PublishedState::new(u32::try_from(number).expect("few"), recounter.clone());
-            let mut machine = PartitionMachine::new(feed);
+            let mut machine = PartitionMachine::new(&commerce_rules::AllBusinesses, feed);
             let filter = machine.compaction_filter();
             let rows = directory.path().join(number.to_string());
             let store = Store::open_standalone(&rows, &config, filter).expect("opens");

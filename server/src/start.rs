@@ -2,7 +2,8 @@
 
 use std::net::SocketAddr;
 
-use commerce::Commerce;
+use commerce::health::manual_review;
+use commerce::{Commerce, CommerceExtension};
 use node::config::Config;
 use node::time::clock::Clock;
 use node::{Node, tasks};
@@ -84,7 +85,7 @@ impl Server {
             client_endpoint: config.advertise_client.clone().unwrap_or_else(|| addresses.client.to_string()),
             peer_endpoint: config.advertise_peers.clone().unwrap_or_else(|| addresses.peers.to_string()),
         };
-        let node = tasks::open_node(config, own_member.clone(), listeners.peers, clock).await?;
+        let node = tasks::open_node(config, own_member.clone(), listeners.peers, clock, &CommerceExtension).await?;
         let scheduling = Scheduling::new(&node);
         let commerce = Commerce::new(&node)?;
         crate::backup::register_queries(&node);
@@ -93,9 +94,9 @@ impl Server {
         let background_tasks = TaskGroup::default();
         // The scrub task makes the call `Forecast`, to avoid peaks of due work.
         let scrub = vec![admin::scrub::background_task(&node, &scheduling.calls())];
-        for task in [tasks::background_tasks(&node), scheduling.background_tasks(), commerce.background_tasks(), scrub]
-            .into_iter()
-            .flatten()
+        let node_tasks = tasks::background_tasks(&node, manual_review::alarms);
+        for task in
+            [node_tasks, scheduling.background_tasks(), commerce.background_tasks(), scrub].into_iter().flatten()
         {
             background_tasks.tracker.spawn(background_tasks.closing.clone().run_until_cancelled_owned(task));
         }

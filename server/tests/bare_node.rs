@@ -47,7 +47,9 @@ pub async fn open(
     change(&mut config);
     let member = config.member.clone();
     let recounter = Recounter::start().expect("a thread");
-    let machine = move |partition| PartitionMachine::new(PublishedState::new(partition, recounter.clone()));
+    let machine = move |partition| {
+        PartitionMachine::new(&commerce_rules::AllBusinesses, PublishedState::new(partition, recounter.clone()))
+    };
     let node = Node::open(config, listener, machine).await?;
     // This does nothing if the cluster already exists.
     if let Err(error) = node.bootstrap(&[member]).await {

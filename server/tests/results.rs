@@ -172,7 +172,9 @@ fn the_trigger_of_a_gift_keeps_no_output() {
     let kept = |id: &str| {
         let delivery =
             v1::Delivery { id: id.into(), token: Some(Default::default()), attempt: 1, ..Default::default() };
-        scheduling::convert::parse_outcome(with_output(&delivery, "010-3333-4444"), 0).unwrap().result
+        scheduling::convert::parse_outcome(&commerce::CommerceExtension, with_output(&delivery, "010-3333-4444"), 0)
+            .unwrap()
+            .result
     };
     assert_eq!(kept("bosingak.gift.{g}.event.1"), WorkResult::success(Bytes::new()));
     assert_ne!(kept("own"), WorkResult::success(Bytes::new()));

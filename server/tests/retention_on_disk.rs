@@ -29,7 +29,8 @@ struct Replica {
 impl Replica {
     /// Opens the replica on the rows in `dir`.
     fn open(dir: TempDir, applied: u64) -> Replica {
-        let mut adapter = PartitionMachine::new(PublishedState::new(0, Recounter::start().unwrap()));
+        let mut adapter =
+            PartitionMachine::new(&commerce_rules::AllBusinesses, PublishedState::new(0, Recounter::start().unwrap()));
         let config = StoreConfig { memory_bytes: 16 << 20, write_buffer_bytes: 4 << 20, background_threads: 1 };
         let store = Store::open_standalone(&dir.path().join("rows"), &config, adapter.compaction_filter()).unwrap();
         adapter.on_store_opened(&store).unwrap();

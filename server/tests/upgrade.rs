@@ -72,7 +72,11 @@ impl Site {
         };
         let feed = PublishedState::new(0, Recounter::start().unwrap());
         let fed = feed.clone();
-        let raft = raft::Node::open(config, peers, move |_| PartitionMachine::new(fed.clone())).await.unwrap();
+        let raft = raft::Node::open(config, peers, move |_| {
+            PartitionMachine::new(&commerce_rules::AllBusinesses, fed.clone())
+        })
+        .await
+        .unwrap();
         raft.set_call_handler(Arc::new(OldResponder(level)));
         Old { raft, feed }
     }

@@ -1,5 +1,5 @@
 //! The call handlers of the commerce modules. [`Commerce`] composes them. Each module is named after the module of the
-//! crate `domain` that holds its rules.
+//! crate `commerce_rules` that holds its rules.
 //!
 //! # Invariants
 //!
@@ -32,7 +32,10 @@ macro_rules! same_variant {
 }
 
 mod collisions;
+mod commands;
+mod extension;
 mod gift;
+pub mod health;
 mod notification;
 mod payment;
 mod product;
@@ -58,6 +61,7 @@ use rpc::calls::{CallHandler, Handler};
 use rpc::http::HttpState;
 use rpc::{pagination, routes};
 
+pub use extension::CommerceExtension;
 pub use gift::pre_restore_secrets;
 use gift::{GiftHandler, KakaoDirectory};
 use notification::NotificationHandler;
@@ -113,7 +117,7 @@ impl Commerce {
 
     /// Returns the tasks that must run for as long as the node serves.
     pub fn background_tasks(&self) -> Vec<BoxFuture<'static, ()>> {
-        let mut tasks = Vec::new();
+        let mut tasks = vec![health::manual_review::keep_counts_current(self.node.clone()).boxed()];
         for partition in self.node.partitions() {
             tasks.push(steps::send_while_leader(self.steps.clone(), partition.clone()).boxed());
             tasks.push(users::run_session_checks_and_erasures(self.users.clone(), partition.clone()).boxed());
@@ -141,8 +145,8 @@ impl Commerce {
         Box::pin(async move {
             gift::write_gauges(page, node);
             sale::write_gauges(page, led_replicas);
-            node::health::manual_review::write_gauges(page, led_replicas);
-            node::health::provider_errors::write_gauge(page, node);
+            health::manual_review::write_gauges(page, led_replicas);
+            health::provider_errors::write_gauge(page, node);
             sale::write_payment_metrics(page, led_replicas);
             sale::write_open_and_upcoming_metrics(page, node).await;
             wallet::write_gauges(page, led_replicas);

@@ -52,6 +52,30 @@ pub trait Domain: Send + Sync + 'static {
     }
 }
 
+/// Lets a program choose its domain at startup.
+impl Domain for &'static dyn Domain {
+    fn apply(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, body: &Bytes) -> Result<Bytes, DomainError> {
+        (**self).apply(cx, namespace, body)
+    }
+
+    fn apply_without_reply(
+        &self,
+        cx: &mut DomainContext<'_, '_, '_>,
+        namespace: &str,
+        body: &Bytes,
+    ) -> Result<(), DomainError> {
+        (**self).apply_without_reply(cx, namespace, body)
+    }
+
+    fn visit_keys_to_prefetch(&self, namespace: &str, body: &Bytes, visit_key: &mut dyn FnMut(Vec<u8>)) {
+        (**self).visit_keys_to_prefetch(namespace, body, visit_key);
+    }
+
+    fn on_dead_letter(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, id: &str) -> Result<(), DomainError> {
+        (**self).on_dead_letter(cx, namespace, id)
+    }
+}
+
 /// The reason why a domain did not apply a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DomainError {

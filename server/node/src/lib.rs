@@ -23,6 +23,7 @@
 //! - [`wire`]: errors, timestamps and receipts in the types of the protocol.
 //! - [`security`]: API keys, TLS and encryption keys.
 //! - [`ports`]: limits on connections and request bodies.
+//! - [`extension`]: the businesses that the program adds, and the table of built-in topics.
 //! - [`replica`]: the state machine of a partition, and what it keeps in memory.
 //! - [`leadership`]: the tasks of a leader, which propose commands and dispatch triggers.
 //! - [`partition`]: one partition. Handlers commit commands through it, and read rows through its local replica.
@@ -42,6 +43,7 @@ pub mod config;
 pub mod deadline;
 pub mod error;
 pub mod error_limits;
+pub mod extension;
 pub mod health;
 pub mod leadership;
 pub mod metrics;

@@ -8,7 +8,9 @@ use tokio::net::TcpListener;
 
 use crate::cluster::{feature_levels, quota, reserved_topics};
 use crate::config::Config;
-use crate::health::{manual_review, warnings, watch};
+use crate::extension::Extension;
+use crate::health::report::Survey;
+use crate::health::{warnings, watch};
 use crate::node::Node;
 use crate::partition::Partition;
 use crate::peers::{self, pause_sync, settings_sync};
@@ -29,9 +31,10 @@ pub fn open_node(
     member: raft::Member,
     listener: TcpListener,
     clock: Clock,
+    extension: &'static dyn Extension,
 ) -> BoxFuture<'static, anyhow::Result<Node>> {
-    Box::pin(async {
-        let node = Node::open(config, member, listener, clock).await?;
+    Box::pin(async move {
+        let node = Node::open(config, member, listener, clock, extension).await?;
         node.queries().register::<quota::PendingCountQuery>();
         // The argument is the state from which this node answers the query.
         node.queries().register_node_query::<quota::PendingQuotaUsageQuery>((
@@ -51,8 +54,9 @@ pub fn open_node(
     })
 }
 
-/// Returns the tasks that must run for as long as the node serves.
-pub fn background_tasks(node: &Node) -> Vec<BoxFuture<'static, ()>> {
+/// Returns the tasks that must run for as long as the node serves. They log and report `further_alarms` like the
+/// node's own.
+pub fn background_tasks(node: &Node, further_alarms: fn(&Survey) -> Vec<String>) -> Vec<BoxFuture<'static, ()>> {
     // Export the counters of met and missed lateness targets as 0, so that Prometheus sees the first burst as an
     // increase.
     node.partitions()
@@ -87,8 +91,7 @@ pub fn background_tasks(node: &Node) -> Vec<BoxFuture<'static, ()>> {
         // Measures whether this node is fit to serve.
         peers::probes::run(node.clone()).boxed(),
         // Logs alarms and raises alerts.
-        watch::run(node.clone()).boxed(),
-        manual_review::keep_counts_current(node.clone()).boxed(),
+        watch::run(node.clone(), further_alarms).boxed(),
         quota::send_reports(node.cluster().quotas.clone(), node.raft().clone()).boxed(),
         peers::shares::report_and_coordinate(node.clone()).boxed(),
         monitor_disk_space(node.clone()).boxed(),

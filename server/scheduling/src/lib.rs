@@ -1,5 +1,5 @@
-//! The handlers of the scheduler's calls. [`Scheduling`] composes them. This crate does not depend on the commerce
-//! handlers.
+//! The handlers of the scheduler's calls. [`Scheduling`] composes them. They know further businesses only through
+//! [`node::extension`].
 //!
 //! # Invariants
 //!
@@ -118,7 +118,7 @@ impl Scheduling {
         Box::pin(async move {
             topics::delivery_metrics::write_metrics(page, node).await;
             topics::metrics::write_metrics(page, node).await;
-            series::write_metrics(page, led_replicas, node.config().default_lateness_target);
+            series::write_metrics(page, led_replicas, node.default_lateness_targets());
             verdict::write_metrics(page, node).await;
         })
     }

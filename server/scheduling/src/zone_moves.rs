@@ -1,10 +1,8 @@
-//! After an update of the time zone data, leaders move the triggers, gifts and series whose local time now resolves to
-//! another timestamp.
+//! After an update of the time zone data, leaders move the triggers, the series and the extension's records whose local
+//! time now resolves to another timestamp.
 //!
 //! A record may change after the leader has read it, so each move is conditional. A trigger is moved by an ordinary
-//! `Reschedule` with its expected generation. A gift also stores its timestamp, so `TimeZoneMove` changes the gift and
-//! its trigger in one entry. Its condition is the old timestamp and the local time, because the gift's version also
-//! changes with a payment.
+//! `Reschedule` with its expected generation.
 //!
 //! A series stores no zone version, because each occurrence is calculated again. A leader does not move series while it
 //! knows of a node with newer data.
@@ -18,13 +16,12 @@
 
 use std::time::Duration;
 
-use commerce_rules::gift::{self, LocalTimeGift, TimeZoneMove, TimeZoneMoveBusiness};
 use domain::series::Series;
 use domain::{keys, stored};
 use futures::future::try_join_all;
 use node::Node;
 use node::error::Error;
-use node::partition::{Partition, Replica};
+use node::partition::{Partition, Replica, commands};
 use node::time::zones::TimeZones;
 use node::validate::INTERNAL_NAME_PREFIX;
 use scheduler::command::{CommandKind, LocalTime, Reschedule, When};
@@ -95,7 +92,7 @@ struct ZoneMovePass<'a> {
 impl ZoneMovePass<'_> {
     async fn move_all(&mut self) -> Result<(), Error> {
         self.replica.read_barrier().await?;
-        self.move_gifts().await?;
+        self.move_records_of_extension().await?;
         // Moving a trigger may free its concurrency key and unblock another trigger. That one may enter a lane that the
         // scan has passed, so scan again until nothing moves.
         let unresolved_before = self.unresolved;
@@ -178,26 +175,24 @@ impl ZoneMovePass<'_> {
         }
     }
 
-    async fn move_gifts(&mut self) -> Result<(), Error> {
+    async fn move_records_of_extension(&mut self) -> Result<(), Error> {
         let replica = self.replica;
         let mut cursor = None::<Vec<u8>>;
         loop {
-            let (page, next) =
-                replica.read_local(|rows| gift::scan_local_time_gifts(rows, cursor.as_deref(), PAGE_ROWS))?;
+            let mut resolve_again =
+                |namespace: &str, id: &str, old_ms, local| self.resolve_again(namespace, id, old_ms, local);
+            let (page, next) = replica.read_local(|rows| {
+                replica.extension().local_time_moves(rows, cursor.as_deref(), PAGE_ROWS, &mut resolve_again)
+            })?;
             let mut moves = Vec::new();
-            for LocalTimeGift { namespace, id, send_at, send_at_local: local } in page {
-                if let Some((new_send_at, local)) = self.resolve_again(&namespace, &id, send_at, local) {
-                    let command =
-                        TimeZoneMove { gift_id: id, old_send_at: send_at, new_send_at, send_at_local: Some(local) };
-                    moves.push(async move {
-                        match replica.commit_business_command::<TimeZoneMoveBusiness>(&namespace, command).await {
-                            // For example, the gift was cancelled meanwhile.
-                            Err(Error::BusinessRefused { .. }) => Ok(0),
-                            // The answer is whether the gift has moved.
-                            response => response.map(|outcome| u64::from(outcome.answer)),
-                        }
-                    });
-                }
+            for (namespace, command) in page {
+                moves.push(async move {
+                    match replica.commit_encoded_command(&namespace, command.encode_as_log_command().into(), 0).await {
+                        // For example, the record was cancelled meanwhile.
+                        Err(Error::BusinessRefused { .. }) => Ok(0),
+                        reply => commands::decode_outcome::<bool>(reply?).map(|has_moved| u64::from(has_moved.answer)),
+                    }
+                });
             }
             self.moved += try_join_all(moves).await?.into_iter().sum::<u64>();
             cursor = next;

@@ -84,6 +84,7 @@ impl Query for ExecutorsQuery {
         }
         let topics = replica.published_state().topics();
         let topic_names: HashSet<_> = topics.iter().map(|topic| (&*topic.namespace, &*topic.name)).collect();
+        let built_in = replica.extension().topics();
         let mut executors = Vec::<ExecutorStatus>::new();
         let mut index_by_process = HashMap::<_, usize>::new();
         for session in sessions.iter().filter(|session| !canary::is_built_in_session(session)) {
@@ -93,7 +94,8 @@ impl Query for ExecutorsQuery {
                 existing_topics.retain(|topic| topic_names.contains(&(&*session.namespace, &**topic)));
             }
             let pool = ExecutorStatus {
-                executor: process::name_without_pool_suffix(&session.executor, &session.subscribed_topics).to_owned(),
+                executor: process::name_without_pool_suffix(built_in, &session.executor, &session.subscribed_topics)
+                    .to_owned(),
                 partition: replica.number(),
                 topics: existing_topics.iter().map(|topic| topic.to_string()).collect(),
                 subscribed: session.subscribed_topics.iter().map(|topic| topic.to_string()).collect(),

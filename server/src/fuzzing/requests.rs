@@ -97,10 +97,13 @@ pub(super) fn fuzz_writes(input: &[u8]) -> bool {
         }),
         3 => decode_checked(bytes)
             .and_then(|request| accepted_value(convert::run_now_command(request)).map(CommandKind::RunNow)),
-        4 => decode_checked(bytes)
-            .and_then(|request| accepted_value(convert::requeue_command(request)).map(CommandKind::Requeue)),
-        5 => decode_checked(bytes)
-            .and_then(|request| accepted_value(convert::drop_dead_letter_command(request)).map(CommandKind::Drop)),
+        4 => decode_checked(bytes).and_then(|request| {
+            accepted_value(convert::requeue_command(&commerce::CommerceExtension, request)).map(CommandKind::Requeue)
+        }),
+        5 => decode_checked(bytes).and_then(|request| {
+            accepted_value(convert::drop_dead_letter_command(&commerce::CommerceExtension, request))
+                .map(CommandKind::Drop)
+        }),
         6 => decode_checked::<v1::UpdateTopicRequest>(bytes).and_then(fuzz_update_topic),
         7 => return decode_checked::<v1::CompleteRequest>(bytes).is_some_and(fuzz_complete),
         8 => {
@@ -157,7 +160,8 @@ fn fuzz_complete(request: v1::CompleteRequest) -> bool {
     let mut accepted = false;
     for (index, outcome) in request.outcomes.into_iter().take(16).enumerate() {
         // The index serves as the outcome's sequence number.
-        accepted |= accepted_value(convert::parse_outcome(outcome, index as u64)).is_some();
+        accepted |=
+            accepted_value(convert::parse_outcome(&commerce::CommerceExtension, outcome, index as u64)).is_some();
     }
     accepted
 }

@@ -16,6 +16,7 @@ const MOVED_TARGETS: &[(&str, &str)] = &[
     ("server::http::page", "server_commerce::gift::page"),
     ("server::internal", "server_node::leadership::internal_executor"),
     ("server::keys", "server_node::security::api_keys"),
+    ("server::keys", "server_commerce::shop::api_key"),
     ("server::keys::caller", "server_rpc::auth::caller"),
     ("server::keys::layer", "server_rpc::authenticate"),
     ("server::leader_clock", "server_node::leadership::leader_clock"),
@@ -42,6 +43,8 @@ const MOVED_TARGETS: &[(&str, &str)] = &[
     ("raft::store::options", "raft::node::budgets"),
     ("server_node::cluster::layout", "server_node::cluster::gossip"),
     ("server_node::cluster::pins", "server_node::cluster::gossip"),
+    // The same for release 0.5.0.
+    ("server_node::security::api_keys::shop", "server_commerce::shop::api_key"),
 ];
 
 /// The modules of release 0.3.0 that log and have moved: their old parent, their new parent, and their names.

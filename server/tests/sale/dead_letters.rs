@@ -77,3 +77,34 @@ async fn the_event_of_an_order_is_requeued_and_dropped() {
     assert_eq!(http.get("/v1/namespaces/default/dead-letters").await.json["triggers"], json!([]));
     one.stop().await;
 }
+
+#[test]
+fn every_dead_letter_of_a_business_can_be_requeued_or_dropped() {
+    use commerce_rules::triggers::Purpose::*;
+    use commerce_rules::triggers::{Purpose, id, shop_alert_id};
+    use scheduling::convert::{drop_dead_letter_command, requeue_command};
+    let allowed = |id: String| {
+        let requeued = requeue_command(
+            &commerce::CommerceExtension,
+            proto::v1::RequeueDeadLetterRequest { id: id.clone(), ..Default::default() },
+        );
+        (
+            requeued.is_ok(),
+            drop_dead_letter_command(
+                &commerce::CommerceExtension,
+                proto::v1::DropDeadLetterRequest { id, ..Default::default() },
+            )
+            .is_ok(),
+        )
+    };
+    for purpose in Purpose::ALL {
+        let expected = match purpose {
+            Notify | GiftOrSaleEvent | ApproveOrder | EndOrderHold | Housekeeping | ExpireOffers => (true, true),
+            ConfirmPayment | QueryPayment | Refund | Send | CheckSend => (false, true),
+            Remind | Expire | EndPlaceInLine => (true, false),
+        };
+        assert_eq!(["g-1", "s=o"].map(|subject| allowed(id(subject, purpose, 7))), [expected; 2], "{purpose:?}");
+    }
+    assert_eq!(allowed(shop_alert_id("jongno", 7)), (true, true));
+    assert_eq!(allowed("bosingak.canary.1".into()), (false, false));
+}

@@ -1,11 +1,11 @@
 //! One in-memory partition with one series and a manual clock. The tests act as caller, leader and executor.
 
 use commerce_rules::AllBusinesses;
+use domain::Refusal;
 use domain::calendar::{self, CalendarBusiness};
 use domain::series::{
     self, AdvanceSeries, Command, CommandKind, Date, Exclude, NotRunReason, Rule, Series, SeriesBusiness,
 };
-use domain::{BusinessCommand, Refusal};
 use node::time::zones::TimeZones;
 use prost::Message;
 use proto::series::v1;
@@ -48,9 +48,7 @@ pub fn report(trigger: &TriggerView) -> Option<DeliveryRef> {
 
 fn body(kind: CommandKind) -> bytes::Bytes {
     let command = Command { series: "job".into(), kind: Some(kind) };
-    node::partition::commands::encode_business_command(commerce_rules::CommandKind::Business(BusinessCommand::wrap::<
-        SeriesBusiness,
-    >(&command)))
+    node::partition::commands::encode_business_command::<SeriesBusiness>(&command)
 }
 
 impl World {

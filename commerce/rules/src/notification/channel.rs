@@ -21,7 +21,7 @@ pub enum Channel {
 impl Channel {
     /// Returns the topic for notifications that try this channel first. A provider's rate limit can then be set on its
     /// topic.
-    pub fn notification_topic(self) -> &'static str {
+    pub const fn notification_topic(self) -> &'static str {
         match self {
             Channel::Kakao => "notify.kakao",
             Channel::Sms => "notify.sms",

@@ -6,11 +6,13 @@
 //!   opening, it may get an order for every unit of stock, or from every buyer whom its waiting room admits.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use commerce_rules::gift::{self, SendWork};
 use commerce_rules::payment::WALLET_PROVIDER;
 use commerce_rules::sale::{self, Availability, Sale};
 use commerce_rules::triggers::{GIFT_SEND_TOPIC, PAYMENT_CONFIRM_TOPIC};
+use node::extension::Rush;
 use prost::Message;
 use scheduler::read::{self, ListQuery};
 use scheduler::record::Topic;
@@ -18,37 +20,28 @@ use scheduler::reply::TriggerStatus;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use super::LOOKAHEAD_MS;
-use super::evidence::{DueCell, NamespacedTopic};
-
 /// The number of gifts that are read in each partition, starting at the span of time in which most gifts are due.
 const SAMPLED_GIFTS: usize = 16;
 /// The most sales that are read in each partition.
 const SALES_MAX: usize = 1_000;
-/// The buyers of an opening sale are assumed to arrive evenly within this many seconds.
-const OPENING_RUSH_SECONDS: u64 = 60;
 
 /// Returns the topics that get a trigger when a gift is sent: the notification of the sender, and the event for the
-/// seller. Each comes with its estimated number of triggers per gift. `cells` are the spans of time in which the
-/// triggers of `topic` are due, with their counts.
+/// seller. Each comes with its estimated number of triggers per gift.
 pub(super) fn estimate_triggers_per_gift(
     rows: &dyn Read,
     topic: &Topic,
-    cells: &[DueCell],
+    due_ms: Range<u64>,
 ) -> Result<BTreeMap<String, f64>, StoreError> {
     let mut triggers_per_gift = BTreeMap::new();
     if topic.name != GIFT_SEND_TOPIC {
         return Ok(triggers_per_gift);
     }
-    let Some(busiest_cell) = cells.iter().rev().max_by_key(|cell| cell.certain_count) else {
-        return Ok(triggers_per_gift);
-    };
     let query = ListQuery {
         namespace: topic.namespace.clone(),
         topic: Some(topic.name.clone()),
         states: vec![TriggerStatus::Scheduled, TriggerStatus::Fired],
-        due_from: Some(Timestamp::from_millis(busiest_cell.from)),
-        due_to: cells.iter().map(|cell| Timestamp::from_millis(cell.to + 1)).max(),
+        due_from: Some(Timestamp::from_millis(due_ms.start)),
+        due_to: Some(Timestamp::from_millis(due_ms.end)),
         limit: SAMPLED_GIFTS,
         ..ListQuery::default()
     };
@@ -68,17 +61,15 @@ pub(super) fn estimate_triggers_per_gift(
     Ok(triggers_per_gift)
 }
 
-/// Returns the payments, approvals and events of the sales that are open or about to open. A [`DueCell`] counts the
-/// triggers of a span of time that will certainly come, and those that may come. Each of a sale's topics gets one
-/// certain trigger, so that the verdict requires an executor for it. A sale that has yet to open also gets its rush of
-/// orders as possible triggers.
+/// Returns the payments, approvals and events of the sales that are open or about to open.
 pub(super) fn estimate_sale_triggers(
     rows: &dyn Read,
     is_wanted_namespace: impl Fn(&str) -> bool,
     now: u64,
-) -> Result<Vec<(NamespacedTopic, DueCell)>, StoreError> {
+    until: u64,
+) -> Result<Vec<Rush>, StoreError> {
     let is_open_within_lookahead =
-        |sale: &Sale| sale.opens_at <= now + LOOKAHEAD_MS && now.max(sale.opens_at) < sale.effective_closes_at();
+        |sale: &Sale| sale.opens_at <= until && now.max(sale.opens_at) < sale.effective_closes_at();
     let mut work = Vec::new();
     for (namespace, id) in sale::find_in_all_namespaces(rows, is_open_within_lookahead, SALES_MAX)?
         .into_iter()
@@ -101,17 +92,13 @@ pub(super) fn estimate_sale_triggers(
         }
         let admitted_buyers_max = sale.line.as_ref().map_or(u64::MAX, |line| line.active_max.into());
         for (topic, orders) in orders.into_iter().filter(|(topic, _)| !topic.is_empty()) {
-            let name = (namespace.clone(), topic.to_owned());
-            work.push((name.clone(), DueCell { from: opens, to: opens, certain_count: 1, possible_extra_count: 0 }));
-            let rush_orders = if opens > now { orders.min(admitted_buyers_max).saturating_sub(1) } else { 0 };
-            for second in 0..OPENING_RUSH_SECONDS {
-                let at = opens + second * 1_000;
-                let possible =
-                    rush_orders * (second + 1) / OPENING_RUSH_SECONDS - rush_orders * second / OPENING_RUSH_SECONDS;
-                work.extend((possible > 0).then(|| {
-                    (name.clone(), DueCell { from: at, to: at, certain_count: 0, possible_extra_count: possible })
-                }));
-            }
+            let triggers_max = orders.min(admitted_buyers_max);
+            work.push(Rush {
+                namespace: namespace.clone(),
+                topic: topic.to_owned(),
+                starts_at_ms: opens,
+                triggers_max,
+            });
         }
     }
     Ok(work)

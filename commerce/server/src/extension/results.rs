@@ -1,16 +1,17 @@
-//! Converts the results that executors report to domain commands.
+//! Converts the results that executors report to commands.
 
 use commerce_rules::gift::{ReportSent, ResolveSend, SendCheckResult, SendLater, SendUnknown};
 use commerce_rules::notification::NotificationReport;
 use commerce_rules::payment::{Outcome, RefundOutcome, SettlePayment, SettleRefund};
 use commerce_rules::{CommandKind, results};
-use node::wire::channel_from_proto;
 use prost::Message;
 use prost_types::Any;
 use proto::gift::v1;
 use proto::notification::v1 as notification;
 use proto::payment::v1 as payment;
 use scheduler::dispatcher::WorkResult;
+
+use crate::gift::channel_from_proto;
 
 /// The message types that are accepted as results.
 const RESULT_TYPE_NAMES: &str = "bosingak.payment.v1.PaymentOutcome, bosingak.payment.v1.RefundOutcome, bosingak.gift.v1.Sent, \

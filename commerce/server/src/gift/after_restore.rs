@@ -26,6 +26,7 @@ use scheduler::store::{Read, StoreError};
 use super::convert;
 use super::derivation::{derive_first_link_and_code, derive_secrets, fingerprint_in_seed, idempotency_key_prefix};
 use crate::collisions::UNIQUE_SECRET_ATTEMPTS_MAX;
+use crate::commands::EnumStyleCommands;
 use crate::times::proto_time;
 
 /// Returns another link and code that the lost cluster may have sent for a gift that `rows`, its last known rows, show

@@ -89,6 +89,12 @@ pub(crate) fn channel_to_proto(channel: Channel) -> v1::Channel {
     same_variant!(channel, Channel => v1::Channel, [Unspecified, Kakao, Sms, Email, Push, Operator])
 }
 
+/// Converts a channel number of the protocol. An unknown number becomes `Unspecified`.
+pub(crate) fn channel_from_proto(number: i32) -> Channel {
+    let channel = v1::Channel::try_from(number).unwrap_or(v1::Channel::Unspecified);
+    same_variant!(channel, v1::Channel => Channel, [Unspecified, Kakao, Sms, Email, Push, Operator])
+}
+
 /// Returns the API's receipt: the partition, log index and time of the entry that produced `reply`.
 pub(crate) fn commit_receipt(partition: u32, reply: &Reply) -> v1::GiftReceipt {
     let decided = Some(proto_time(reply.decided_at_ms));

@@ -15,6 +15,7 @@ use rpc::calls::{LeaderContext, LeaderHandler};
 use super::receive::random_link_and_code;
 use super::reserve::check_gift_id;
 use super::{GiftHandler, convert, people, warnings};
+use crate::commands::EnumStyleCommands;
 
 impl LeaderHandler<v1::GetGiftRequest> for GiftHandler {
     async fn handle_on_leader(

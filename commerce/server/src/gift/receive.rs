@@ -13,7 +13,7 @@ use node::call::CallContext;
 use node::error::{Error, not_found};
 use node::partition::Partition;
 use node::replica::routing;
-use node::security::api_keys::{SHOP_CHARS_MAX, shop_from_key_or_request};
+use node::security::api_keys::SHOP_CHARS_MAX;
 use node::security::vault::Vault;
 use node::validate::Violations;
 use node::wire::timestamp_to_proto;
@@ -24,6 +24,8 @@ use scheduler::time::Timestamp;
 use super::link::{self, LinkToken};
 use super::{GiftHandler, convert, people, terminal};
 use crate::collisions;
+use crate::commands::EnumStyleCommands;
+use crate::shop::api_key::{key_if_shop_role, shop_from_key_or_request};
 use crate::times::proto_time;
 
 impl LeaderHandler<v1::OpenGiftRequest> for GiftHandler {
@@ -132,10 +134,7 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
         let vault = self.node.require_commerce_vault()?;
         let mut v = Violations::new();
         let request_id = v.parse_request_id("request_id", &message.request_id);
-        let shop = shop_from_key_or_request(
-            self.node.api_keys().key_if_shop_role(call.api_key_id())?.as_ref(),
-            &message.shop,
-        )?;
+        let shop = shop_from_key_or_request(key_if_shop_role(&self.node, call.api_key_id())?.as_ref(), &message.shop)?;
         let shop = v.check_and_normalize_single_line("shop", &shop, 1..=SHOP_CHARS_MAX);
         let terminal_secret = input::text::fold_lookalikes_and_trim(&message.terminal_secret);
         let code = match rpc::codes::parse(&message.code) {
@@ -186,7 +185,7 @@ impl GiftHandler {
         let hash = link::code_hash(vault, namespace, &code.text);
         let shop = message.shop;
         let terminal = message.terminal;
-        let shop_key = self.node.api_keys().key_if_shop_role(call.api_key_id())?;
+        let shop_key = key_if_shop_role(&self.node, call.api_key_id())?;
         let command = gift::Redeem { code_hash: hash, request_id, shop, terminal, shop_key };
         // A restore from backup may have lost the recipient's acceptance, which is then repeated first.
         let reply = super::after_restore::redeem_accepting_if_restored(partition, namespace, command).await?;

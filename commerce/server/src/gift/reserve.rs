@@ -14,6 +14,7 @@ use rpc::calls::{LeaderContext, LeaderHandler};
 use sha2::{Digest, Sha256};
 
 use super::{GiftHandler, convert, people, warnings};
+use crate::commands::EnumStyleCommands;
 use crate::payment::{TOSS_PROVIDER, await_payment};
 
 impl LeaderHandler<v1::ReserveRequest> for GiftHandler {

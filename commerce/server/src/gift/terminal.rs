@@ -24,6 +24,7 @@ use node::validate::Violations;
 use proto::gift::v1;
 
 use super::{GiftHandler, code_hash};
+use crate::commands::EnumStyleCommands;
 use crate::shop::secret::secret_hash;
 
 /// The maximum length of a terminal's secret in a request.

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use commerce_rules::review::ReviewList;
+use node::Node;
+use node::health::report::Survey;
+use node::metrics::gauges::MetricsPage;
+use node::partition::Replica;
+use node::time::clock::sleep_until_process_wide_tick;
 
 use super::provider_errors;
-use super::report::Survey;
-use crate::metrics::gauges::MetricsPage;
-use crate::node::Node;
-use crate::partition::Replica;
-use crate::time::clock::sleep_until_process_wide_tick;
 
 const COUNT_EVERY: Duration = Duration::from_secs(1);
 /// The most records of a list that are counted in one partition.
@@ -89,8 +89,9 @@ fn count_by_namespace(list: ReviewList, led_replicas: &[Replica]) -> BTreeMap<St
 
 #[cfg(test)]
 mod tests {
+    use node::health::report::HealthReport;
+
     use super::*;
-    use crate::health::report::HealthReport;
 
     #[test]
     fn all_nodes_share_one_alarm() {

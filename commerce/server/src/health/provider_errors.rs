@@ -1,15 +1,11 @@
 //! Keeps the recent errors that executors have reported about providers, for alarms and metrics.
 
-use std::collections::BTreeMap;
-
-use proto::notification::v1::ReportProviderErrorRequest;
+use node::Node;
+use node::health::report::{self, ProviderError, Survey};
+use node::metrics::gauges::MetricsPage;
 use scheduler::read;
 use scheduler::reply::TriggerStatus;
 use scheduler::time::Delay;
-
-use super::report::Survey;
-use crate::metrics::gauges::MetricsPage;
-use crate::node::Node;
 
 /// It spans the five minutes between two delivery checks, or two sends over the quota.
 const RECENT_FOR: Delay = Delay::from_secs(360);
@@ -17,7 +13,7 @@ const RECENT_FOR: Delay = Delay::from_secs(360);
 const ERRORS_MAX: usize = 64;
 
 /// Replaces the error of this namespace and provider.
-pub fn record(node: &Node, error: ReportProviderErrorRequest) {
+pub fn record(node: &Node, error: ProviderError) {
     let recent_until = node.current_time().after(RECENT_FOR);
     let errors = &mut node.cluster().warning_reports.lock().provider_errors;
     errors.retain(|(old, _)| old.namespace != error.namespace || old.provider != error.provider);
@@ -34,23 +30,14 @@ pub(super) fn forget_ended(node: &Node) {
     reports.lock().provider_errors.retain(|entry| !ended.contains(entry));
 }
 
-fn is_retrying(
-    node: &Node,
-    ReportProviderErrorRequest { namespace, trigger_id, .. }: &ReportProviderErrorRequest,
-) -> bool {
+fn is_retrying(node: &Node, ProviderError { namespace, trigger_id, .. }: &ProviderError) -> bool {
     let Some(replica) = node.partition_of(namespace, trigger_id).local_replica() else { return false };
     let trigger = replica.read_local(|rows| read::get_trigger(rows, namespace, trigger_id));
     matches!(trigger, Ok(Some(trigger)) if trigger.state == TriggerStatus::Retrying)
 }
 
-/// Returns one error for each namespace and provider, however many nodes have one.
-pub fn in_cluster(survey: &Survey) -> impl Iterator<Item = &ReportProviderErrorRequest> {
-    let errors = survey.values().flatten().flat_map(|report| &report.provider_errors);
-    BTreeMap::from_iter(errors.map(|error| ((&error.namespace, &error.provider), error))).into_values()
-}
-
 pub(super) fn alarms(survey: &Survey) -> impl Iterator<Item = String> {
-    in_cluster(survey).map(|ReportProviderErrorRequest { namespace, provider, code, .. }| {
+    report::provider_errors(survey).map(|ProviderError { namespace, provider, code, .. }| {
         format!(
             "provider {provider} fails for namespace {namespace}: {code}; check the account's balance, limits \
              and settings (runbook BosingakProviderFails)"

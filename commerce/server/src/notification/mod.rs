@@ -8,7 +8,7 @@ use commerce_rules::notification::{self, Notification};
 use commerce_rules::triggers::{self, ParsedTriggerId, Purpose};
 use node::Node;
 use node::error::{Error, not_found, unexpected_reply};
-use node::health::provider_errors;
+use node::health::report::ProviderError;
 use node::validate::Violations;
 use proto::notification::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
@@ -18,6 +18,7 @@ use scheduler::reply::{Refusal, Reply};
 use scheduler::store::{Read, StoreError};
 
 use crate::gift::check_gift_id;
+use crate::health::provider_errors;
 
 /// The handler of the calls about notifications.
 #[derive(Clone)]
@@ -37,7 +38,7 @@ impl LeaderHandler<v1::ReportProviderErrorRequest> for NotificationHandler {
     async fn handle_on_leader(
         &self,
         leader: LeaderContext<'_>,
-        mut message: v1::ReportProviderErrorRequest,
+        message: v1::ReportProviderErrorRequest,
     ) -> Result<v1::ReportProviderErrorResponse, Error> {
         Violations::run_checks(|v| {
             v.check_trigger_id("trigger_id", &message.trigger_id);
@@ -46,8 +47,11 @@ impl LeaderHandler<v1::ReportProviderErrorRequest> for NotificationHandler {
                 v.require(is_valid, field, || "expected 1 to 64 characters on one line".into());
             }
         })?;
-        leader.namespace.clone_into(&mut message.namespace);
-        provider_errors::record(&self.node, message);
+        let v1::ReportProviderErrorRequest { namespace: _, trigger_id, provider, code } = message;
+        provider_errors::record(
+            &self.node,
+            ProviderError { namespace: leader.namespace.into(), trigger_id, provider, code },
+        );
         Ok(v1::ReportProviderErrorResponse {})
     }
 }

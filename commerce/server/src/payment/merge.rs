@@ -10,6 +10,8 @@ use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::time::clock::sleep_until_process_wide_tick;
 
+use crate::commands::EnumStyleCommands;
+
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const ORDERS_PER_READ: usize = 100;
 

@@ -7,6 +7,7 @@ use proto::payment::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
 use super::{PaymentHandler, payment_to_proto};
+use crate::commands::EnumStyleCommands;
 
 impl LeaderHandler<v1::ResolvePaymentRequest> for PaymentHandler {
     async fn handle_on_leader(

@@ -12,6 +12,8 @@ use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
+use crate::commands::EnumStyleCommands;
+
 pub(crate) use convert::{product_from_proto, product_to_proto};
 
 /// The handler of the calls about products.

@@ -3,6 +3,7 @@
 //!
 //! `secret` generates and hashes the terminals' credentials. Redemption at a terminal is in `gift::terminal`.
 
+pub(crate) mod api_key;
 mod convert;
 pub(crate) mod secret;
 
@@ -17,6 +18,8 @@ use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
+
+use crate::commands::EnumStyleCommands;
 
 /// The handler of the calls about shops and terminals.
 #[derive(Clone)]

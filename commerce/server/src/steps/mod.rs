@@ -17,7 +17,7 @@ use node::Node;
 use node::call::CallContext;
 use node::error::Error;
 use node::metrics::gauges::MetricsPage;
-use node::partition::{Partition, Replica, commands};
+use node::partition::{Partition, Replica};
 use prost::Message;
 use proto::admin::v1::{RunStepRequest, RunStepResponse};
 use rpc::calls::{LeaderContext, LeaderHandler};
@@ -25,6 +25,7 @@ use scheduler::dispatcher::WorkResult;
 use scheduler::read;
 use scheduler::store::Read;
 
+use crate::commands::EnumStyleCommands;
 use fences::StepFences;
 
 /// The handler of the steps that other partitions send.
@@ -76,7 +77,7 @@ async fn send_step(handler: StepHandler, namespace: Arc<str>, trigger_id: String
     };
     match Reply::decode(reply).and_then(|reply| step.completion_command(reply)) {
         // The success carries the command that records the target's reply in the sending partition.
-        Ok(completion_command) => WorkResult::success(commands::encode_business_command(completion_command)),
+        Ok(completion_command) => WorkResult::success(completion_command.into_log_command()),
         Err(error) => WorkResult::Fail { error: error.to_string() },
     }
 }

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use proto::notification::v1::ReportProviderErrorRequest;
 use scheduler::time::Timestamp;
 
-use super::protocol::WarningAndConfigReport;
+use super::protocol::{ProviderError, WarningAndConfigReport};
 
 /// How long key files may differ without a warning. Operators copy them to one node after another.
 const KEY_MISMATCH_GRACE: Duration = Duration::from_secs(60);
@@ -29,7 +28,7 @@ pub struct ReportTable {
     pub gifts_in_review: BTreeMap<String, u64>,
     pub orders_in_review: BTreeMap<String, u64>,
     /// The latest error of each namespace and provider, and the time until which it is recent.
-    pub provider_errors: Vec<(ReportProviderErrorRequest, Timestamp)>,
+    pub provider_errors: Vec<(ProviderError, Timestamp)>,
 }
 
 #[derive(Default)]
@@ -78,7 +77,7 @@ impl NodeReports {
         peer.initial_members = theirs.initial_members;
     }
 
-    pub fn provider_errors(&self) -> Vec<ReportProviderErrorRequest> {
+    pub fn provider_errors(&self) -> Vec<ProviderError> {
         self.lock().provider_errors.iter().map(|(error, _)| error.clone()).collect()
     }
 

@@ -1,25 +1,19 @@
 //! The topics of the built-in executors, and the namespaces in which callers may not use them.
 //!
-//! A topic is reserved only in a namespace that has a product, sale or shop that uses it. So a namespace that only
+//! A topic is reserved only in a namespace that has records of a business that uses it. So a namespace that only
 //! schedules triggers can use any topic name. The check may be slightly out of date, and skips unavailable partitions.
 //! It exists to give callers a clear error: the executors protect themselves, by ignoring triggers that the server did
 //! not create.
 
 use std::collections::BTreeMap;
-use std::ops::{BitOr, ControlFlow};
+use std::ops::BitOr;
 use std::time::{Duration, Instant};
 
-use commerce_rules::keys::{self, PRODUCT, SALE, SHOP};
-use commerce_rules::notification::Channel;
-use commerce_rules::triggers::{
-    GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC, PARTIAL_REFUND_TOPIC, PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC,
-    PAYMENT_REFUND_TOPIC,
-};
 use parking_lot::Mutex;
-use scheduler::store::{Read, StoreError};
 
 use super::queries::{Query, QueryRouter};
 use crate::error::Error;
+use crate::extension::{BuiltInTopics, BusinessBits};
 use crate::partition::{Partition, Replica};
 
 /// How long the result of a search is reused. A search reads every partition, which is too slow for each trigger.
@@ -27,24 +21,22 @@ const CACHED_FOR: Duration = Duration::from_secs(1);
 const CACHED_NAMESPACES_MAX: usize = 4_096;
 const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The kinds of records that a namespace has, as bits.
-type BusinessBits = u32;
-const PRODUCTS: BusinessBits = 1;
-const SALES: BusinessBits = 2;
-const SHOPS: BusinessBits = 4;
-
 /// A cache of the businesses that each namespace uses.
-#[derive(Default)]
 pub(crate) struct ReservedTopics {
+    built_in: BuiltInTopics,
     cache: Mutex<BTreeMap<String, (Instant, BusinessBits)>>,
     /// Held while other nodes are asked, so that concurrent calls share the result.
     search_lock: tokio::sync::Mutex<()>,
 }
 
 impl ReservedTopics {
+    pub fn new(built_in: BuiltInTopics) -> ReservedTopics {
+        ReservedTopics { built_in, cache: Mutex::default(), search_lock: Default::default() }
+    }
+
     /// Returns whether a business of the namespace uses this topic, or `None` if other nodes must be asked.
     pub fn contains_locally(&self, partitions: &[Partition], namespace: &str, topic: &str) -> Option<bool> {
-        let topic_businesses = businesses_using(topic);
+        let topic_businesses = self.built_in.businesses_using(topic);
         if topic_businesses == 0 {
             return Some(false);
         }
@@ -72,7 +64,9 @@ impl ReservedTopics {
             Some(is_reserved) => is_reserved,
             // The future is large, and most topics need no search.
             None => {
-                Box::pin(self.search_businesses(queries, partitions, namespace)).await & businesses_using(topic) != 0
+                Box::pin(self.search_businesses(queries, partitions, namespace)).await
+                    & self.built_in.businesses_using(topic)
+                    != 0
             }
         }
     }
@@ -115,19 +109,6 @@ impl ReservedTopics {
     }
 }
 
-/// Returns the businesses that use a topic.
-fn businesses_using(topic: &str) -> BusinessBits {
-    let notification_topics =
-        [Channel::Kakao, Channel::Sms, Channel::Email, Channel::Push].map(Channel::notification_topic);
-    match topic {
-        PAYMENT_CONFIRM_TOPIC | PAYMENT_QUERY_TOPIC | PAYMENT_REFUND_TOPIC | PARTIAL_REFUND_TOPIC => PRODUCTS | SALES,
-        GIFT_SEND_TOPIC | GIFT_SEND_CHECK_TOPIC => PRODUCTS,
-        _ if notification_topics.contains(&topic) => PRODUCTS,
-        _ if topic == Channel::Operator.notification_topic() => PRODUCTS | SHOPS,
-        _ => 0,
-    }
-}
-
 /// Asks for the businesses of a namespace that have records in a partition.
 #[derive(prost::Message)]
 pub(crate) struct BusinessesWithRecordsQuery {
@@ -147,23 +128,5 @@ impl Query for BusinessesWithRecordsQuery {
 fn businesses_with_records(replica: &Replica, namespace: &str) -> Result<BusinessBits, Error> {
     // Other calls use the cached result, so this read must not be cut short by its own caller's deadline.
     // `read_few_rows_local` is never interrupted.
-    replica.read_few_rows_local(|rows| {
-        let mut businesses = 0;
-        for (table, business) in [(PRODUCT, PRODUCTS), (SALE, SALES), (SHOP, SHOPS)] {
-            if has_row(rows, table, namespace)? {
-                businesses |= business;
-            }
-        }
-        Ok(businesses)
-    })
-}
-
-fn has_row(rows: &dyn Read, table: u8, namespace: &str) -> Result<bool, StoreError> {
-    let (from, to) = keys::namespace_range(table, namespace);
-    let mut has_row = false;
-    rows.scan(&from, &to, &mut |_, _| {
-        has_row = true;
-        ControlFlow::Break(())
-    })?;
-    Ok(has_row)
+    replica.read_few_rows_local(|rows| replica.extension().businesses_with_records(rows, namespace))
 }

@@ -5,7 +5,6 @@
 //!   cluster. `topic_limits` raises the alarm for limits that can stall a topic while a partition has no leader.
 //! - `forwarding` probes the client ports of the other nodes, and `replica_progress` measures their replicas' lag.
 //! - `open_parents` finds the parent triggers that cannot fire, because their list of children was never closed.
-//! - `manual_review` counts the gifts and orders that need manual review, and `provider_errors` has failing providers.
 //! - `watch` logs alarms, and notifies the operators of one that lasts. `episodes` finds the start and the end of each
 //!   alarm.
 
@@ -14,12 +13,8 @@ pub mod drain;
 mod episodes;
 pub mod forwarding;
 pub mod initial_members;
-#[path = "../../../../commerce/server/src/health/manual_review.rs"]
-pub mod manual_review;
 pub mod open_parents;
 pub mod placement;
-#[path = "../../../../commerce/server/src/health/provider_errors.rs"]
-pub mod provider_errors;
 mod replica_progress;
 pub mod report;
 mod topic_limits;

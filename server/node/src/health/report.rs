@@ -7,7 +7,7 @@ use raft::fitness::{UnfitCause, WillingnessToLead};
 
 use super::alarms;
 use crate::cluster::protocol;
-pub use crate::cluster::protocol::{HealthReport, ReplicaReport};
+pub use crate::cluster::protocol::{HealthReport, ProviderError, ReplicaReport};
 use crate::node::Node;
 
 /// How long a survey for a status waits for a node.
@@ -220,4 +220,10 @@ pub async fn responds_within(node: &Node, member: u64, timeout: Duration) -> boo
         }
     };
     tokio::time::timeout(timeout, answered).await.is_ok()
+}
+
+/// Returns one error for each namespace and provider, however many nodes have one.
+pub fn provider_errors(survey: &Survey) -> impl Iterator<Item = &ProviderError> {
+    let errors = survey.values().flatten().flat_map(|report| &report.provider_errors);
+    BTreeMap::from_iter(errors.map(|error| ((&error.namespace, &error.provider), error))).into_values()
 }

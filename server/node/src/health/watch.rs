@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::episodes::EpisodeTracker;
-use super::{alarms, manual_review, placement, report, warnings};
+use super::{alarms, placement, report, warnings};
 use crate::node::Node;
 use crate::time::clock::sleep_until_process_wide_tick;
 
@@ -18,7 +18,7 @@ const LOG_AFTER: Duration = Duration::from_secs(5);
 const ALERT_AFTER: Duration = Duration::from_secs(30);
 
 /// Watches the alarms and the warnings about the cluster until dropped.
-pub async fn run(node: Node) {
+pub async fn run(node: Node, further_alarms: fn(&report::Survey) -> Vec<String>) {
     // The arguments are how long a text must be present to count as started, and absent to count as ended.
     let mut logged_alarms = EpisodeTracker::new(LOG_AFTER, LOG_AFTER);
     let mut logged_warnings = EpisodeTracker::new(LOG_AFTER, LOG_AFTER);
@@ -34,8 +34,7 @@ pub async fn run(node: Node) {
         let others = health_reports_by_node.values_mut().flatten().filter(|report| report.node != node.raft().id());
         others.for_each(|report| report.alarms.clear());
         let alarms =
-            [alarms::from_survey(&node, &health_reports_by_node), manual_review::alarms(&health_reports_by_node)]
-                .concat();
+            [alarms::from_survey(&node, &health_reports_by_node), further_alarms(&health_reports_by_node)].concat();
         period = if alarms.is_empty() { QUIET_CHECK_EVERY } else { CHECK_EVERY };
         let now = Instant::now();
         let changes = logged_alarms.update(&alarms, now);

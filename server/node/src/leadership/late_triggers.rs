@@ -3,7 +3,6 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use scheduler::dispatcher::LateTrigger;
@@ -24,8 +23,8 @@ pub struct LateTriggers {
 pub struct RecentTriggers(Arc<Mutex<VecDeque<(u32, LateTrigger)>>>);
 
 impl LateTriggers {
-    pub fn remember(&self, partition: u32, trigger: LateTrigger, default_target: Duration) {
-        if !targets::is_within_target(&trigger, default_target) {
+    pub fn remember(&self, partition: u32, trigger: LateTrigger, defaults: targets::DefaultTargets) {
+        if !targets::is_within_target(&trigger, defaults) {
             self.past_target.push(partition, trigger.clone());
         }
         self.all.push(partition, trigger);
@@ -70,7 +69,10 @@ mod tests {
             detail: "busy",
         };
         let triggers = LateTriggers::default();
-        let target = Duration::from_secs(300);
+        let target = targets::DefaultTargets {
+            built_in: crate::extension::BuiltInTopics(&[]),
+            other_topics: std::time::Duration::from_secs(300),
+        };
         for (number, (cause, delay_ms)) in [
             (LateCause::NoCredit, 300_000),
             (LateCause::NoCredit, 300_001),

@@ -14,6 +14,9 @@ use std::time::Duration;
 
 use scheduler::time::Timestamp;
 
+use crate::extension::Extension;
+use crate::leadership::targets::DefaultTargets;
+
 pub use lifecycle::Lifecycle;
 
 use crate::cluster::ClusterState;
@@ -77,6 +80,14 @@ impl Node {
 
     pub fn config(&self) -> &Config {
         &self.0.config
+    }
+
+    pub fn extension(&self) -> &'static dyn Extension {
+        self.0.resources.extension
+    }
+
+    pub fn default_lateness_targets(&self) -> DefaultTargets {
+        DefaultTargets { built_in: self.extension().topics(), other_topics: self.0.config.default_lateness_target }
     }
 
     pub fn clock(&self) -> &Clock {

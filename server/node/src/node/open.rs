@@ -9,6 +9,7 @@ use crate::cluster::drained::{self, DrainedNodes};
 use crate::cluster::feature_levels::PeerLevels;
 use crate::cluster::layout::Layout;
 use crate::cluster::pins::LeaderPins;
+use crate::cluster::reserved_topics::ReservedTopics;
 use crate::leadership::activity::ActivityHistory;
 use crate::leadership::proposer::SharedProposalRounds;
 use crate::ports::PeerTransport;
@@ -22,6 +23,7 @@ impl Node {
         member: raft::Member,
         listener: TcpListener,
         clock: Clock,
+        extension: &'static dyn Extension,
     ) -> anyhow::Result<Node> {
         let tls = Tls::load_certificates(&config)?;
         let ports = Ports::new(&config)?;
@@ -39,7 +41,7 @@ impl Node {
         let raft =
             raft::Node::open(raft_config(&config, member.clone(), transport, feature_levels.clone()), listener, {
                 let published_states = published_states.clone();
-                move |partition| PartitionMachine::new(published_states[partition as usize].clone())
+                move |partition| PartitionMachine::new(extension.domain(), published_states[partition as usize].clone())
             })
             .await?;
         ports.reserve_descriptors_for_stores(raft.store_open_files_max()).await;
@@ -57,6 +59,7 @@ impl Node {
             clock,
             payload_keyring,
             time_zones,
+            extension,
         };
         let groups = raft.groups().iter().cloned();
         let partitions = groups
@@ -82,7 +85,7 @@ impl Node {
             known_pauses: Default::default(),
             quotas: Default::default(),
             share_coordination: Default::default(),
-            reserved_topics_cache: Default::default(),
+            reserved_topics_cache: ReservedTopics::new(extension.topics()),
         };
         Ok(Node(Arc::new(Shared {
             resources,

@@ -1,7 +1,6 @@
 //! Proposes commands, and decodes the replies and rejections of the business domains.
 
 use bytes::Bytes;
-use commerce_rules::{Command, CommandKind, Reply};
 use domain::{Business, BusinessCommand, CommandOutcome, Refusal};
 use prost::Message;
 use scheduler::command::{Business as BusinessEnvelope, CommandKind as SchedulerCommand};
@@ -17,42 +16,29 @@ impl Partition {
         self.proposer().propose(command)?.wait().await?.into_result(self.number())
     }
 
-    /// Proposes a command of gifts, products, shops or payments, and waits until a majority has stored it. A rejection
-    /// is an error.
-    pub async fn commit_enum_style_command(&self, namespace: &str, kind: CommandKind) -> Result<Reply, Error> {
-        self.commit_with_extra_triggers(namespace, kind, 0).await
-    }
-
-    /// Like [`commit_enum_style_command`](Self::commit_enum_style_command), for a command about many records. Its log
-    /// entry reserves room for `extra_triggers`, beyond the few that every command may schedule.
-    async fn commit_with_extra_triggers(
+    /// Proposes the encoded command of a business, and returns its encoded reply once a majority has stored it. Its log
+    /// entry reserves room for `extra_triggers`, beyond the few that every command may schedule. A rejection is an error.
+    pub async fn commit_encoded_command(
         &self,
         namespace: &str,
-        kind: CommandKind,
+        body: Bytes,
         extra_triggers: usize,
-    ) -> Result<Reply, Error> {
+    ) -> Result<Bytes, Error> {
         Violations::run_checks(|v| v.reject_reserved_namespace("namespace", namespace))?;
-        let command = SchedulerCommand::Business(BusinessEnvelope {
-            namespace: namespace.to_owned(),
-            body: encode_business_command(kind),
-        });
+        let command = SchedulerCommand::Business(BusinessEnvelope { namespace: namespace.to_owned(), body });
         let answer = self.proposer().propose_with_extra_triggers(command, extra_triggers)?.wait().await?;
-        decode_business_reply(answer.into_result(self.number()))
+        encoded_business_reply(answer.into_result(self.number()))
     }
 
-    /// Like [`commit_enum_style_command`](Self::commit_enum_style_command), for a business that has its own command and
-    /// answer types.
+    /// Like [`Self::commit_encoded_command`], with the command and answer types of the business.
     pub async fn commit_business_command<B: Business>(
         &self,
         namespace: &str,
         command: B::Command,
     ) -> Result<CommandOutcome<B::Answer>, Error> {
         require_feature_level(self, B::FEATURE_LEVEL)?;
-        let kind = CommandKind::Business(BusinessCommand::wrap::<B>(&command));
-        self.commit_with_extra_triggers(namespace, kind, B::extra_triggers_max(&command))
-            .await?
-            .decode_business_answer::<B>()
-            .map_err(undecodable_reply)
+        let body = encode_business_command::<B>(&command);
+        decode_outcome(self.commit_encoded_command(namespace, body, B::extra_triggers_max(&command)).await?)
     }
 
     /// Like [`Self::commit_business_command`], for small commands that must succeed while the disk is nearly full, such
@@ -67,9 +53,7 @@ impl Partition {
         let extra_triggers = B::extra_triggers_max(&command);
         // An internal proposal skips the check for free disk space.
         let answer = self.proposer().propose_internal_with_extra_triggers(wrapped, extra_triggers)?.wait().await?;
-        decode_business_reply(answer.into_result(self.number()))?
-            .decode_business_answer::<B>()
-            .map_err(undecodable_reply)
+        decode_outcome(encoded_business_reply(answer.into_result(self.number()))?)
     }
 }
 
@@ -77,7 +61,7 @@ impl Partition {
 pub fn wrap_business_command<B: Business>(namespace: &str, command: &B::Command) -> SchedulerCommand {
     SchedulerCommand::Business(BusinessEnvelope {
         namespace: namespace.to_owned(),
-        body: encode_business_command(CommandKind::Business(BusinessCommand::wrap::<B>(command))),
+        body: encode_business_command::<B>(command),
     })
 }
 
@@ -90,20 +74,25 @@ pub fn require_feature_level(partition: &Partition, level: u32) -> Result<(), Er
     }
 }
 
-fn decode_business_reply(answer: Result<SchedulerReply, Error>) -> Result<Reply, Error> {
+fn encoded_business_reply(answer: Result<SchedulerReply, Error>) -> Result<Bytes, Error> {
     match answer.map_err(decode_business_error)? {
-        SchedulerReply::Business(body) => Reply::decode(body).map_err(undecodable_reply),
+        SchedulerReply::Business(body) => Ok(body),
         other => Err(Error::Internal(format!("unexpected reply to a business command: {other:?}"))),
     }
 }
 
-fn undecodable_reply(error: prost::DecodeError) -> Error {
+/// Decodes the reply of a business whose answer is an `A`.
+pub fn decode_outcome<A: Message + Default>(reply: Bytes) -> Result<CommandOutcome<A>, Error> {
+    CommandOutcome::decode_reply(reply).map_err(undecodable_reply)
+}
+
+pub fn undecodable_reply(error: prost::DecodeError) -> Error {
     Error::Internal(format!("cannot decode the reply to a business command: {error}"))
 }
 
 /// Encodes a business command.
-pub fn encode_business_command(kind: CommandKind) -> Bytes {
-    Command { kind: Some(kind) }.encode_to_vec().into()
+pub fn encode_business_command<B: Business>(command: &B::Command) -> Bytes {
+    BusinessCommand::wrap::<B>(command).encode_as_log_command().into()
 }
 
 /// Decodes a business rejection. Other errors are returned unchanged.

@@ -27,6 +27,7 @@ use tokio::sync::watch;
 
 use crate::config::Config;
 use crate::error::Error;
+use crate::extension::Extension;
 use crate::leadership::activity::ActivityHistory;
 use crate::leadership::canary::CanaryAge;
 use crate::leadership::common_level::CommonFeatureLevel;
@@ -63,6 +64,7 @@ struct Shared {
     is_leader_ready: watch::Sender<bool>,
     payload_keyring: Keyring,
     time_zones: Arc<TimeZones>,
+    extension: &'static dyn Extension,
     leader_clock: Mutex<Option<Arc<LeaderClock>>>,
     canary_age: CanaryAge,
     /// The number of partitions in the cluster.
@@ -95,6 +97,7 @@ pub(crate) struct SharedNodeResources {
     pub clock: Clock,
     pub payload_keyring: Keyring,
     pub time_zones: Arc<TimeZones>,
+    pub extension: &'static dyn Extension,
 }
 
 impl Partition {
@@ -114,6 +117,7 @@ impl Partition {
             clock,
             payload_keyring,
             time_zones,
+            extension,
         } = resources;
         let number = raft_group.partition();
         Partition(Arc::new(Shared {
@@ -134,6 +138,7 @@ impl Partition {
             is_leader_ready: watch::Sender::new(false),
             payload_keyring,
             time_zones,
+            extension,
             leader_clock: Mutex::new(None),
             clock_samples: Mutex::default(),
             responding_members: Mutex::default(),
@@ -177,6 +182,10 @@ impl Partition {
     /// Returns this node's keys that encrypt the payloads of namespaces.
     pub fn payload_keyring(&self) -> &Keyring {
         &self.0.payload_keyring
+    }
+
+    pub fn extension(&self) -> &'static dyn Extension {
+        self.0.extension
     }
 
     /// Returns this node's time zone data.

@@ -18,6 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{Partition, has_elected_leader};
 use crate::leadership::leader_clock::LeaderClock;
 use crate::leadership::proposer::{FindMissedPauses, TermContext};
+use crate::leadership::targets::DefaultTargets;
 use crate::leadership::{canary, dispatch, internal_executor};
 
 /// How long the executors' sessions of an ended term wait for the address of the new leader.
@@ -215,7 +216,11 @@ impl Partition {
             clock: clock.clone(),
             proposer: self.0.proposer.clone(),
             lateness_threshold: self.0.lateness_threshold,
-            default_lateness_target: self.0.default_lateness_target,
+            default_lateness_targets: DefaultTargets {
+                built_in: self.0.extension.topics(),
+                other_topics: self.0.default_lateness_target,
+            },
+            extension: self.0.extension,
             late_triggers: self.0.late_triggers.clone(),
             activity: self.0.activity_history.clone(),
             keyring: self.0.payload_keyring.clone(),

@@ -1,4 +1,4 @@
-//! Adapts the scheduler's state machine, with all business domains, to Raft and RocksDB.
+//! Adapts the scheduler's state machine, with the businesses, to Raft and RocksDB.
 //!
 //! Apply buffers its writes in an [`Overlay`]. Once they are stored, the [`PublishedState`] shows readers what was
 //! applied.
@@ -8,9 +8,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use commerce_rules::AllBusinesses;
 use parking_lot::RwLock;
 use raft::{Batch, CommittedEntry, CompactionFilter, Halt};
+use scheduler::domain::Domain;
 use scheduler::machine::{ApplyOutput, Machine};
 use scheduler::overlay::Overlay;
 use scheduler::record::retention::{self, RetentionMarks};
@@ -34,7 +34,7 @@ pub struct EntryReplies {
 
 /// One partition's state machine.
 pub struct PartitionMachine {
-    machine: Machine<AllBusinesses>,
+    machine: Machine<&'static dyn Domain>,
     published_state: Arc<PublishedState>,
     /// For each lane, the position before which all triggers are past their retention, as of the last flush. The
     /// compaction filter uses it to drop rows.
@@ -45,10 +45,10 @@ pub struct PartitionMachine {
 
 impl PartitionMachine {
     /// Creates a state machine that publishes its applied entries to `published_state`.
-    pub fn new(published_state: Arc<PublishedState>) -> PartitionMachine {
+    pub fn new(domain: &'static dyn Domain, published_state: Arc<PublishedState>) -> PartitionMachine {
         published_state.increment_machine_count();
         PartitionMachine {
-            machine: Machine::new(AllBusinesses),
+            machine: Machine::new(domain),
             published_state,
             retention_marks: Arc::new(RwLock::new(RetentionMarks::default())),
             unpublished: Vec::new(),

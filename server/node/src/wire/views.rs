@@ -1,8 +1,6 @@
 //! Converts the scheduler's types into response messages.
 
-use commerce_rules::notification::Channel;
 use proto::admin::v1 as admin;
-use proto::gift::v1 as gift;
 use proto::v1;
 use scheduler::command;
 use scheduler::dispatcher::{LateCause, LateTrigger, WorkProgress};
@@ -137,17 +135,5 @@ fn outcome_to_proto(outcome: TriggerStatus) -> v1::Outcome {
         TriggerStatus::DeadLettered => v1::Outcome::DeadLettered,
         TriggerStatus::Retrying => v1::Outcome::Retrying,
         TriggerStatus::Aborted => v1::Outcome::Aborted,
-    }
-}
-
-/// Converts a channel number of the protocol. An unknown number becomes `Unspecified`.
-pub fn channel_from_proto(number: i32) -> Channel {
-    match gift::Channel::try_from(number).unwrap_or(gift::Channel::Unspecified) {
-        gift::Channel::Unspecified => Channel::Unspecified,
-        gift::Channel::Kakao => Channel::Kakao,
-        gift::Channel::Sms => Channel::Sms,
-        gift::Channel::Email => Channel::Email,
-        gift::Channel::Push => Channel::Push,
-        gift::Channel::Operator => Channel::Operator,
     }
 }

@@ -41,7 +41,7 @@ impl AnyNodeHandler<v1::ApplyBulkRequest> for BulkHandler {
         mut message: v1::ApplyBulkRequest,
         call: CallContext,
     ) -> Result<v1::ApplyBulkResponse, Error> {
-        let plan = BulkPlan::new(namespace, message.change.as_ref())?;
+        let plan = BulkPlan::new(self.node.extension(), namespace, message.change.as_ref())?;
         let mut sum = v1::ApplyBulkResponse::default();
         // No further page is started once a third of the call's time is used.
         let time_reserve = call.time_left() * 2 / 3;

@@ -4,6 +4,7 @@
 //! position of each partition, so that triggers created after the preview are left alone.
 
 use node::error::Error;
+use node::extension::Extension;
 use node::partition::Replica;
 use node::validate::{INTERNAL_NAME_PREFIX, Violations};
 use node::wire::{DurationBoundsMs, delay_from_proto};
@@ -54,6 +55,7 @@ pub(super) enum BulkEffect {
 }
 
 pub(super) struct BulkPlan {
+    extension: &'static dyn Extension,
     pub action: BulkAction,
     pub trigger_filter: ListQuery,
     /// The hash of the namespace and the change, which ties a token to this plan.
@@ -61,7 +63,11 @@ pub(super) struct BulkPlan {
 }
 
 impl BulkPlan {
-    pub fn new(namespace: &str, change: Option<&v1::BulkChange>) -> Result<BulkPlan, Error> {
+    pub fn new(
+        extension: &'static dyn Extension,
+        namespace: &str,
+        change: Option<&v1::BulkChange>,
+    ) -> Result<BulkPlan, Error> {
         let change = change.cloned().unwrap_or_default();
         let hash =
             Sha256::new().chain_update(namespace).chain_update([0]).chain_update(change.encode_to_vec()).finalize();
@@ -116,7 +122,7 @@ impl BulkPlan {
         }
         let is_empty = query.due_from.zip(query.due_to).is_some_and(|(from, to)| to <= from);
         v.require(!is_empty, "filter.due_to", || "expected a time after due_from".into());
-        v.into_result(BulkPlan { action, trigger_filter: query, change_hash })
+        v.into_result(BulkPlan { extension, action, trigger_filter: query, change_hash })
     }
 
     /// Returns whether the change ends triggers that others may wait for.
@@ -192,9 +198,10 @@ impl BulkPlan {
         // validation.
         let id = view.id.clone();
         let is_allowed = if self.action == BulkAction::Requeue {
-            convert::requeue_command(v1::RequeueDeadLetterRequest { id, ..Default::default() }).is_ok()
+            convert::requeue_command(self.extension, v1::RequeueDeadLetterRequest { id, ..Default::default() }).is_ok()
         } else {
-            convert::drop_dead_letter_command(v1::DropDeadLetterRequest { id, ..Default::default() }).is_ok()
+            convert::drop_dead_letter_command(self.extension, v1::DropDeadLetterRequest { id, ..Default::default() })
+                .is_ok()
         };
         if is_allowed { BulkEffect::Change } else { BulkEffect::ExemptFromBulkChange }
     }

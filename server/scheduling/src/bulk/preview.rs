@@ -21,7 +21,7 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
         mut message: v1::PreviewBulkRequest,
         call: CallContext,
     ) -> Result<v1::PreviewBulkResponse, Error> {
-        let plan = BulkPlan::new(namespace, message.change.as_ref())?;
+        let plan = BulkPlan::new(self.node.extension(), namespace, message.change.as_ref())?;
         let mut sum = v1::PreviewBulkResponse::default();
         // Stop after half of the call's time. The caller continues with the page token.
         let time_reserve = call.time_left() / 2;

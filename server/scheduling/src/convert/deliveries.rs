@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use node::error::Error;
+use node::extension::Extension;
 use node::validate::{self, Violations};
 use node::wire::{
     DurationBoundsMs, child_counts_to_proto, delay_from_proto, delay_to_proto, dependency_to_proto,
@@ -124,13 +125,21 @@ pub fn lease_to_proto_without_progress(lease: ExecutorLeaseRef) -> v1::HeldLease
 
 /// Validates an outcome that an executor reported. The returned outcome has the sequence number `sequence`, but an
 /// error names the executor's own number.
-pub fn parse_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<ReportedOutcome, Error> {
+pub fn parse_outcome(
+    extension: &dyn Extension,
+    outcome: v1::DeliveryOutcome,
+    sequence: u64,
+) -> Result<ReportedOutcome, Error> {
     let reported_sequence = outcome.sequence;
-    check_outcome(outcome, sequence)
+    check_outcome(extension, outcome, sequence)
         .map_err(|error| prefix_invalid_field_paths(&format!("outcomes[{reported_sequence}]."), error))
 }
 
-fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<ReportedOutcome, Error> {
+fn check_outcome(
+    extension: &dyn Extension,
+    outcome: v1::DeliveryOutcome,
+    sequence: u64,
+) -> Result<ReportedOutcome, Error> {
     let lease = check_lease(v1::HeldLease {
         namespace: outcome.namespace,
         id: outcome.id,
@@ -141,22 +150,21 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Reported
     })?;
     use v1::delivery_outcome::Outcome as ProtoOutcome;
     let mut v = Violations::new();
-    let result = match outcome.outcome {
+    let owner = extension.owned_trigger(&lease.id);
+    let mut result = match outcome.outcome {
         Some(ProtoOutcome::Success(success)) => {
-            v.require(
-                success.result.is_some() || !commerce_rules::results::is_result_required(&lease.id),
-                "success.result",
-                || "expected a result: a gift or an order waits for it".into(),
-            );
-            let business_result =
-                success.result.map(|result| super::results::parse_business_result(&lease.id, &result)).transpose();
+            if let (None, Some(owner)) = (&success.result, owner)
+                && let Err(reason) = owner.check_success_without_result(&lease.id)
+            {
+                v.push("success.result", format!("expected a result: {reason}"));
+            }
+            let business_result = success.result.map(|result| extension.decode_result(&lease.id, &result)).transpose();
             let business_result = business_result.unwrap_or_else(|violation| {
                 v.push("success.result", violation);
                 None
             });
-            // The triggers of gifts and orders keep no output, because an erasure of personal data would not reach it.
-            let keeps_output = !success.output.is_empty()
-                && commerce_rules::triggers::OwningRecordKind::from_trigger_id(&lease.id).is_none();
+            // The triggers of records keep no output, because an erasure of personal data would not reach it.
+            let keeps_output = !success.output.is_empty() && owner.is_none();
             let output = if keeps_output { success.output } else { Bytes::new() };
             v.check_payload("success.output", &output);
             business_result.unwrap_or(WorkResult::Success { business_command: Bytes::new(), output })
@@ -194,8 +202,8 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Reported
             };
             let reason =
                 if snooze.reason.is_empty() { "snoozed".to_owned() } else { validate::truncate_error(snooze.reason) };
-            match commerce_rules::triggers::OwningRecordKind::from_trigger_id(&lease.id) {
-                // Older handlers of gifts and orders give no cause. They detect a possible duplicate by the attempt
+            match owner {
+                // Older built-in handlers give no cause. They detect a possible duplicate by the attempt
                 // number, so their snooze has to count as an attempt.
                 Some(_) if cause == v1::SnoozeCause::Unspecified => WorkResult::Retry { error: reason, after, hints },
                 _ => WorkResult::Snooze { reason, after, hints },
@@ -206,8 +214,9 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Reported
             WorkResult::Fail { error: String::new() }
         }
     };
-    // For the trigger that asks to approve an order, a success approves it, and a permanent failure rejects it.
-    let result = commerce_rules::results::convert_if_order_approval(&lease.id, result);
+    if let Some(owner) = owner {
+        result = owner.convert_outcome(&lease.id, result);
+    }
     v.into_result(ReportedOutcome { sequence, lease, result })
 }
 

@@ -4,7 +4,6 @@
 //!
 //! - `debounce` converts the call whose repetitions share one trigger, and `transact` the call that changes several
 //!   triggers atomically.
-//! - `results` converts what executors report into business commands.
 //! - `fingerprint` recognizes the retry of a Schedule request, and `rounded_payloads` does so if an old release has
 //!   rounded the numbers in the original's JSON payload.
 
@@ -14,8 +13,6 @@ mod fingerprint;
 mod links;
 mod occupancy;
 mod requests;
-#[path = "../../../../commerce/server/src/extension/results.rs"]
-mod results;
 pub(crate) mod rounded_payloads;
 mod topics;
 pub(crate) mod transact;

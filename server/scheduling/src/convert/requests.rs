@@ -3,6 +3,7 @@
 use std::mem::take;
 
 use node::error::Error;
+use node::extension::Extension;
 use node::time::zones::TimeZones;
 use node::validate::Violations;
 use node::wire::{DurationBoundsMs, delay_from_proto, local_time_from_proto, timestamp_from_proto};
@@ -168,35 +169,41 @@ pub fn run_now_command(request: v1::RunNowRequest) -> Result<command::RunNow, Er
     v.into_result(command::RunNow { namespace, id, expected_generation, request_id: request })
 }
 
-/// Validates a RequeueDeadLetter request. An internal trigger can be requeued only if it is safe to run again, such as
-/// the reminder or the expiry of a gift.
-pub fn requeue_command(request: v1::RequeueDeadLetterRequest) -> Result<command::Requeue, Error> {
+/// Validates a RequeueDeadLetter request. An internal trigger can be requeued only if it is safe to run again.
+pub fn requeue_command(
+    extension: &dyn Extension,
+    request: v1::RequeueDeadLetterRequest,
+) -> Result<command::Requeue, Error> {
     let v1::RequeueDeadLetterRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::new();
     let namespace = v.check_namespace_or_default("namespace", namespace);
     v.check_trigger_id("id", &id);
-    // Only the triggers of businesses belong to a record, such as a gift or an order.
-    if commerce_rules::triggers::OwningRecordKind::from_trigger_id(&id).is_none() {
-        v.reject_internal_id("id", &id);
-    } else if let Err(advice) = commerce_rules::triggers::check_dead_letter_requeue(&id) {
-        v.push("id", format!("expected a dead letter that is safe to run again; drop this one, and {advice}"));
+    match extension.owned_trigger(&id).map(|owner| owner.check_requeue(&id)) {
+        None => v.reject_internal_id("id", &id),
+        Some(Ok(())) => {}
+        Some(Err(advice)) => {
+            v.push("id", format!("expected a dead letter that is safe to run again; drop this one, and {advice}"))
+        }
     }
     let request = v.parse_request_id("request_id", &request_id);
     v.into_result(command::Requeue { namespace, id, expected_generation, request_id: request })
 }
 
 /// Validates a DropDeadLetter request.
-pub fn drop_dead_letter_command(request: v1::DropDeadLetterRequest) -> Result<command::Drop, Error> {
+pub fn drop_dead_letter_command(
+    extension: &dyn Extension,
+    request: v1::DropDeadLetterRequest,
+) -> Result<command::Drop, Error> {
     let v1::DropDeadLetterRequest { namespace, id, expected_generation, request_id, reason: _ } = request;
     let mut v = Violations::new();
     let namespace = v.check_namespace_or_default("namespace", namespace);
     v.check_trigger_id("id", &id);
-    // A series replaces a timer that was dead-lettered, so nothing depends on it.
-    let is_timer = domain::series::series_id_of_timer(&id).is_some();
-    if !is_timer && commerce_rules::triggers::OwningRecordKind::from_trigger_id(&id).is_none() {
-        v.reject_internal_id("id", &id);
-    } else if let Err(advice) = commerce_rules::triggers::check_dead_letter_drop(&id) {
-        v.push("id", format!("expected a dead letter that nothing waits for; {advice}"));
+    match extension.owned_trigger(&id).map(|owner| owner.check_drop(&id)) {
+        // A series replaces a timer that was dead-lettered, so nothing depends on it.
+        None if domain::series::series_id_of_timer(&id).is_some() => {}
+        None => v.reject_internal_id("id", &id),
+        Some(Ok(())) => {}
+        Some(Err(advice)) => v.push("id", format!("expected a dead letter that nothing waits for; {advice}")),
     }
     let request = v.parse_request_id("request_id", &request_id);
     v.into_result(command::Drop { namespace, id, expected_generation, request_id: request })
@@ -403,26 +410,6 @@ mod tests {
             ["items[2].topic", "items[2].when.local.time_zone", "items[2].priority", "items[2].retry.max_attempts"]
         );
         assert_eq!(fields(v1::ScheduleRequest { when: None, ..request() }), ["items[2].when"]);
-    }
-
-    #[test]
-    fn every_dead_letter_of_a_business_can_be_requeued_or_dropped() {
-        use commerce_rules::triggers::Purpose::*;
-        use commerce_rules::triggers::{Purpose, id, shop_alert_id};
-        let allowed = |id: String| {
-            let requeued = requeue_command(v1::RequeueDeadLetterRequest { id: id.clone(), ..Default::default() });
-            (requeued.is_ok(), drop_dead_letter_command(v1::DropDeadLetterRequest { id, ..Default::default() }).is_ok())
-        };
-        for purpose in Purpose::ALL {
-            let expected = match purpose {
-                Notify | GiftOrSaleEvent | ApproveOrder | EndOrderHold | Housekeeping | ExpireOffers => (true, true),
-                ConfirmPayment | QueryPayment | Refund | Send | CheckSend => (false, true),
-                Remind | Expire | EndPlaceInLine => (true, false),
-            };
-            assert_eq!(["g-1", "s=o"].map(|subject| allowed(id(subject, purpose, 7))), [expected; 2], "{purpose:?}");
-        }
-        assert_eq!(allowed(shop_alert_id("jongno", 7)), (true, true));
-        assert_eq!(allowed("bosingak.canary.1".into()), (false, false));
     }
 
     #[test]

@@ -113,7 +113,7 @@ impl ExecutorHandler {
         for (index, outcome) in outcomes {
             let sequence = outcome.sequence;
             // Use the index as the sequence number, because a caller may send the same number twice.
-            match convert::parse_outcome(outcome, index as u64) {
+            match convert::parse_outcome(self.node.extension(), outcome, index as u64) {
                 Ok(outcome) => valid_outcomes.push(outcome),
                 Err(error) => results.push((index, convert::outcome_error_result(sequence, error))),
             }

@@ -3,14 +3,11 @@
 //! An outcome does not name its topic, so the trigger is looked up. Unrestricted keys need no lookup.
 
 use bytes::Bytes;
-use commerce_rules::triggers::{
-    GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC, PARTIAL_REFUND_TOPIC, PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC,
-    PAYMENT_REFUND_TOPIC,
-};
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use node::call::CallContext;
 use node::error::Error;
+use node::extension::BuiltInTopics;
 use node::security::api_keys::namespace_or_default;
 use node::wire::status::Reason;
 use proto::v1;
@@ -36,9 +33,9 @@ impl ExecutorHandler {
     ) -> Option<v1::OutcomeResult> {
         let sequence = outcome.sequence;
         match self.may_work_on(caller, &outcome.namespace, &outcome.id, outcome.generation).await {
-            Ok(true) => {
-                check_result_in_scope(caller, outcome).err().map(|error| convert::outcome_error_result(sequence, error))
-            }
+            Ok(true) => check_result_in_scope(self.node.extension().topics(), caller, outcome)
+                .err()
+                .map(|error| convert::outcome_error_result(sequence, error)),
             // A trigger outside the key's scope is reported as not found.
             Ok(false) => {
                 Some(v1::OutcomeResult { sequence, verdict: v1::OutcomeVerdict::NotFound.into(), ..Default::default() })
@@ -191,21 +188,14 @@ impl RejectionResponses {
 
 /// Rejects a success whose attached business result belongs to a topic outside the key's scope: the executor that sends
 /// a gift must not report its payment as captured.
-fn check_result_in_scope(caller: &Caller, outcome: &v1::DeliveryOutcome) -> Result<(), Error> {
+fn check_result_in_scope(built_in: BuiltInTopics, caller: &Caller, outcome: &v1::DeliveryOutcome) -> Result<(), Error> {
     let Some(v1::delivery_outcome::Outcome::Success(v1::Success { result: Some(result), .. })) = &outcome.outcome
     else {
         return Ok(());
     };
-    match result.type_url.rsplit('/').next().unwrap_or_default() {
-        "bosingak.payment.v1.PaymentOutcome" => {
-            caller.check_allows_one_of_topics(&[PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC])
-        }
-        "bosingak.payment.v1.RefundOutcome" => {
-            caller.check_allows_one_of_topics(&[PAYMENT_REFUND_TOPIC, PARTIAL_REFUND_TOPIC])
-        }
-        name if name.starts_with("bosingak.gift.") => {
-            caller.check_allows_one_of_topics(&[GIFT_SEND_TOPIC, GIFT_SEND_CHECK_TOPIC])
-        }
-        _ => Ok(()),
+    if caller.api_key_scope().is_none() {
+        return Ok(());
     }
+    let type_name = result.type_url.rsplit('/').next().unwrap_or_default();
+    built_in.allowing_result(type_name).map_or(Ok(()), |topics| caller.check_allows_one_of_topics(&topics))
 }

@@ -383,7 +383,7 @@ async fn parse_request(
         Some(Message::Outcomes(report)) => {
             let (mut outcomes, mut results) = convert_each(report.outcomes, |outcome| {
                 let sequence = outcome.sequence;
-                convert::parse_outcome(outcome, sequence)
+                convert::parse_outcome(handler.node.extension(), outcome, sequence)
                     .map_err(|error| convert::outcome_error_result(sequence, error))
             });
             // Prepares the jobs' output data for the log, and removes the outcomes whose output is rejected.

@@ -2,12 +2,11 @@
 //! trigger of an earlier occurrence has not ended in its usual time.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use domain::series::{self, NotRunReason, TIMER_TOPIC};
 use node::cluster::queries::Query;
 use node::error::Error;
-use node::leadership::targets::lateness_target;
+use node::leadership::targets::{DefaultTargets, lateness_target};
 use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
 
@@ -19,7 +18,7 @@ const SKIPPING_METRIC: &str = "bosingak_series_skipping";
 const WARNINGS_MAX: usize = 5;
 
 /// Writes the metrics of the partitions that this node leads. The counts are stored, so a new leader continues them.
-pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica], default_target: Duration) {
+pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica], default_targets: DefaultTargets) {
     page.begin_counter(NOT_RUN_METRIC, "Occurrences of series that did not run. Labels: namespace, partition, reason.");
     for replica in led_replicas {
         for namespace in namespaces_with_series(replica) {
@@ -48,7 +47,7 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica], default_t
         let topics = replica.published_state().topics();
         let target_ms = |namespace: &str, name: &str| {
             let topic = topics.iter().find(|topic| topic.namespace == namespace && topic.name == name);
-            topic.map_or(0, |topic| lateness_target(name, &topic.settings, default_target).as_millis())
+            topic.map_or(0, |topic| lateness_target(name, &topic.settings, default_targets).as_millis())
         };
         if replica
             .read_local(|rows| series::for_each_series_that_keeps_skipping(rows, now_ms, target_ms, count))

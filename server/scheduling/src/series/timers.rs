@@ -6,8 +6,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use commerce_rules::CommandKind as DomainKind;
-use domain::BusinessCommand;
 use domain::series::{self, AdvanceSeries, Command, CommandKind, Rule, Series, SeriesBusiness, State, TIMER_TOPIC};
 use node::error::Error;
 use node::partition::{Partition, Replica, commands};
@@ -69,9 +67,7 @@ fn complete_timer(
         },
     };
     let command = Command { series: id, kind: Some(CommandKind::Advance(Box::new(advance))) };
-    WorkResult::success(commands::encode_business_command(DomainKind::Business(
-        BusinessCommand::wrap::<SeriesBusiness>(&command),
-    )))
+    WorkResult::success(commands::encode_business_command::<SeriesBusiness>(&command))
 }
 
 /// Parsed rules, so that a timer need not expand its rule into times of day, or decode its calendars, again.

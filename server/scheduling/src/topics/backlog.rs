@@ -3,23 +3,19 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use commerce_rules::gift::{self, SendWork, State};
-use commerce_rules::triggers::GIFT_SEND_TOPIC;
 use node::call::CallContext;
 use node::error::Error;
 use node::leadership::dispatch::DispatchStatus;
 use node::partition::{Partition, Replica, backlog};
 use node::{Node, wire};
-use prost::Message;
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::dispatcher::WaitCause;
 use scheduler::lane::{Class, Position};
 use scheduler::read::{self, Cursor, ListQuery};
 use scheduler::record::{EVERY_NAMESPACE, Topic};
-use scheduler::reply::TriggerStatus;
 use scheduler::store::{Read, StoreError};
-use scheduler::time::{Delay, Timestamp};
+use scheduler::time::Delay;
 
 use super::counts::{self, TriggerCounts};
 use super::{TopicHandler, pause};
@@ -140,7 +136,7 @@ fn topic_backlog(
         .filter(|_| due > 0)
         .map(|lane| backlog::lateness_beyond_target(partition, dispatch_state, lane, now))
         .max();
-    let send_errors = gift_send_errors(rows, topic, now)?;
+    let postponed_errors = partition.extension().errors_of_postponed_jobs(rows, topic, now)?;
     Ok(v1::TopicBacklog {
         namespace: topic.namespace.clone(),
         topic: topic.name.clone(),
@@ -157,9 +153,8 @@ fn topic_backlog(
         stopped: topic.is_paused() && lanes().any(|lane| lane.wait_cause == Some(WaitCause::Paused)),
         pause: pause::read_effective_pause(rows, topic)?,
         past_target: past_target.filter(|excess| *excess > Delay::ZERO).map(wire::delay_to_proto),
-        // The number of gifts that no provider has accepted.
-        refused: send_errors.len() as u64,
-        last_error: match send_errors.into_iter().next() {
+        refused: postponed_errors.len() as u64,
+        last_error: match postponed_errors.into_iter().next() {
             None if counts.retrying > 0 => error_of_first_retry(rows, topic)?,
             error => error.unwrap_or_default(),
         },
@@ -204,30 +199,3 @@ fn add_backlog(sum: &mut v1::TopicBacklog, part: &v1::TopicBacklog) {
 pub(crate) fn has_failover_grace_ended(node: &Node, dispatch_state: &DispatchStatus) -> bool {
     !dispatch_state.dispatcher_snapshot.in_failover_grace || node.clock().is_virtual()
 }
-
-/// Returns the last provider error of each gift in this topic whose send will be retried soon.
-fn gift_send_errors(rows: &dyn Read, topic: &Topic, now: Timestamp) -> Result<Vec<String>, StoreError> {
-    let mut errors = Vec::new();
-    if topic.name != GIFT_SEND_TOPIC {
-        return Ok(errors);
-    }
-    let query = ListQuery {
-        namespace: topic.namespace.clone(),
-        topic: Some(topic.name.clone()),
-        states: vec![TriggerStatus::Scheduled],
-        due_from: Some(now),
-        due_to: Some(now.after(SENDS_SEARCHED_AHEAD)),
-        limit: SENDS_SEARCHED_MAX,
-        ..ListQuery::default()
-    };
-    for view in read::list(rows, &query, None)?.items {
-        let Some(Ok(work)) = view.content.map(|trigger| SendWork::decode(trigger.payload)) else { continue };
-        let gift = gift::get(rows, &topic.namespace, &work.gift)?;
-        errors.extend(gift.filter(|gift| gift.state() == State::Sending).map(|gift| gift.trouble));
-    }
-    Ok(errors)
-}
-
-/// The search for rejected gifts covers at most this many upcoming sends, due within this time.
-const SENDS_SEARCHED_MAX: usize = 200;
-const SENDS_SEARCHED_AHEAD: Delay = Delay::from_secs(600);

@@ -69,11 +69,15 @@ impl PartitionDeliveryCounts {
         let status = &dispatch_state.dispatcher_snapshot;
         let executors = || status.sessions.iter().filter(|session| !canary::is_built_in_session(session));
         let (pollers, streams): (Vec<_>, Vec<_>) = executors().partition(|session| dispatch::is_poller(session));
+        let built_in = partition.extension().topics();
         // One executor process may have several streams, and counts once.
         let streams: HashSet<_> = streams
             .iter()
             .map(|stream| {
-                (&stream.namespace, process::name_without_pool_suffix(&stream.executor, &stream.subscribed_topics))
+                (
+                    &stream.namespace,
+                    process::name_without_pool_suffix(built_in, &stream.executor, &stream.subscribed_topics),
+                )
             })
             .collect();
         let mut delivery = PartitionDeliveryCounts {

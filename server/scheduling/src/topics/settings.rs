@@ -304,11 +304,8 @@ impl TopicHandler {
         let namespace_pause =
             self.namespace_whose_pause_applies(namespace)?.filter(|_| record::namespace_pause_applies_to(name));
         topic.pause = pause::effective_pause(&settings, namespace_pause);
-        topic.target = Some(wire::delay_to_proto(targets::lateness_target(
-            name,
-            &settings,
-            self.node.config().default_lateness_target,
-        )));
+        topic.target =
+            Some(wire::delay_to_proto(targets::lateness_target(name, &settings, self.node.default_lateness_targets())));
         Ok(topic)
     }
 }

@@ -140,8 +140,6 @@ impl Query for TopicsPerNamespaceQuery {
 
 #[cfg(test)]
 mod tests {
-    use commerce_rules::notification::Channel;
-    use commerce_rules::triggers::*;
 
     use super::*;
 
@@ -164,16 +162,5 @@ mod tests {
             assert!(matches!(&warnings[..], [only] if only.starts_with(expected)), "{warnings:?}");
         }
         assert!(partition_warnings(&[partition(7, 600)])[NAMESPACE_WARNINGS_MAX].starts_with("2 more namespaces"));
-    }
-
-    #[test]
-    fn the_topics_of_the_businesses_are_built_in() {
-        let channels = [Channel::Kakao, Channel::Sms, Channel::Email, Channel::Push, Channel::Operator];
-        let payments = [PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC, PAYMENT_REFUND_TOPIC, PARTIAL_REFUND_TOPIC];
-        let others =
-            [INTERNAL_TOPIC, REMOTE_STEP_TOPIC, GIFT_SEND_TOPIC, GIFT_SEND_CHECK_TOPIC, domain::series::TIMER_TOPIC];
-        for topic in channels.map(Channel::notification_topic).into_iter().chain(payments).chain(others) {
-            assert!(scheduler::record::is_built_in_topic(topic), "{topic}");
-        }
     }
 }

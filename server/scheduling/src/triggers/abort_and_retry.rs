@@ -84,7 +84,7 @@ fn check_ids(leader: LeaderContext<'_>, id: &str, request_id: &str) -> Result<By
     let mut v = Violations::new();
     v.reject_reserved_namespace("namespace", leader.namespace);
     v.check_trigger_id("id", id);
-    if commerce_rules::triggers::OwningRecordKind::from_trigger_id(id).is_some() {
+    if leader.replica.extension().owned_trigger(id).is_some() {
         v.push(
             "id",
             "expected a trigger of your own; this one belongs to a gift, an order or a payment, so use the calls for that record",

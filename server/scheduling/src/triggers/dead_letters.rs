@@ -24,7 +24,11 @@ impl LeaderHandler<v1::RequeueDeadLetterRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::RequeueDeadLetterRequest,
     ) -> Result<v1::RequeueDeadLetterResponse, Error> {
-        match leader.replica.commit_scheduler_command(CommandKind::Requeue(convert::requeue_command(message)?)).await? {
+        match leader
+            .replica
+            .commit_scheduler_command(CommandKind::Requeue(convert::requeue_command(self.node.extension(), message)?))
+            .await?
+        {
             // The trigger has moved out of the lane of dead letters.
             Reply::Moved(receipt) => Ok(v1::RequeueDeadLetterResponse {
                 generation: receipt.generation.number(),
@@ -43,7 +47,10 @@ impl LeaderHandler<v1::DropDeadLetterRequest> for TriggerHandler {
     ) -> Result<v1::DropDeadLetterResponse, Error> {
         match leader
             .replica
-            .commit_scheduler_command(CommandKind::Drop(convert::drop_dead_letter_command(message)?))
+            .commit_scheduler_command(CommandKind::Drop(convert::drop_dead_letter_command(
+                self.node.extension(),
+                message,
+            )?))
             .await?
         {
             Reply::Ended(receipt) => Ok(v1::DropDeadLetterResponse {

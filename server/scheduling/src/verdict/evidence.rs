@@ -4,10 +4,11 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use node::cluster::queries::Query;
 use node::error::Error;
+use node::extension::{Extension, Rush};
 use node::leadership::canary;
 use node::leadership::dispatch::DispatchStatus;
 use node::partition::{Replica, backlog};
@@ -22,8 +23,8 @@ use scheduler::time::Timestamp;
 use scheduler::wheel::Wheel;
 use scheduler::{keys, read};
 
+use super::LOOKAHEAD_MS;
 use super::blocking_runs::{BlockingRun, Candidates};
-use super::{LOOKAHEAD_MS, follow_on};
 use crate::series::upcoming::{self, SeriesGroup};
 use crate::topics::{delivery, pause};
 
@@ -31,6 +32,8 @@ use crate::topics::{delivery, pause};
 const NARROWED_SLOTS_MAX: usize = 64;
 /// The most dead letters of a topic that are read in a partition with blocked work.
 const DEAD_LETTERS_MAX: usize = 1_000;
+/// The triggers of a rush are assumed to arrive evenly within this many seconds.
+const RUSH_SECONDS: u64 = 60;
 
 /// A namespace and the name of a topic.
 pub(super) type NamespacedTopic = (String, String);
@@ -167,8 +170,9 @@ impl Query for EvidenceQuery {
         let (wheel_counts, topics, snapshot) =
             replica.read_wheel_with_snapshot(|wheel| WheelCounts::of(wheel, now)).await?;
         let dispatch_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader_error())?;
-        let mut evidence =
-            replica.read_snapshot(&snapshot, |rows| self.read(rows, &topics, &wheel_counts, &dispatch_state, now))?;
+        let mut evidence = replica.read_snapshot(&snapshot, |rows| {
+            self.read(replica.extension(), rows, &topics, &wheel_counts, &dispatch_state, now)
+        })?;
         for topic in topics.iter().filter(|topic| !topic.deleted) {
             let topic_evidence = evidence.get_mut(&(topic.namespace.clone(), topic.name.clone()));
             if let Some(topic_evidence) = topic_evidence.filter(|part| part.blocked > 0) {
@@ -187,6 +191,7 @@ impl EvidenceQuery {
     /// Returns the topics that exist or will get work. `wheel_counts` must have applied the same entries as `rows`.
     pub fn read(
         &self,
+        extension: &dyn Extension,
         rows: &dyn Read,
         topics: &[Topic],
         wheel_counts: &WheelCounts,
@@ -215,9 +220,9 @@ impl EvidenceQuery {
                 topic_evidence.blocking_dead_letters =
                     read::list(rows, &query, None)?.items.iter().filter(|letter| letter.blocks_others).count() as u64;
             }
-            // Sending a gift creates *follow-on* triggers in other topics, such as the notification of its sender.
-            topic_evidence.follow_on_per_trigger =
-                follow_on::estimate_triggers_per_gift(rows, topic, &topic_evidence.cells)?;
+            if let Some(due_ms) = span_from_busiest_cell(&topic_evidence.cells) {
+                topic_evidence.follow_on_per_trigger = extension.follow_on_per_trigger(rows, topic, due_ms)?;
+            }
             for name in topic_evidence.follow_on_per_trigger.keys() {
                 evidence.entry((topic.namespace.clone(), name.clone())).or_default();
             }
@@ -232,8 +237,9 @@ impl EvidenceQuery {
         for (namespace, group) in groups {
             evidence.entry((namespace, group.series.settings.template.topic.clone())).or_default().series.push(group);
         }
-        for (name, cell) in follow_on::estimate_sale_triggers(rows, is_wanted_namespace, now)? {
-            evidence.entry(name).or_default().cells.push(cell);
+        for rush in extension.expected_rushes(rows, &is_wanted_namespace, now, now + LOOKAHEAD_MS)? {
+            let cells = cells_of_rush(&rush, now);
+            evidence.entry((rush.namespace, rush.topic)).or_default().cells.extend(cells);
         }
 
         add_executors(&mut evidence, dispatch_state);
@@ -251,6 +257,28 @@ impl EvidenceQuery {
         }
         Ok(evidence)
     }
+}
+
+/// Returns the time from the start of the first cell with the most triggers to the end of all cells.
+fn span_from_busiest_cell(cells: &[DueCell]) -> Option<Range<u64>> {
+    let busiest = cells.iter().rev().max_by_key(|cell| cell.certain_count)?;
+    Some(busiest.from..cells.iter().map(|cell| cell.to + 1).max()?)
+}
+
+/// Returns one certain trigger, so that the verdict requires an executor. If the rush has yet to start, its other
+/// triggers follow as possible ones.
+fn cells_of_rush(rush: &Rush, now: u64) -> Vec<DueCell> {
+    let start = rush.starts_at_ms;
+    let mut cells = vec![DueCell { from: start, to: start, certain_count: 1, possible_extra_count: 0 }];
+    let others = if start > now { rush.triggers_max.saturating_sub(1) } else { 0 };
+    for second in 0..RUSH_SECONDS {
+        let at = start + second * 1_000;
+        let possible_extra_count = others * (second + 1) / RUSH_SECONDS - others * second / RUSH_SECONDS;
+        if possible_extra_count > 0 {
+            cells.push(DueCell { from: at, to: at, certain_count: 0, possible_extra_count });
+        }
+    }
+    cells
 }
 
 /// Adds the credit and the handlers of each executor to the topics that it subscribes to.

@@ -2,7 +2,6 @@
 //! *cell* counts the triggers that are due in one span of time.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use domain::series::{OverlapPolicy, Series};
 use node::leadership::activity::RecentActivity;
@@ -55,8 +54,8 @@ pub(super) struct TopicLoad {
     pub has_uncounted_series: bool,
     /// Its work is in several lanes, so that later work may overtake earlier work.
     pub has_several_lanes: bool,
-    /// Some of its triggers are created when gifts are sent, such as notifications.
-    pub has_work_from_sent_gifts: bool,
+    /// Some of its triggers are created by the jobs of another topic.
+    pub has_follow_on_work: bool,
     pub running: u64,
     pub due_undispatched: u64,
     pub longest_undispatched_ms: u64,
@@ -83,7 +82,7 @@ pub(super) struct TopicLoad {
 /// hours, or `None` if they cannot be calculated.
 pub(super) fn combine(
     ClusterEvidence { now, by_partition, recent_activity: mut recent, is_activity_incomplete }: ClusterEvidence,
-    default_lateness_target: Duration,
+    default_targets: targets::DefaultTargets,
     mut occurrences_of: impl FnMut(&str, &Series) -> Option<Vec<u64>>,
 ) -> ClusterLoad {
     let is_unknown = |number: &usize| by_partition[*number].as_ref().is_none_or(|part| part.has_new_leader);
@@ -110,9 +109,8 @@ pub(super) fn combine(
         };
         add_series(&mut load, series, &mut dates, now);
         merge_cells(&mut load.cells);
-        load.lateness_target_ms =
-            targets::lateness_target(&name.1, &load.settings, default_lateness_target).as_millis();
-        load.has_work_from_sent_gifts = follow_on_topics.contains(&name);
+        load.lateness_target_ms = targets::lateness_target(&name.1, &load.settings, default_targets).as_millis();
+        load.has_follow_on_work = follow_on_topics.contains(&name);
         load.recent_activity = recent.remove(&name).unwrap_or_default();
         loads.insert(name, load);
     }

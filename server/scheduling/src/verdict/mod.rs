@@ -19,7 +19,7 @@
 //!
 //! # Modules, in the order of the calculation
 //!
-//! - `evidence`: one partition's work, settings and executors. `follow_on` adds the work that gifts and sales will
+//! - `evidence`: one partition's work, settings and executors. It includes the work that the extension will
 //!   create, and `blocking_runs` the runs that hold up their series.
 //! - `load`: adds up the evidence by namespace and topic, with the occurrences of series.
 //! - `model`: turns loads into findings and peaks, with the arithmetic of `queue`. Both are pure.
@@ -28,8 +28,6 @@
 
 mod blocking_runs;
 mod evidence;
-#[path = "../../../../commerce/server/src/extension/follow_on.rs"]
-mod follow_on;
 mod load;
 mod metrics;
 mod model;
@@ -43,8 +41,7 @@ use std::time::Duration;
 use node::Node;
 use node::call::CallContext;
 use node::error::Error;
-use node::health::provider_errors;
-use node::health::report::survey_all_nodes;
+use node::health::report::{provider_errors, survey_all_nodes};
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::store::Read;
@@ -88,7 +85,7 @@ impl AnyNodeHandler<v1::GetVerdictRequest> for TopicHandler {
 
 async fn failing_providers(node: &Node, namespace: &str, call: CallContext) -> Vec<v1::Finding> {
     let survey = survey_all_nodes(node, PARTITION_TIMEOUT.min(call.time_left() / 2)).await;
-    let errors = provider_errors::in_cluster(&survey).filter(|error| namespace == "*" || error.namespace == namespace);
+    let errors = provider_errors(&survey).filter(|error| namespace == "*" || error.namespace == namespace);
     let findings = errors.map(|error| v1::Finding {
         kind: v1::FindingKind::FailingProvider.into(),
         namespace: error.namespace.clone(),
@@ -131,7 +128,7 @@ async fn calculate_verdict(node: &Node, namespace: &str, call: CallContext) -> R
             };
             calendar_replica.as_ref()?.read_local(read).ok()?
         };
-        model::judge(&load::combine(evidence, node.config().default_lateness_target, occurrences_of))
+        model::judge(&load::combine(evidence, node.default_lateness_targets(), occurrences_of))
     };
     tokio::task::spawn_blocking(judge).await.map_err(|error| Error::Internal(error.to_string()))
 }

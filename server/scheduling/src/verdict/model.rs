@@ -82,8 +82,8 @@ pub(super) fn judge(cluster: &ClusterLoad) -> GetVerdictResponse {
                     _ => verdict.doubts.push(finding),
                 }
             }
-            // The notifications of gifts only repeat the peak of the gifts.
-            if !topic.load.has_work_from_sent_gifts {
+            // Follow-on work only repeats the peak of the jobs that create it.
+            if !topic.load.has_follow_on_work {
                 let mut peaks = topic.find_peaks();
                 peaks.sort_by_key(|burst| Reverse(burst.count));
                 largest_peaks.extend(peaks.into_iter().take(PEAKS_OF_TOPIC_MAX).map(|burst| (burst, topic, group)));
@@ -683,7 +683,7 @@ mod tests {
     #[test]
     fn the_notifications_of_gifts_are_not_a_second_peak() {
         let gifts = load("gifts", Some((2.0, true)), [(60_000, 100)]);
-        let news = TopicLoad { has_work_from_sent_gifts: true, ..load("news", Some((100.0, true)), [(60_000, 100)]) };
+        let news = TopicLoad { has_follow_on_work: true, ..load("news", Some((100.0, true)), [(60_000, 100)]) };
         let peaks = verdict([("gift.send", gifts), ("notify.sms", news)]).peaks;
         assert_eq!(peaks.iter().map(|peak| peak.finish).collect::<Vec<_>>(), [timestamp_field_from_ms(110_040)]);
     }

@@ -59,7 +59,7 @@ impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
             let lists = self.node.late_triggers();
             let list = if message.only_past_target { &lists.past_target } else { &lists.all };
             for (partition, late) in list.newest(limit as usize) {
-                let within_target = targets::is_within_target(&late, self.node.config().default_lateness_target);
+                let within_target = targets::is_within_target(&late, self.node.default_lateness_targets());
                 response.triggers.push(wire::late_trigger_to_proto(own_id, partition, &late, within_target));
             }
         }

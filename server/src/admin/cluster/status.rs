@@ -3,11 +3,11 @@
 //! A node may not know every field of a partition's status. It lists the missing ones in `unknown`, so that a caller
 //! does not take them for zeros.
 
+use commerce::health::manual_review;
 use node::call::CallContext;
 use node::cluster::fitness::UnfitCause;
 use node::error::Error;
 use node::health::alarms;
-use node::health::manual_review;
 use node::health::report::{self, Survey};
 use node::leadership::dispatch::DispatchStatus;
 use node::metrics::lateness;

@@ -12,6 +12,7 @@ use scheduler::time::Timestamp;
 
 use super::turn_request;
 use crate::collisions;
+use crate::commands::EnumStyleCommands;
 use crate::gift::derivation;
 use crate::gift::manage::{find_gift, require_valid_gift_id};
 use crate::gift::{GiftHandler, after_restore, convert, expiry, link, people};
@@ -59,7 +60,7 @@ impl GiftHandler {
             .rejected
             .iter()
             .map(|rejection| SendAttempt {
-                channel: node::wire::channel_from_proto(rejection.channel).into(),
+                channel: crate::gift::channel_from_proto(rejection.channel).into(),
                 error: rejection.error.clone(),
                 is_account_error: rejection.account,
                 ..SendAttempt::default()

@@ -4,8 +4,9 @@
 use commerce_rules::gift::{Gift, NextChannel, State};
 use commerce_rules::notification::Channel;
 use node::error::Error;
-use node::wire::channel_from_proto;
 use proto::gift::v1::BeginSendRequest;
+
+use crate::gift::channel_from_proto;
 
 /// The maximum number of channels in each list of a request.
 const CHANNELS_MAX: usize = 8;

@@ -10,13 +10,14 @@ use bytes::Bytes;
 use commerce_rules::sale::{self, Answer, CommandKind, ReturnVoucher, UseVoucher};
 use domain::{Detail, Reason, Refusal};
 use node::error::{Error, not_found};
-use node::security::api_keys::{SHOP_CHARS_MAX, shop_from_key_or_request};
+use node::security::api_keys::SHOP_CHARS_MAX;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
 use self::codes::hash_code;
 use super::{SaleHandler, convert};
+use crate::shop::api_key::{key_if_shop_role, shop_from_key_or_request};
 
 impl SaleHandler {
     /// Parses a code as a user typed it, and returns its keyed hash.
@@ -100,7 +101,7 @@ impl LeaderHandler<v1::GetVoucherRequest> for SaleHandler {
         let mut response = self.voucher_response(leader, stored.into_answer(), &code_hash)?;
         // Shops must not see the order id. Only `Ok(None)` proves that the caller is not a shop: `Err` means that this
         // node does not know the API key.
-        if !matches!(self.node.api_keys().key_if_shop_role(leader.call.api_key_id()), Ok(None)) {
+        if !matches!(key_if_shop_role(&self.node, leader.call.api_key_id()), Ok(None)) {
             response.order_id.clear();
         }
         Ok(response)
@@ -118,7 +119,7 @@ impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
         v.require(message.amount_won == 0 || !message.request_id.is_empty(), "request_id", || {
             "expected a request id when an amount is set, so that a retry does not spend it twice".into()
         });
-        let shop_key = self.node.api_keys().key_if_shop_role(leader.call.api_key_id())?;
+        let shop_key = key_if_shop_role(&self.node, leader.call.api_key_id())?;
         let shop = v.check_and_normalize_single_line(
             "shop",
             &shop_from_key_or_request(shop_key.as_ref(), &message.shop)?,
@@ -160,7 +161,7 @@ impl LeaderHandler<v1::ReturnVoucherRequest> for SaleHandler {
         message: v1::ReturnVoucherRequest,
     ) -> Result<v1::ReturnVoucherResponse, Error> {
         let mut v = Violations::new();
-        let shop_key = self.node.api_keys().key_if_shop_role(leader.call.api_key_id())?;
+        let shop_key = key_if_shop_role(&self.node, leader.call.api_key_id())?;
         // The caller may name the use by its number, or by `use_id`: the request id with which the voucher was used.
         let use_number = message.use_number;
         v.require(use_number == 0 || message.use_id.is_empty(), "use_number", || {

@@ -72,7 +72,20 @@ pub struct HealthReport {
     #[prost(btree_map = "string, uint64", tag = "87")]
     pub orders_in_review: BTreeMap<String, u64>,
     #[prost(message, repeated, tag = "88")]
-    pub provider_errors: Vec<proto::notification::v1::ReportProviderErrorRequest>,
+    pub provider_errors: Vec<ProviderError>,
+}
+
+/// An error that an executor got from a *provider*, the outside service that its jobs call.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ProviderError {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub trigger_id: String,
+    #[prost(string, tag = "3")]
+    pub provider: String,
+    #[prost(string, tag = "4")]
+    pub code: String,
 }
 
 /// One partition on the reporting node.

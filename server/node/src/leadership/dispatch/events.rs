@@ -73,7 +73,7 @@ impl DispatchLoop {
             DispatchEvent::ReportOutcomes(session, executor, outcomes) => {
                 // The leader's internal executor has the name of its topic.
                 if *executor == *domain::triggers::INTERNAL_TOPIC {
-                    self.withdraw_overdue_capture_triggers(&outcomes)?;
+                    self.withdraw_obsolete_triggers(&outcomes)?;
                 }
                 // `true`: an executor with a stream can always wait for the results.
                 self.decide_commit_deferral(now, OutcomeReporterId::Session(session), &outcomes, true)?;
@@ -202,15 +202,12 @@ impl DispatchLoop {
         Ok(())
     }
 
-    /// Handles the internal triggers that end an order's time to pay: ends the trigger that would capture the order's
-    /// payment, if no executor has ever received it.
-    fn withdraw_overdue_capture_triggers(&mut self, outcomes: &[ReportedOutcome]) -> Result<(), StoreError> {
+    /// Ends the triggers that these internal triggers make obsolete, if no executor has ever received them.
+    fn withdraw_obsolete_triggers(&mut self, outcomes: &[ReportedOutcome]) -> Result<(), StoreError> {
         let snapshot = self.store()?.snapshot();
         let rows = StoreReadAdapter(&snapshot);
         for ReportedOutcome { lease, .. } in outcomes {
-            if let Some(withdrawal) =
-                commerce_rules::sale::find_capture_trigger_to_withdraw(&rows, &lease.namespace, &lease.id)?
-            {
+            if let Some(withdrawal) = self.context.extension.withdrawal_before(&rows, &lease.namespace, &lease.id)? {
                 self.driver.dispatcher.withdraw_if_never_delivered(withdrawal, &StoreAsRowSource(&rows))?;
             }
         }

@@ -50,6 +50,9 @@ use scheduler::time::{Delay, Now, Timestamp, Uptime};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
+use super::targets::DefaultTargets;
+use crate::extension::Extension;
+
 pub use messages::{ActivityRequest, DeliveryState, DispatchEvent, DispatcherHandle, SessionMessage, ShareReports};
 pub use outbox::{OutboxReceiver, SessionOutbox, encoding_outbox_channel, outbox_channel};
 pub use pollers::{PollerActivity, PollerName, is_poller};
@@ -88,7 +91,8 @@ pub struct DispatchContext {
     pub proposer: Proposer,
     /// The delay after which a trigger counts as late.
     pub lateness_threshold: Duration,
-    pub default_lateness_target: Duration,
+    pub default_lateness_targets: DefaultTargets,
+    pub extension: &'static dyn Extension,
     pub late_triggers: LateTriggers,
     /// The recent figures of each topic, minute by minute.
     pub activity: ActivityHistory,
@@ -313,7 +317,7 @@ impl DispatchLoop {
                 self.context.late_triggers.remember(
                     self.context.partition,
                     trigger,
-                    self.context.default_lateness_target,
+                    self.context.default_lateness_targets,
                 );
             }
         }
@@ -374,7 +378,7 @@ impl DispatchLoop {
         let now = self.now();
         let topics = read::topics(&StoreReadAdapter(&self.store()?.snapshot()))?;
         topics.iter().for_each(|topic| {
-            self.lateness_targets.update_topic(topic, now.time, self.context.default_lateness_target)
+            self.lateness_targets.update_topic(topic, now.time, self.context.default_lateness_targets)
         });
         self.driver.start_with_topics(now, watermark, topics);
         Ok(())
@@ -395,7 +399,7 @@ impl DispatchLoop {
             self.driver.handle_entry(now, entry, |id| {
                 let topic = read::topic(&StoreReadAdapter(&store_of(&self.context)?.snapshot()), id)?;
                 Ok(topic.inspect(|topic| {
-                    self.lateness_targets.update_topic(topic, now.time, self.context.default_lateness_target)
+                    self.lateness_targets.update_topic(topic, now.time, self.context.default_lateness_targets)
                 }))
             })?;
         }

@@ -46,7 +46,7 @@ use tonic::{Request, Status};
 pub use denials::DeniableRight;
 pub use roles::Role;
 pub use scope::{KeyScope, namespace_or_default};
-pub use shop::{SHOP_CHARS_MAX, shop_from_key_or_request};
+pub use shop::SHOP_CHARS_MAX;
 
 use crate::error::Error;
 

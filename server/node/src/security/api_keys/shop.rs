@@ -1,7 +1,5 @@
 //! API keys of the role `shop`. Such a key can be *bound* to one shop, and then acts only in that shop's name.
 
-use commerce_rules::sale::ShopApiKey;
-
 use super::{ApiKeys, Role};
 use crate::error::Error;
 use crate::validate::Violations;
@@ -20,12 +18,12 @@ pub(super) fn validate_bound_shop(role: Role, shop: Option<String>) -> Result<St
 }
 
 impl ApiKeys {
-    /// Returns the key with this id if its role is `shop`. Returns `Ok(None)` for any other role, and for an empty id,
-    /// which stands for a call without a key.
+    /// Returns the shop of a key with the role `shop`, which is empty if the key is not bound. Returns `Ok(None)` for any
+    /// other role, and for an empty id, which stands for a call without a key.
     ///
     /// A forwarded call carries only the id, so the role and the shop come from this node's file. An id that is not in
     /// it is denied: it could be that of a shop key.
-    pub fn key_if_shop_role(&self, id: &str) -> Result<Option<ShopApiKey>, Error> {
+    pub fn bound_shop_if_shop_role(&self, id: &str) -> Result<Option<String>, Error> {
         if id.is_empty() {
             return Ok(None);
         }
@@ -35,19 +33,6 @@ impl ApiKeys {
             let why = format!("the key {id} is not in the leader's api.keys_file: give all nodes the same file");
             return Err(Error::ResourceDenied { why });
         };
-        Ok((key.role == Role::Shop).then(|| ShopApiKey { id: id.to_owned(), bound_shop: key.shop.clone() }))
+        Ok((key.role == Role::Shop).then(|| key.shop.clone()))
     }
-}
-
-/// Returns the shop under which a call is recorded. A bound key fills in its own shop, and may name no other.
-pub fn shop_from_key_or_request(key: Option<&ShopApiKey>, requested_shop: &str) -> Result<String, Error> {
-    let Some(ShopApiKey { id, bound_shop: shop }) = key.filter(|key| !key.bound_shop.is_empty()) else {
-        return Ok(requested_shop.to_owned());
-    };
-    let requested_shop = input::text::normalize_single_line(requested_shop);
-    if requested_shop.is_empty() || requested_shop == *shop {
-        return Ok(shop.clone());
-    }
-    tracing::warn!(key = id, limit = "shop", "a call was denied");
-    Err(Error::ResourceDenied { why: format!("the key {id} is limited to the shop {shop:?}") })
 }

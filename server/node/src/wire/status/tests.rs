@@ -1,6 +1,5 @@
 use std::time::Duration;
 
-use commerce_rules::gift::State;
 use scheduler::lane::Generation;
 use scheduler::reply::{FiringEntry, TriggerStatus};
 use tonic_types::StatusExt;
@@ -113,17 +112,13 @@ fn each_error_has_its_code_reason_and_details() {
         (of_domain(domain::Refusal::invalid("message", "less")), Code::InvalidArgument, "INVALID_FIELD"),
         (of_domain(domain::Refusal::not_found("gift")), Code::NotFound, "NOT_FOUND"),
         (of_domain(domain::Refusal::already_exists("gift")), Code::AlreadyExists, "ALREADY_EXISTS"),
-        (
-            of_domain(domain::Refusal::wrong_state(State::Used, State::Cancelled)),
-            Code::FailedPrecondition,
-            "WRONG_STATE",
-        ),
+        (of_domain(domain::Refusal::wrong_state(6, 9)), Code::FailedPrecondition, "WRONG_STATE"),
         (
             of_domain(domain::Refusal::no_review_needed("refund", "DONE", "REQUESTED")),
             Code::FailedPrecondition,
             "WRONG_STATE",
         ),
-        (of_domain(domain::Refusal::too_late(State::Sent, State::Used, "once")), Code::FailedPrecondition, "TOO_LATE"),
+        (of_domain(domain::Refusal::too_late(4, 6, "once")), Code::FailedPrecondition, "TOO_LATE"),
         (of_domain(domain::Refusal::version_mismatch(7)), Code::Aborted, "VERSION_MISMATCH"),
         (of_domain(domain::Refusal::stale_link_or_nonce("link")), Code::FailedPrecondition, "STALE_LINK"),
         (of_domain(domain::Refusal::secret_collision("code")), Code::FailedPrecondition, "DOMAIN_REFUSED"),

@@ -243,8 +243,9 @@ impl TopicActivityQuery {
             *session.namespace == self.namespace
                 && (is_subscribed || leases_by_executor.contains_key(&session.executor))
         };
+        let built_in = partition.extension().topics();
         let executor = |session: &SessionStatus| v1::TopicExecutor {
-            name: process::name_without_pool_suffix(&session.executor, &session.subscribed_topics).into(),
+            name: process::name_without_pool_suffix(built_in, &session.executor, &session.subscribed_topics).into(),
             outstanding: leases_by_executor.get(&session.executor).copied().unwrap_or(0),
             partitions: 1,
             polls: dispatch::is_poller(session),

@@ -4,17 +4,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use commerce_rules::AllBusinesses;
-use domain::BusinessCommand;
+use domain::SchedulingBusinesses;
 use domain::series::{
     self, Command as SeriesCommand, CommandKind as SeriesKind, SeriesBusiness, Settings, TIMER_TOPIC,
 };
 use leader::driver::{DispatcherProposal, Driver};
 use leader::due_times::{DueTracker, NextEntry};
 use leader::rows::StoreAsRowSource;
+use node::extension::{BuiltInTopic, BuiltInTopics, NoExtension};
 use node::leadership::activity::ActivityHistory;
 use node::leadership::dispatch::DispatchStatus;
-use node::leadership::targets::LatenessTargets;
+use node::leadership::targets::{DefaultTargets, LatenessTargets};
 use node::partition::commands;
 use node::time::zones::TimeZones;
 use prost::Message;
@@ -37,6 +37,10 @@ use crate::verdict::load::{self, ClusterEvidence, ClusterLoad};
 
 pub const NAMESPACE: &str = "shop";
 pub const DEFAULT_TARGET: Duration = Duration::from_secs(300);
+const TARGETS: DefaultTargets = DefaultTargets {
+    built_in: BuiltInTopics(&[BuiltInTopic::new("notify.*").with_target_secs(60)]),
+    other_topics: DEFAULT_TARGET,
+};
 
 /// The times of one trigger.
 #[derive(Clone, Copy, Debug)]
@@ -70,7 +74,7 @@ pub struct World {
 }
 
 struct Partition {
-    machine: Machine<AllBusinesses>,
+    machine: Machine<SchedulingBusinesses>,
     store: MemoryStore,
     dues: DueTracker,
     driver: Driver,
@@ -90,16 +94,14 @@ fn clock(ms: u64) -> Now {
 }
 
 fn series_command(id: &str, kind: SeriesKind) -> bytes::Bytes {
-    commands::encode_business_command(commerce_rules::CommandKind::Business(BusinessCommand::wrap::<SeriesBusiness>(
-        &SeriesCommand { series: id.into(), kind: Some(kind) },
-    )))
+    commands::encode_business_command::<SeriesBusiness>(&SeriesCommand { series: id.into(), kind: Some(kind) })
 }
 
 impl Partition {
     fn new(partition: u32, now: u64, lease_slack: Delay) -> Partition {
         let term = TermStart { epoch: 1, term: 1, first_index: 1, watermark_at_start: Timestamp::MIN };
         let mut new = Partition {
-            machine: Machine::new(AllBusinesses),
+            machine: Machine::new(SchedulingBusinesses),
             store: MemoryStore::default(),
             dues: DueTracker::default(),
             driver: Driver::new(
@@ -124,7 +126,7 @@ impl Partition {
         let fed = self.dues.handle_entry(applied, |_, _| {});
         let topic = |id| {
             let found = read::topic(&self.store, id);
-            found.iter().flatten().for_each(|topic| self.targets.update_topic(topic, clock(now).time, DEFAULT_TARGET));
+            found.iter().flatten().for_each(|topic| self.targets.update_topic(topic, clock(now).time, TARGETS));
             found
         };
         self.driver.handle_entry(clock(now), fed, topic).unwrap();
@@ -150,8 +152,9 @@ impl Partition {
         };
         let query = EvidenceQuery { namespace: "*".into() };
         let dues = evidence::WheelCounts::of(self.dues.wheel(), now);
-        let topics =
-            query.read(&self.store, &read::topics(&self.store).unwrap(), &dues, &dispatch_status, now).unwrap();
+        let topics = query
+            .read(&NoExtension, &self.store, &read::topics(&self.store).unwrap(), &dues, &dispatch_status, now)
+            .unwrap();
         PartitionEvidence { topics: topics.into_values().collect(), has_new_leader: false }
     }
 
@@ -258,7 +261,7 @@ impl World {
             summaries.map(|it| ((it.namespace.clone(), it.topic.clone()), it.into_recent_activity())).collect();
         load::combine(
             ClusterEvidence { now, by_partition: parts, recent_activity: recent, is_activity_incomplete: false },
-            DEFAULT_TARGET,
+            TARGETS,
             |namespace, series| {
                 upcoming::occurrence_timestamps(
                     &self.partitions[0].store,

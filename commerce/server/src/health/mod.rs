@@ -1,0 +1,4 @@
+//! The alarms of commerce. Their data travels in the health reports of the nodes.
+
+pub mod manual_review;
+pub(crate) mod provider_errors;
