@@ -29,6 +29,7 @@ mod audit;
 pub mod auth;
 pub mod authenticate;
 pub mod calls;
+#[path = "../../../commerce/server/src/codes.rs"]
 pub mod codes;
 pub mod forwarded;
 pub mod gateway;
@@ -36,6 +37,7 @@ pub mod grpc;
 pub mod gzip;
 pub mod http;
 pub mod listener;
+#[path = "../../../commerce/server/src/hooks/old_clients.rs"]
 mod old_clients;
 pub mod pagination;
 pub mod rate_limit;

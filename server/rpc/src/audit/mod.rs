@@ -10,10 +10,12 @@
 //! that a call overwrites. `store` runs on the leader of partition 0.
 
 mod fields;
+#[path = "../../../../commerce/server/src/hooks/id_lookups.rs"]
 mod id_lookups;
 mod pending;
 mod replaced_record;
 mod request_audit;
+#[path = "../../../../commerce/server/src/hooks/shop_returns.rs"]
 mod shop_returns;
 mod store;
 mod subject;

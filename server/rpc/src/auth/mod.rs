@@ -14,11 +14,15 @@ pub mod commerce_lookups;
 pub mod host;
 pub mod http_routes;
 pub(crate) mod marketer_restarts;
+#[path = "../../../../commerce/server/src/hooks/personal_data.rs"]
 pub mod personal_data;
 pub(crate) mod reader_role;
+#[path = "../../../../commerce/server/src/hooks/sale_topics.rs"]
 pub(crate) mod sale_topics;
 pub mod session_token;
 pub(crate) mod staff;
 #[cfg(test)]
+#[path = "../../../../commerce/server/src/hooks/staff_tests.rs"]
 mod staff_tests;
+#[path = "../../../../commerce/server/src/hooks/user_rates.rs"]
 pub(crate) mod user_rates;
