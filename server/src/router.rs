@@ -35,8 +35,12 @@ pub(crate) fn router(
         replica_mover: ReplicaMover::new(node, &scheduling.calls()),
     };
     let calls = [scheduling.calls(), commerce.calls(), admin.calls()].concat();
-    // Every call passes the gateway, which has the handlers, the users' rate limits and the audit log.
-    let gateway = Gateway::new(node.clone(), commerce.authentication_lookups(), calls);
+    // Every call passes the gateway, which has the handlers, the callers' rights and the audit log.
+    let gateway = Gateway::new(node.clone(), commerce.call_hooks(), calls);
+    for declared in proto::calls::CALLS {
+        let has_handler = gateway.handlers.iter().any(|handler| handler.declaration.path == declared.path);
+        assert!(has_handler, "no `handler!` names the service of {}", declared.path);
+    }
 
     // The health service needs no API key, so its requests get a small size limit.
     let bytes_max = node.config().message_bytes_max;

@@ -31,11 +31,13 @@ macro_rules! same_variant {
     }};
 }
 
+pub mod codes;
 mod collisions;
 mod commands;
 mod extension;
 mod gift;
 pub mod health;
+mod hooks;
 mod notification;
 mod payment;
 mod product;
@@ -56,8 +58,8 @@ use futures::future::BoxFuture;
 use node::Node;
 use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
-use rpc::auth::commerce_lookups::CommerceLookups;
 use rpc::calls::{CallHandler, Handler};
+use rpc::gateway::CallHooks;
 use rpc::http::HttpState;
 use rpc::{pagination, routes};
 
@@ -194,9 +196,9 @@ impl Commerce {
         if config.serves_trial_page { pages.merge(sale::trial::router()) } else { pages }
     }
 
-    /// Returns the access to users and their sessions that authentication needs.
-    pub fn authentication_lookups(&self) -> Arc<dyn CommerceLookups> {
-        Arc::new(self.users.clone())
+    /// Returns the part of commerce in the authorization and auditing of calls. A node needs one.
+    pub fn call_hooks(&self) -> Box<dyn CallHooks> {
+        Box::new(hooks::CommerceHooks::new(self.node.clone(), self.users.clone()))
     }
 
     /// Returns the locks with which a backup blocks cross-partition steps.

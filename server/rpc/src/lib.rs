@@ -12,33 +12,29 @@
 //! # Modules, in reading order
 //!
 //! - [`calls`]: the traits that handlers implement, and [`handler!`].
-//! - [`pagination`], [`response_size`], [`codes`] (of gifts and vouchers), [`rate_limit`], [`address`] (the client's IP
-//!   address), [`gzip`]: tools for handlers.
+//! - [`pagination`], [`response_size`], [`rate_limit`], [`address`] (the client's IP address), [`gzip`]: tools for
+//!   handlers.
 //! - [`routes`]: the HTTP routes that no .proto file declares.
 //! - [`auth`]: callers and their rights.
-//! - `audit`: the audit log.
-//! - [`gateway`]: the checks of a declared call, whose route and roles are in its .proto file. `old_clients` fills in
-//!   the fields that clients of earlier releases drop.
+//! - [`audit`]: the audit log.
+//! - [`gateway`]: the checks of a declared call, whose route and roles are in its .proto file. Further businesses add
+//!   theirs through [`gateway::CallHooks`].
 //! - [`grpc`], [`http`]: the two transports.
 //! - [`forwarded`]: the stream of calls from another node.
 //! - [`authenticate`]: the middleware that identifies the caller.
 //! - [`listener`]: the accept loop.
 
 pub mod address;
-mod audit;
+pub mod audit;
 pub mod auth;
 pub mod authenticate;
 pub mod calls;
-#[path = "../../../commerce/server/src/codes.rs"]
-pub mod codes;
 pub mod forwarded;
 pub mod gateway;
 pub mod grpc;
 pub mod gzip;
 pub mod http;
 pub mod listener;
-#[path = "../../../commerce/server/src/hooks/old_clients.rs"]
-mod old_clients;
 pub mod pagination;
 pub mod rate_limit;
 pub mod response_size;

@@ -113,7 +113,7 @@ async fn a_call_keeps_its_context_and_its_error_and_may_be_large() {
     assert!(Reason::AlreadyExists.matches(&taken), "{taken:?}");
     assert!(status::to_status_proto(taken).details.iter().any(|detail| detail.type_url.ends_with(".Receipt")));
 
-    let code: String = rpc::codes::generate(commerce_rules::product::CodeForm::Base32, 0);
+    let code: String = commerce::codes::generate(commerce_rules::product::CodeForm::Base32, 0);
     let voucher = sale::v1::UseVoucherRequest { code, ..Default::default() };
     for (key, is_denied) in [("unknown", true), ("operator", false)] {
         let error = send(&stream, call.with_api_key_id(key), &voucher).await.expect("started").expect_err("no voucher");

@@ -5,10 +5,10 @@
 use commerce_rules::gift::{Gift, GiftSecrets};
 use node::replica::routing;
 use node::security::vault::Vault;
-use rpc::codes;
 use scheduler::upgrade::LEVEL_0_4;
 
 use super::link;
+use crate::codes;
 
 /// Returns the first link and code of a gift at a feature level. `attempt_number` starts at 1, and increases each time
 /// that the derived link or code is already in use.

@@ -50,7 +50,7 @@ impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
             }
             [false, false, true, false] => {
                 // A code, like a link, contains the hash slot of its gift, so only one partition is asked.
-                let code = rpc::codes::parse_code_field(&code)?;
+                let code = crate::codes::parse_code_field(&code)?;
                 let hash = link::code_hash(node.require_commerce_vault()?, &namespace, &code.text);
                 return self
                     .find_by_hash(code.hash_slot, GiftByHashQuery { namespace, hash, is_link: false }, call)

@@ -70,7 +70,7 @@ pub(crate) struct GiftHandler {
 rpc::handler! {
     GiftHandler: GiftService, GiftDeliveryService;
 
-    fn partition_of_gift_token(&self, namespace: &str, token: &str) -> Result<&Partition, Error> {
+    fn partition_of_link(&self, namespace: &str, token: &str) -> Result<&Partition, Error> {
         Ok(self.node.partition_of_hash_slot(link::parse_token(self.node.require_commerce_vault()?, namespace, token)?.hash_slot))
     }
 }

@@ -137,7 +137,7 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
         let shop = shop_from_key_or_request(key_if_shop_role(&self.node, call.api_key_id())?.as_ref(), &message.shop)?;
         let shop = v.check_and_normalize_single_line("shop", &shop, 1..=SHOP_CHARS_MAX);
         let terminal_secret = input::text::fold_lookalikes_and_trim(&message.terminal_secret);
-        let code = match rpc::codes::parse(&message.code) {
+        let code = match crate::codes::parse(&message.code) {
             Ok(code) => code,
             Err(error) => {
                 v.push("code", error.to_string());
@@ -259,7 +259,7 @@ fn holder_nonce(vault: &Vault, namespace: &str, gift: &Gift) -> String {
 pub(super) fn random_link_and_code(vault: &Vault, namespace: &str, gift: &Gift) -> GiftSecrets {
     let slot = routing::hash_slot(namespace, &gift.id);
     let form = gift.product.as_ref().map_or(CodeForm::Base32, |product| product.code_form());
-    let code = rpc::codes::generate(form, slot);
+    let code = crate::codes::generate(form, slot);
     GiftSecrets {
         link: Some(link::encrypt_token(vault, namespace, &gift.id, &link::generate_token(slot))),
         code: Some(link::encrypt_code(vault, namespace, &gift.id, &code)),

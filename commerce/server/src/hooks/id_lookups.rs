@@ -14,12 +14,12 @@ use node::security::api_keys::namespace_or_default;
 use proto::admin::v1::AuditEntry;
 use protojson::prost_reflect::{DynamicMessage, ReflectMessage};
 
-use super::AuditLog;
+use super::CommerceHooks;
 
 /// The timeout of a search. Without a result, the entry is written without the user or the voucher.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl AuditLog {
+impl CommerceHooks {
     /// Adds the user that a request names to the entry's subject.
     pub(super) async fn add_user_to_subject(
         &self,
@@ -31,7 +31,7 @@ impl AuditLog {
             return;
         };
         let call = CallContext::with_timeout(LOOKUP_TIMEOUT.min(call.time_left() / 4));
-        if let Some(id) = self.commerce_lookups.find_user_id(&namespace, &user, call).await {
+        if let Some(id) = self.users.find_user_id(&namespace, &user, call).await {
             format!("{} user={id}", entry.subject).trim_start().clone_into(&mut entry.subject);
         }
     }
@@ -45,12 +45,13 @@ impl AuditLog {
     ) {
         let Some((namespace, code)) = namespace_and_field(request, "bosingak.sale.", &["code"]) else { return };
         let (Ok(parsed_code), Ok(voucher_hash)) =
-            (crate::codes::parse_code_field(&code), self.commerce_lookups.voucher_code_hash(&namespace, &code))
+            (crate::codes::parse_code_field(&code), self.users.sales.parse_and_hash_voucher_code(&namespace, &code))
         else {
             return;
         };
         let partition = self.node.partition_of_hash_slot(parsed_code.hash_slot);
-        let Ok(gift_hash) = self.commerce_lookups.gift_code_hash(&namespace, &code) else { return };
+        let Ok(vault) = self.node.require_commerce_vault() else { return };
+        let gift_hash = crate::gift::code_hash(vault, &namespace, &parsed_code.text);
         let query = CodeLookupQuery { namespace, voucher_hash, gift_hash };
         let find = || {
             self.node.query_partition(

@@ -9,8 +9,7 @@ use node::error::Error;
 use node::wire::status::Reason;
 use prost::Message;
 use proto::sale::v1::{GetSaleRequest, GetSaleResponse, PutSaleRequest, Sale};
-
-use crate::calls::{CallHandler, decode_request};
+use rpc::calls::{CallHandler, decode_request};
 
 /// Returns a `PutSale` request with the stored settings that its sender could not see.
 ///

@@ -5,11 +5,9 @@
 use bytes::Bytes;
 use commerce_rules::notification::mask;
 use node::error::Error;
-use prost::{Message, Name};
+use prost::Message;
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Kind, Value};
-
-/// Replaces a text that may contain anything. It still shows that there is one.
-const HIDDEN: &str = "***";
+use rpc::auth::staff::{HIDDEN, decode_dynamic_response, placeholder_unless_empty};
 
 /// Returns the part of a text that is shown.
 type MaskRule = fn(&str) -> String;
@@ -55,20 +53,10 @@ fn show_all(text: &str) -> String {
     text.to_owned()
 }
 
-pub(super) fn placeholder_unless_empty(text: &str) -> String {
-    if text.is_empty() { String::new() } else { HIDDEN.to_owned() }
-}
-
 /// Hides the note in an event text of the form `EVENT: NOTE`. The server writes the event, but an operator types the
 /// note, which may contain anything.
 fn hide_note(text: &str) -> String {
     text.split_once(": ").map_or_else(|| text.to_owned(), |(event, _)| format!("{event}: {HIDDEN}"))
-}
-
-/// Returns a message with its personal data masked. Masking it again changes nothing.
-pub fn masked<M: Name + Default>(message: &M) -> M {
-    let bytes = mask_encoded(&M::full_name(), message.encode_to_vec().into());
-    bytes.ok().and_then(|bytes| M::decode(bytes).ok()).unwrap_or_default()
 }
 
 /// Masks an encoded message. `message_type` is the full name of its type.
@@ -76,13 +64,6 @@ pub(super) fn mask_encoded(message_type: &str, bytes: Bytes) -> Result<Bytes, Er
     let mut message = decode_dynamic_response(message_type, bytes)?;
     mask_message(&mut message);
     Ok(message.encode_to_vec().into())
-}
-
-/// Decodes a response so that its fields can be changed by name.
-pub(super) fn decode_dynamic_response(message_type: &str, bytes: Bytes) -> Result<DynamicMessage, Error> {
-    // `expected` is the text of the error.
-    let message_type = protojson::message_descriptor(message_type).map_err(|error| Error::Internal(error.expected))?;
-    DynamicMessage::decode(message_type, bytes).map_err(|error| Error::Internal(error.to_string()))
 }
 
 fn mask_message(message: &mut DynamicMessage) {
@@ -127,6 +108,12 @@ mod tests {
     use protojson::prost_reflect::MessageDescriptor;
 
     use super::*;
+
+    /// Returns a message with its personal data masked. Masking it again changes nothing.
+    fn masked<M: prost::Name + Default>(message: &M) -> M {
+        let bytes = mask_encoded(&M::full_name(), message.encode_to_vec().into());
+        bytes.ok().and_then(|bytes| M::decode(bytes).ok()).unwrap_or_default()
+    }
 
     fn collect(message: &MessageDescriptor, found: &mut BTreeSet<String>) {
         for field in message.fields() {

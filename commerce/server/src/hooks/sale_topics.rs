@@ -10,9 +10,8 @@ use node::error::Error;
 use node::wire::status::Reason;
 use prost::Message;
 use proto::sale::v1::{GetSaleRequest, GetSaleResponse, PutSaleRequest, Sale};
-
-use super::caller::Caller;
-use crate::calls::{CallHandler, decode_request};
+use rpc::auth::caller::Caller;
+use rpc::calls::{CallHandler, decode_request};
 
 /// A version that no sale has. A request that expects it succeeds only if it changes nothing.
 const IMPOSSIBLE_VERSION: u64 = u64::MAX;

@@ -13,8 +13,7 @@ use parking_lot::Mutex;
 use prost::Message;
 use proto::admin::v1::AuditEntry;
 use proto::sale::v1::ReturnVoucherResponse;
-
-use super::{AuditLog, OUTCOME_OK, outcome_of_call, write_to_text_log};
+use rpc::audit::{AuditLog, OUTCOME_OK, outcome_of_call, write_to_text_log};
 
 /// The most returns without effect that a node stores for a key in one day.
 const DAILY_NO_OP_RETURNS_MAX: u32 = 100;
@@ -43,24 +42,23 @@ impl ShopReturnLimits {
             *count = count.saturating_sub(1);
         }
     }
-}
 
-impl AuditLog {
-    /// Like [`run_audited`](Self::run_audited), for a `ReturnVoucher` call with a shop's API key. Beyond the key's
+    /// Like [`AuditLog::run_audited`], for a `ReturnVoucher` call with a shop's API key. Beyond the key's
     /// limit, the entry is stored after the call, and only if that has undone a use. The node's text log still has
     /// every call.
-    pub(crate) async fn run_audited_shop_voucher_return(
+    pub async fn run_audited(
         &self,
+        log: &AuditLog,
         entry: AuditEntry,
         call: CallContext,
         answer: impl Future<Output = Result<Bytes, Error>>,
     ) -> Result<Bytes, Error> {
         let key_id = entry.key_id.clone();
-        let day = self.node.clock().wall_time().as_millis() / DAY_MS;
-        if self.shop_return_limits.try_count(&key_id, day) {
-            let answer = self.run_audited(entry, call, answer).await;
+        let day = log.node.clock().wall_time().as_millis() / DAY_MS;
+        if self.try_count(&key_id, day) {
+            let answer = log.run_audited(entry, call, answer).await;
             if has_undone_use(&answer) {
-                self.shop_return_limits.uncount(&key_id);
+                self.uncount(&key_id);
             }
             return answer;
         }
@@ -68,8 +66,7 @@ impl AuditLog {
         let answer = answer.await;
         if has_undone_use(&answer) {
             // The wait for storage may take half of the call's remaining time.
-            self.log_and_store_entry(AuditEntry { outcome: OUTCOME_OK.to_owned(), ..entry }, call.time_left() / 2)
-                .await;
+            log.log_and_store_entry(AuditEntry { outcome: OUTCOME_OK.to_owned(), ..entry }, call.time_left() / 2).await;
         } else {
             write_to_text_log(&AuditEntry { outcome: outcome_of_call(&answer), ..entry });
         }

@@ -10,11 +10,10 @@ use prost::Message;
 use proto::call::v1::TopicRule;
 use proto::calls::{CALLS, Call};
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
+use rpc::auth::caller::Caller;
+use rpc::auth::staff::{check_request, marketer_topic_rule, restrict_response};
+use rpc::calls::method_descriptor;
 use sha2::{Digest, Sha256};
-
-use super::caller::Caller;
-use super::staff::{check_request, marketer_topic_rule, restrict_response};
-use crate::calls::method_descriptor;
 
 /// The id of each key, and the rest of its entry.
 const KEYS: &[(&str, &str)] = &[
@@ -96,7 +95,7 @@ fn request_limits(caller: &Caller, call: &Call) -> Vec<String> {
 fn response_limits(caller: &Caller, call: &Call) -> Vec<String> {
     let response_type = method_descriptor(call.path).output();
     let full = example(&response_type, &|_| true);
-    match restrict_response(caller, call, full.encode_to_vec().into()) {
+    match restrict_response(caller, call, full.encode_to_vec().into(), super::personal_data::mask_encoded) {
         Ok(restricted) => {
             let restricted = DynamicMessage::decode(response_type, restricted).expect("a response");
             Vec::from_iter(removed_fields("removes response", &Value::Message(full), &Value::Message(restricted)))

@@ -12,10 +12,9 @@ use proto::calls::Request;
 use proto::gift::v1::{ReserveRequest, ReserveResponse};
 use proto::sale::v1::{PayOrderRequest, PayOrderResponse, PlaceOrderRequest, PlaceOrderResponse};
 use proto::user::v1::LogOutRequest;
-
-use super::caller::Caller;
-use super::session_token::SessionToken;
-use crate::rate_limit::RateLimit;
+use rpc::auth::caller::Caller;
+use rpc::auth::session_token::SessionToken;
+use rpc::rate_limit::RateLimit;
 
 /// The burst size of calls, as a duration at the full rate.
 const CALL_BURST: Duration = Duration::from_secs(10);

@@ -31,7 +31,7 @@ use domain::CommandOutcome;
 use node::Node;
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};
-use node::partition::Replica;
+use node::partition::{Partition, Replica};
 use node::security::vault::Vault;
 use node::validate::Violations;
 use proto::sale::v1;
@@ -53,7 +53,13 @@ pub(crate) struct SaleHandler {
     pub in_memory_state: Arc<SaleMemory>,
 }
 
-rpc::handler!(SaleHandler: SaleService);
+rpc::handler! {
+    SaleHandler: SaleService;
+
+    fn partition_of_code(&self, code: &str) -> Result<&Partition, Error> {
+        Ok(self.node.partition_of_hash_slot(crate::codes::parse_code_field(code)?.hash_slot))
+    }
+}
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {

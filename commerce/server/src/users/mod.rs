@@ -1,8 +1,7 @@
 //! The handlers of `UserService`: sign-up and login (`login`), session tokens (`sessions`), the permissions of a token
 //! (`rights`), and user management (`manage`, `erasure`). The leader of the user's partition serves each call;
-//! `user_ref` finds that partition. `commerce_lookups` has the lookups that authentication and auditing need.
+//! `user_ref` finds that partition.
 
-mod commerce_lookups;
 mod erasure;
 mod login;
 mod login_throttle;

@@ -31,7 +31,7 @@ const RECHECK_EVERY: Duration = Duration::from_secs(5);
 /// A stream ends when its session could not be checked for this long.
 const UNCHECKED_TIME_MAX: Duration = Duration::from_secs(15);
 /// One user must not take all streams of a node.
-pub(super) const STREAMS_PER_USER_MAX: usize = 16;
+const STREAMS_PER_USER_MAX: usize = 16;
 const SESSION_ENDED: Error = Error::Unauthenticated { why: "the session has ended: log in again" };
 
 /// A token, and the channel for the result: the session's expiry in milliseconds (0 if it has ended), or the reason why
@@ -122,6 +122,15 @@ impl UserHandler {
             watch_id,
             row_key,
         )
+    }
+
+    /// Fails if the session's user already has too many open streams on this node.
+    pub(crate) fn check_stream_limit(&self, token: &SessionToken) -> Result<(), Error> {
+        // Each open stream of the user has such a subscription, to learn when its session ends.
+        if self.subscribe_to_user_changes(token).other_subscriber_count() < STREAMS_PER_USER_MAX {
+            return Ok(());
+        }
+        Err(Error::Overloaded { what: "the number of streams of this user", retry_after: Duration::from_secs(1) })
     }
 }
 

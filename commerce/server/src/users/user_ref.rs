@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use commerce_rules::users::{self, User};
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::{Partition, Replica};
@@ -50,6 +51,13 @@ impl Query for UserIdQuery {
 }
 
 impl UserHandler {
+    /// Returns the id of the user with this login or id. Returns `None` if there is none, or no replica responds.
+    pub(crate) async fn find_user_id(&self, namespace: &str, id_or_login: &str, call: CallContext) -> Option<String> {
+        let (user_ref, partition) = self.parse_id_or_login(namespace, id_or_login).ok()?;
+        let query = UserIdQuery { namespace: namespace.to_owned(), user_ref: Some(user_ref) };
+        self.node.query_partition(partition, &query, call).await.ok().filter(|id| !id.is_empty())
+    }
+
     /// Validates a login, and returns its keyed hash and its partition.
     pub(super) fn login_hash_and_partition(
         &self,

@@ -5,20 +5,16 @@
 //! others by `authenticate`. Only the handlers of hand-written HTTP routes and of streams add to their entries, through
 //! [`RequestAudit`].
 //!
-//! The **subject** of an entry lists the fields of the request, such as `sale_id=tour order_id=7`. `fields` decides
-//! which values it shows, `id_lookups` adds the ids behind logins and codes, and `replaced_record` reads the record
-//! that a call overwrites. `store` runs on the leader of partition 0.
+//! The **subject** of an entry lists the fields of the request, such as `topic=mail id=job-7`. `fields` decides
+//! which values it shows, and `replaced_record` reads the record that a call overwrites. `store` runs on the leader of
+//! partition 0.
 
 mod fields;
-#[path = "../../../../commerce/server/src/hooks/id_lookups.rs"]
-mod id_lookups;
 mod pending;
-mod replaced_record;
+pub mod replaced_record;
 mod request_audit;
-#[path = "../../../../commerce/server/src/hooks/shop_returns.rs"]
-mod shop_returns;
 mod store;
-mod subject;
+pub mod subject;
 mod undeclared;
 
 use std::net::IpAddr;
@@ -43,10 +39,8 @@ pub use request_audit::{AuditedStreamTotals, RequestAudit};
 pub(crate) use undeclared::{HttpErrorReason, undeclared_method_to_audit};
 
 use crate::auth::caller::Caller;
-use crate::auth::commerce_lookups::CommerceLookups;
-use crate::calls::{CallHandler, LeaderHandler};
+use crate::calls::LeaderHandler;
 use pending::PendingEntries;
-use shop_returns::ShopReturnLimits;
 
 /// The timeout of a write. It is short, because operators must be able to act while partition 0 is down.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -56,16 +50,13 @@ const PENDING_ENTRIES_MAX: usize = 10_000;
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// Log collectors select audit entries by this target, so it does not follow the module path.
 const LOG_TARGET: &str = "server::audit";
-const OUTCOME_OK: &str = "OK";
+pub const OUTCOME_OK: &str = "OK";
 
 /// Writes and lists audit entries.
 #[derive(Clone)]
-pub(crate) struct AuditLog {
+pub struct AuditLog {
     pub node: Node,
-    pub commerce_lookups: Arc<dyn CommerceLookups>,
     retry_queue: Arc<RetryQueue>,
-    /// Limits the entries that a shop can add with `ReturnVoucher` calls that undo nothing.
-    shop_return_limits: Arc<ShopReturnLimits>,
 }
 
 /// The entries that partition 0 did not store in time, and that are sent again.
@@ -79,32 +70,40 @@ struct RetryQueue {
 
 crate::handler!(AuditLog: AuditService);
 
+/// Decides whose calls of a method are audited. Those of staff always are, with a few exceptions.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum AuditClass {
+    /// Not even those of operators, because they would flood the log.
+    Frequent,
+    /// Those of operators.
+    Ordinary,
+    /// Those of all callers.
+    SensitiveChange,
+}
+
+impl AuditClass {
+    pub fn of_scheduler_call(declared: &proto::calls::Call) -> AuditClass {
+        let is_about_settings =
+            declared.service.ends_with(".TopicService") || declared.service.ends_with(".NamespaceService");
+        match declared.name {
+            "ListAudit" | "PreviewBulk" | "Wait" => AuditClass::Frequent,
+            "ApplyBulk" => AuditClass::SensitiveChange,
+            _ if is_about_settings && declared.verb != "GET" => AuditClass::SensitiveChange,
+            _ => AuditClass::Ordinary,
+        }
+    }
+}
+
 /// Returns whether this node audits a declared call.
-pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: CallContext) -> bool {
-    let is_sensitive_change = declared.service.ends_with(".TopicService")
-        || declared.service.ends_with(".NamespaceService")
-        || matches!(declared.name, "ApplyBulk" | "BlockUser" | "EraseUser" | "EraseGiftData" | "SetGiftRetention")
-        || matches!(declared.name, "ReissueVoucher" | "ResendGift")
-        || matches!(declared.name, "ReturnVoucher" | "RefundOrder" | "ExtendVoucher" | "DebitWallet" | "RefundGift");
+pub(crate) fn is_audited(declared: &proto::calls::Call, class: AuditClass, caller: &Caller, call: CallContext) -> bool {
     let is_audited_for_caller = match caller {
-        // Frequent calls would flood the log. An executor with an operator's key would write two entries for each
-        // gift, and a client that polls with `Wait` would write one every few seconds.
-        _ if caller.is_operator() => !matches!(
-            declared.name,
-            "ListAudit"
-                | "PreviewBulk"
-                | "BeginSend"
-                | "BatchBeginSend"
-                | "ReportMail"
-                | "ReportProviderError"
-                | "Wait"
-        ),
+        _ if caller.is_operator() => class != AuditClass::Frequent,
         // Staff are the roles `marketer` and `support`. Their imports call `Get` for every trigger.
         _ if caller.is_marketer_or_support() => !matches!(declared.name, "Get" | "Wait" | "PreviewBulk"),
         // The node that first received a forwarded call audits it.
         Caller::Node(_) => false,
         Caller::NoKeyRequired if call.is_forwarded() => false,
-        _ => is_sensitive_change && declared.verb != "GET",
+        _ => class == AuditClass::SensitiveChange,
     };
     // A call that the role `reader` may make reads no personal data, and is never audited.
     is_audited_for_caller && !declared.roles.contains(&"reader")
@@ -112,11 +111,10 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
 
 impl AuditLog {
     /// Returns the audit log of a node, and sends its pending entries until the node stops.
-    pub(crate) fn new(node: Node, commerce: Arc<dyn CommerceLookups>) -> AuditLog {
-        node.queries().register::<id_lookups::CodeLookupQuery>();
+    pub(crate) fn new(node: Node) -> AuditLog {
         let pending = Mutex::new(PendingEntries::open(&node.config().data_dir, PENDING_ENTRIES_MAX));
         let retry_queue = Arc::new(RetryQueue { pending, entry_added: Notify::new(), next_time_ms: AtomicU64::new(0) });
-        let log = AuditLog { node, commerce_lookups: commerce, retry_queue, shop_return_limits: Arc::default() };
+        let log = AuditLog { node, retry_queue };
         let sender = log.clone();
         tokio::spawn(async move {
             tokio::select! {
@@ -128,7 +126,7 @@ impl AuditLog {
     }
 
     /// Writes the entry, runs a declared call, and writes its outcome.
-    pub(crate) async fn run_audited<T>(
+    pub async fn run_audited<T>(
         &self,
         entry: AuditEntry,
         call: CallContext,
@@ -139,25 +137,6 @@ impl AuditLog {
         let outcome = outcome_of_call(&answer);
         self.log_and_store_entry(AuditEntry { outcome, ..entry }, call.time_left() / 2).await;
         answer
-    }
-
-    /// Returns an entry with the subject of a declared call, and its request's fields `reason` and `operator`. They are
-    /// empty if the request cannot be decoded.
-    pub(crate) async fn build_entry_for_request(
-        &self,
-        handler: &CallHandler,
-        request: Bytes,
-        all_handlers: &[Arc<CallHandler>],
-        call: CallContext,
-    ) -> AuditEntry {
-        let Some(request) = decode_dynamic(handler.declaration.request, request) else { return AuditEntry::default() };
-        let mut entry = subject::entry_for_request(
-            &request,
-            self.read_old_and_new_record(&request, all_handlers, call).await.as_ref(),
-        );
-        self.add_user_to_subject(&mut entry, &request, call).await;
-        self.add_voucher_to_subject(&mut entry, &request, call).await;
-        entry
     }
 
     /// Adds the caller and this node to an entry.
@@ -177,7 +156,7 @@ impl AuditLog {
 
     /// Writes to the node's text log, and to partition 0 now or later. Returns the entry with its time, and with its
     /// sequence number if partition 0 has stored it.
-    async fn log_and_store_entry(&self, mut entry: AuditEntry, timeout: Duration) -> AuditEntry {
+    pub async fn log_and_store_entry(&self, mut entry: AuditEntry, timeout: Duration) -> AuditEntry {
         write_to_text_log(&entry);
         let began_ms = self.node.clock().wall_time().as_millis();
         // An entry with a time but no number is still pending on this node. The version with its outcome must replace
@@ -242,21 +221,21 @@ impl AuditLog {
     }
 }
 
-fn write_to_text_log(entry: &AuditEntry) {
+pub fn write_to_text_log(entry: &AuditEntry) {
     let AuditEntry { key_id, address, method, subject, reason, operator, outcome, .. } = entry;
     tracing::info!(target: LOG_TARGET, key = key_id, address, method, subject, reason, operator, outcome, "audit");
 }
 
 /// Decodes a request. `type_name` is the full name of its type.
-fn decode_dynamic(type_name: &str, request: Bytes) -> Option<DynamicMessage> {
+pub(crate) fn decode_dynamic(type_name: &str, request: Bytes) -> Option<DynamicMessage> {
     DynamicMessage::decode(protojson::message_descriptor(type_name).ok()?, request).ok()
 }
 
-fn to_dynamic_message<M: Name>(message: &M) -> Option<DynamicMessage> {
+pub fn to_dynamic_message<M: Name>(message: &M) -> Option<DynamicMessage> {
     decode_dynamic(&M::full_name(), message.encode_to_vec().into())
 }
 
-fn outcome_of_call<T>(answer: &Result<T, Error>) -> String {
+pub fn outcome_of_call<T>(answer: &Result<T, Error>) -> String {
     answer.as_ref().map_or_else(|error| outcome_of_status(&error.clone().into()), |_| OUTCOME_OK.to_owned())
 }
 

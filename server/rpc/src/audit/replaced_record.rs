@@ -7,81 +7,61 @@ use std::time::Duration;
 use node::call::CallContext;
 use node::error::Error;
 use prost::{Message, Name};
+use proto::admin::v1::AuditEntry;
 use proto::calls::Request;
-use proto::product::v1::{GetProductRequest, Product, PutProductRequest};
-use proto::sale::v1::{GetSaleRequest, PutSaleRequest};
 use proto::series::v1::{
     DayOff, GetCalendarRequest, GetSeriesRequest, Missed, Overlap, PutCalendarRequest, PutSeriesRequest, Series,
 };
 use proto::v1::{LocalTimePolicy, Priority};
 use protojson::prost_reflect::{DynamicMessage, ReflectMessage};
 
-use super::subject::RecordBeforeAndAfter;
-use super::{AuditLog, to_dynamic_message};
+use super::subject::{self, RecordBeforeAndAfter};
+use super::to_dynamic_message;
 use crate::calls::CallHandler;
 
 /// The timeout of the read. Without a result, the entry summarizes the request.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl AuditLog {
-    /// Returns the record that a request replaces and its new form, or `None` for any other request.
-    pub(super) async fn read_old_and_new_record(
-        &self,
-        request: &DynamicMessage,
-        handlers: &[Arc<CallHandler>],
-        call: CallContext,
-    ) -> Option<RecordBeforeAndAfter> {
-        match request.descriptor().name() {
-            "PutSaleRequest" => {
-                let mut put: PutSaleRequest = request.transcode_to().ok()?;
-                let after = self.commerce_lookups.normalized_sale_settings(put.sale.take()?)?;
-                let get = GetSaleRequest {
-                    namespace: put.namespace.clone(),
-                    sale_id: after.id.clone(),
-                    ..Default::default()
-                };
-                let before = read_stored(handlers, get, call)
-                    .await?
-                    .sale
-                    .and_then(|sale| self.commerce_lookups.normalized_sale_settings(sale));
-                RecordBeforeAndAfter::from_records(before, after, |sale| PutSaleRequest {
-                    sale: Some(sale),
-                    ..put.clone()
-                })
-            }
-            "PutProductRequest" => {
-                let mut put: PutProductRequest = request.transcode_to().ok()?;
-                let after = self.commerce_lookups.normalized_product_settings(put.product.take()?);
-                let get = GetProductRequest { namespace: put.namespace.clone(), id: after.id.clone() };
-                RecordBeforeAndAfter::from_records(read_stored(handlers, get, call).await?.product, after, |product| {
-                    PutProductRequest { product: Some(Product { version: 0, ..product }), ..put.clone() }
-                })
-            }
-            "PutSeriesRequest" => {
-                let mut put: PutSeriesRequest = request.transcode_to().ok()?;
-                let after = series_with_defaults(put.series.take()?);
-                let get = GetSeriesRequest { namespace: put.namespace.clone(), id: after.id.clone() };
-                RecordBeforeAndAfter::from_records(read_stored(handlers, get, call).await?.series, after, |series| {
-                    PutSeriesRequest { series: Some(Series { status: None, ..series }), ..put.clone() }
-                })
-            }
-            "PutCalendarRequest" => {
-                let mut put: PutCalendarRequest = request.transcode_to().ok()?;
-                let after = std::mem::take(&mut put.days);
-                // Year 0 returns the days off that callers have added, in all years.
-                let get = GetCalendarRequest { namespace: put.namespace.clone(), id: put.id.clone(), year: 0 };
-                let before = read_stored(handlers, get, call).await?.calendar;
-                let before = before.map(|calendar| calendar.days.into_iter().filter(|day| !day.built_in).collect());
-                RecordBeforeAndAfter::from_records(before, after, |days| PutCalendarRequest { days, ..put.clone() })
-            }
-            _ => None,
+/// Returns an entry with the subject of a request, and its fields `reason` and `operator`.
+pub async fn describe_request(
+    request: &DynamicMessage,
+    handlers: &[Arc<CallHandler>],
+    call: CallContext,
+) -> AuditEntry {
+    subject::entry_for_request(request, read_old_and_new_record(request, handlers, call).await.as_ref())
+}
+
+/// Returns the series or calendar that a request replaces and its new form, or `None` for any other request.
+pub async fn read_old_and_new_record(
+    request: &DynamicMessage,
+    handlers: &[Arc<CallHandler>],
+    call: CallContext,
+) -> Option<RecordBeforeAndAfter> {
+    match request.descriptor().name() {
+        "PutSeriesRequest" => {
+            let mut put: PutSeriesRequest = request.transcode_to().ok()?;
+            let after = series_with_defaults(put.series.take()?);
+            let get = GetSeriesRequest { namespace: put.namespace.clone(), id: after.id.clone() };
+            RecordBeforeAndAfter::from_records(read_stored(handlers, get, call).await?.series, after, |series| {
+                PutSeriesRequest { series: Some(Series { status: None, ..series }), ..put.clone() }
+            })
         }
+        "PutCalendarRequest" => {
+            let mut put: PutCalendarRequest = request.transcode_to().ok()?;
+            let after = std::mem::take(&mut put.days);
+            // Year 0 returns the days off that callers have added, in all years.
+            let get = GetCalendarRequest { namespace: put.namespace.clone(), id: put.id.clone(), year: 0 };
+            let before = read_stored(handlers, get, call).await?.calendar;
+            let before = before.map(|calendar| calendar.days.into_iter().filter(|day| !day.built_in).collect());
+            RecordBeforeAndAfter::from_records(before, after, |days| PutCalendarRequest { days, ..put.clone() })
+        }
+        _ => None,
     }
 }
 
 impl RecordBeforeAndAfter {
     /// Wraps both versions of a record in the same kind of request, so that they can be compared field by field.
-    fn from_records<T, R: Name>(
+    pub fn from_records<T, R: Name>(
         before: Option<T>,
         after: T,
         to_request: impl Fn(T) -> R,
@@ -110,7 +90,11 @@ fn series_with_defaults(mut series: Series) -> Series {
 }
 
 /// Makes a call. Returns an empty response if the record does not exist, and `None` after any other error.
-async fn read_stored<R: Request>(handlers: &[Arc<CallHandler>], request: R, call: CallContext) -> Option<R::Response> {
+pub async fn read_stored<R: Request>(
+    handlers: &[Arc<CallHandler>],
+    request: R,
+    call: CallContext,
+) -> Option<R::Response> {
     let handler = handlers.iter().find(|handler| handler.declaration.path == R::CALL.path)?;
     let timeout = READ_TIMEOUT.min(call.time_left() / 4);
     let answer =

@@ -18,7 +18,7 @@ use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Value};
 use super::fields::{TEXT_CHARS_MAX, quote_if_needed, scalar_text_unless_hidden, shows_map_entries};
 
 /// The longest subject. It has room for the prices and stocks of the largest sale.
-const SUBJECT_CHARS_MAX: usize = 8_192;
+pub const SUBJECT_CHARS_MAX: usize = 8_192;
 /// The most values that are shown for one field of a list's items.
 const DISTINCT_VALUES_MAX: usize = 5;
 
@@ -26,7 +26,7 @@ const DISTINCT_VALUES_MAX: usize = 5;
 type SubjectPart = (String, String);
 
 /// A record before and after the request that replaces it. Both have the type of the request.
-pub(super) struct RecordBeforeAndAfter {
+pub struct RecordBeforeAndAfter {
     /// `None` if the record is new.
     pub before: Option<DynamicMessage>,
     pub after: DynamicMessage,
@@ -44,7 +44,7 @@ enum ListStyle {
 }
 
 /// Returns an entry with the subject, reason and operator of a request.
-pub(super) fn entry_for_request(request: &DynamicMessage, replacement: Option<&RecordBeforeAndAfter>) -> AuditEntry {
+pub fn entry_for_request(request: &DynamicMessage, replacement: Option<&RecordBeforeAndAfter>) -> AuditEntry {
     let text = |name: &str| {
         Some(truncate_to_code_points(request.get_field_by_name(name)?.as_str()?, TEXT_CHARS_MAX).to_owned())
     };
@@ -226,36 +226,10 @@ fn itemize(field: &FieldDescriptor, items: &[Value], path: &str, parts: &mut Vec
 
 #[cfg(test)]
 mod tests {
-    use prost::Name;
-    use proto::sale::v1::{Item, PutSaleRequest, ReturnVoucherRequest, Sale};
-    use proto::v1::{ApplyBulkRequest, BatchScheduleRequest, ScheduleRequest};
+    use proto::v1::{BatchScheduleRequest, ScheduleRequest};
 
     use super::super::to_dynamic_message;
     use super::*;
-
-    fn subject<M: Name + Default>(json: &str) -> String {
-        entry_for_request(&to_dynamic_message(&protojson::parse::<M>(json).expect("valid")).expect("known"), None)
-            .subject
-    }
-
-    #[test]
-    fn a_subject_shows_ids_and_settings_but_no_codes_or_people() {
-        let payout = r#"{"userId": "kim", "amountWon": 2000, "payout": true, "requestId": "pay-7", "reason": "x"}"#;
-        assert_eq!(
-            subject::<proto::wallet::v1::DebitWalletRequest>(payout),
-            "user_id=kim amount_won=2000 payout=true request_id=pay-7"
-        );
-        assert_eq!(subject::<ReturnVoucherRequest>(r#"{"code": "1234", "useId": "use-1234"}"#), "");
-        let edit = r#"{"giftId": "a b=c", "recipient": {"name": "Kim", "phone": "010-1111-2222"}, "message": "Hi"}"#;
-        assert_eq!(
-            subject::<proto::gift::v1::EditGiftRequest>(edit),
-            r#"gift_id="a b=c" recipient.name=* recipient.phone=* message=*"#
-        );
-        assert_eq!(
-            subject::<ApplyBulkRequest>(r#"{"change": {"filter": {"labels": {"campaign": "spring"}}}}"#),
-            "change.filter.labels=(1) change.filter.labels[campaign]=spring"
-        );
-    }
 
     #[test]
     fn a_batch_shows_its_size_and_its_first_values() {
@@ -270,25 +244,5 @@ mod tests {
             entry_for_request(&batch, None).subject,
             "items=(737) items[*].id=r0,r1,r2,r3,r4,... items[*].topic=mail,push items[*].labels=(1)"
         );
-    }
-
-    #[test]
-    fn a_replacement_shows_each_changed_field_before_the_new_items() {
-        let request = |ids: std::ops::Range<u32>, price: fn(u32) -> u64| {
-            let item = |n| Item { id: format!("i{n}"), stock: 10, price_won: price(n), ..Item::default() };
-            let sale = Sale { id: "tour".into(), items: ids.rev().map(item).collect(), ..Sale::default() };
-            to_dynamic_message(&PutSaleRequest { sale: Some(sale), ..PutSaleRequest::default() }).expect("known")
-        };
-        let after = request(1..200, |n| [0, 0, 123].get(n as usize).copied().unwrap_or(500));
-        let subject = entry_for_request(
-            &after,
-            Some(&RecordBeforeAndAfter { before: Some(request(0..30, |_| 500)), after: after.clone() }),
-        )
-        .subject;
-        let start = "sale.id=tour sale.items=(199) (was (30)) sale.items[i2].price_won=123 (was 500) \
-                     sale.items[i1].price_won=0 (was 500) sale.items[i0]=removed sale.items[i199].stock=10 \
-                     sale.items[i199].price_won=500 ";
-        assert!(subject.starts_with(start) && subject.ends_with(" more)"), "{subject}");
-        assert!(subject.chars().count() <= SUBJECT_CHARS_MAX);
     }
 }

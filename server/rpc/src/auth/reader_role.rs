@@ -9,8 +9,7 @@ use proto::v1::{
     ListBacklogResponse, SummarizeDeadLettersRequest, SummarizeDeadLettersResponse,
 };
 
-use super::personal_data::placeholder_unless_empty;
-use super::staff::edit_response;
+use super::staff::{edit_response, placeholder_unless_empty};
 use crate::calls::decode_request;
 
 /// Rejects a search by error text, because the number of matches would let the caller guess the hidden text.

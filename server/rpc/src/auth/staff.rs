@@ -19,8 +19,10 @@ use protojson::DESCRIPTOR_POOL;
 use protojson::prost_reflect::{DynamicMessage, Value};
 
 use super::caller::Caller;
-use super::personal_data;
 use crate::calls::{decode_request, method_descriptor};
+
+/// Replaces a text that may contain anything. It still shows that there is one.
+pub const HIDDEN: &str = "***";
 
 /// The policy of each declared call, by its path.
 static POLICIES: LazyLock<BTreeMap<&str, StaffPolicy>> =
@@ -34,7 +36,7 @@ fn read_policy(call: &Call) -> StaffPolicy {
 
 /// Returns the way in which a call is limited to a marketer's topics.
 /// Each variant is named after the kind of call, such as `Bulk`.
-pub(crate) fn marketer_topic_rule(call: &Call) -> TopicRule {
+pub fn marketer_topic_rule(call: &Call) -> TopicRule {
     POLICIES[call.path].topics()
 }
 
@@ -88,7 +90,7 @@ impl Caller {
 }
 
 /// Rejects a request about triggers outside the caller's topics, or one that needs a right which it is denied.
-pub(crate) fn check_request(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Error> {
+pub fn check_request(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Error> {
     check_topics(caller, call, request)?;
     let policy = &POLICIES[call.path];
     let right = match policy.needs() {
@@ -122,21 +124,26 @@ fn check_topics(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Err
             }
             caller.check_marketer_topic(&change.filter.unwrap_or_default().topic)
         }
-        // A trigger is checked in the response, and a sale by the module `sale_topics`.
+        // A trigger is checked in the response, and a sale by the gateway's hooks.
         TopicRule::Trigger | TopicRule::Sale | TopicRule::Unspecified => Ok(()),
     }
 }
 
 /// Removes the field that the call's policy hides from a response, and masks personal data if the caller is denied the
 /// right `FullData`. Rejects a response with a trigger outside the caller's topics.
-pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Bytes) -> Result<Bytes, Error> {
+pub fn restrict_response(
+    caller: &Caller,
+    call: &Call,
+    mut response: Bytes,
+    mask: impl FnOnce(&str, Bytes) -> Result<Bytes, Error>,
+) -> Result<Bytes, Error> {
     // The calls that the role `reader` may make return no personal data. `call.response` names the response's type.
     if caller.is_denied(DeniableRight::FullData) && !call.roles.contains(&"reader") {
-        response = personal_data::mask_encoded(call.response, response)?;
+        response = mask(call.response, response)?;
     }
     let policy = &POLICIES[call.path];
     if !policy.hide.is_empty() {
-        let mut message = personal_data::decode_dynamic_response(call.response, response)?;
+        let mut message = decode_dynamic_response(call.response, response)?;
         clear_path(&mut message, &policy.hide);
         response = message.encode_to_vec().into();
     }
@@ -148,7 +155,7 @@ pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Byte
             message.topics.retain(|topic| is_allowed(&topic.name));
         }),
         TopicRule::Trigger => {
-            let mut other_fields = personal_data::decode_dynamic_response(call.response, response)?;
+            let mut other_fields = decode_dynamic_response(call.response, response)?;
             // The trigger is field 1 of the response.
             let mut trigger = other_fields.take_field_by_number(1).as_ref().map(to_typed).unwrap_or_default();
             restrict_trigger(caller, &mut trigger)?;
@@ -179,6 +186,17 @@ fn clear_path(message: &mut DynamicMessage, path: &str) {
 fn decode_dynamic_request(call: &Call, request: &Bytes) -> Result<DynamicMessage, Error> {
     DynamicMessage::decode(method_descriptor(call.path).input(), request.clone())
         .map_err(|error| Error::invalid("request", format!("expected a {}: {error}", call.request)))
+}
+
+pub fn placeholder_unless_empty(text: &str) -> String {
+    if text.is_empty() { String::new() } else { HIDDEN.to_owned() }
+}
+
+/// Decodes a response so that its fields can be changed by name.
+pub fn decode_dynamic_response(message_type: &str, bytes: Bytes) -> Result<DynamicMessage, Error> {
+    // `expected` is the text of the error.
+    let message_type = protojson::message_descriptor(message_type).map_err(|error| Error::Internal(error.expected))?;
+    DynamicMessage::decode(message_type, bytes).map_err(|error| Error::Internal(error.to_string()))
 }
 
 /// Converts the value of a field whose type is `M`.

@@ -226,14 +226,11 @@ impl Authenticator {
 
     async fn identify_user(&self, token: &str, method: &str, path: &str) -> Result<Caller, Error> {
         let token = SessionToken::parse(token)?;
-        self.gateway.commerce_lookups.require_live_session(&token).await?;
+        self.gateway.hooks.require_live_session(&token).await?;
         if !roles::allows_session_token(method) {
             return Err(Error::RoleDenied { role: "user", method: method.trim_start_matches('/').into() });
         }
-        self.gateway.user_rate_limits.count_or_reject_call(&token, method)?;
-        if streams::is_long_lived(method) {
-            self.gateway.commerce_lookups.check_stream_limit(&token)?;
-        }
+        self.gateway.hooks.limit_user_call(&token, method, streams::is_long_lived(method))?;
         check_path_namespace(Caller::User(Arc::new(token)), path)
     }
 

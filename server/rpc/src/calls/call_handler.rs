@@ -45,7 +45,7 @@ macro_rules! served {
     };
 }
 
-type ResponseFuture<'a> = BoxFuture<'a, Result<Bytes, Error>>;
+pub type ResponseFuture<'a> = BoxFuture<'a, Result<Bytes, Error>>;
 
 /// A declared call and its handler.
 pub struct CallHandler {
@@ -107,8 +107,8 @@ impl CallHandler {
         })
     }
 
-    /// Returns the handler of the call whose request is `R`. The gateway has one for every declared call.
-    pub(crate) fn find<R: Request>(calls: &[Arc<CallHandler>]) -> &CallHandler {
+    /// Returns the handler of the call whose request is `R`. It must exist.
+    pub fn find<R: Request>(calls: &[Arc<CallHandler>]) -> &CallHandler {
         // `path` is the gRPC method, `/package.Service/Method`, and not the HTTP route.
         calls.iter().find(|handler| handler.declaration.path == R::CALL.path).expect("every call has a handler")
     }

@@ -18,7 +18,7 @@ use node::partition::{Partition, Replica};
 use node::validate::Violations;
 use proto::calls::{Place, Request};
 
-pub use call_handler::CallHandler;
+pub use call_handler::{CallHandler, ResponseFuture};
 pub use unary::{MessageStream, answer_unary_grpc, answer_within_deadline};
 
 /// Answers the calls of one or more services. [`handler!`](crate::handler) implements it.
@@ -28,9 +28,13 @@ pub trait Handler: Clone + Send + Sync + 'static {
     /// Returns the declared calls of the services.
     fn calls(&self) -> Vec<Arc<CallHandler>>;
 
-    /// Returns the partition of the gift that the token in a recipient's secret URL identifies. Services without such
-    /// URLs keep this default.
-    fn partition_of_gift_token(&self, _namespace: &str, _token: &str) -> Result<&Partition, Error> {
+    /// Returns the partition of the record with this code. Services without codes keep this default.
+    fn partition_of_code(&self, _code: &str) -> Result<&Partition, Error> {
+        Err(Error::Internal("this service has no codes".into()))
+    }
+
+    /// The same for the token in a record's secret URL.
+    fn partition_of_link(&self, _namespace: &str, _token: &str) -> Result<&Partition, Error> {
         Err(Error::Internal("this service has no links".into()))
     }
 }
@@ -67,11 +71,8 @@ pub trait LeaderHandler<R: Request>: Handler {
             // belong to partition 0.
             let partition = match message.place() {
                 Place::Record(id) => self.node().partition_of(&namespace, id),
-                Place::Code(code) => {
-                    let code = crate::codes::parse_code_field(code)?;
-                    self.node().partition_of_hash_slot(code.hash_slot)
-                }
-                Place::Link(token) => self.partition_of_gift_token(&namespace, token)?,
+                Place::Code(code) => self.partition_of_code(code)?,
+                Place::Link(token) => self.partition_of_link(&namespace, token)?,
                 Place::Settings => self.node().partition(0)?,
                 Place::Anywhere => return Err(Error::Internal(format!("{} has no partition", R::CALL.path))),
             };
@@ -127,7 +128,7 @@ fn validated_namespace<R: Request>(message: &mut R) -> Result<String, Error> {
 }
 
 /// Returns the descriptor of the method `/package.Service/Method`, which must exist.
-pub(crate) fn method_descriptor(path: &str) -> protojson::prost_reflect::MethodDescriptor {
+pub fn method_descriptor(path: &str) -> protojson::prost_reflect::MethodDescriptor {
     let (service, name) = path[1..].split_once('/').expect("a method's path");
     let service = protojson::DESCRIPTOR_POOL.get_service_by_name(service).expect("described");
     service.methods().find(|method| method.name() == name).expect("described")

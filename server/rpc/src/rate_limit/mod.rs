@@ -33,12 +33,7 @@ impl RateLimit {
     }
 
     /// Works like [`new`](Self::new), for `count` calls in each `period`.
-    pub(crate) fn with_period(
-        period: Duration,
-        count: NonZeroU32,
-        burst_duration: Duration,
-        cells: usize,
-    ) -> RateLimit {
+    pub fn with_period(period: Duration, count: NonZeroU32, burst_duration: Duration, cells: usize) -> RateLimit {
         RateLimit {
             interval_ns: period.as_nanos() as u64 / u64::from(count.get()),
             burst_duration,
@@ -68,7 +63,7 @@ impl RateLimit {
     }
 
     /// Undoes one successful [`try_acquire`](Self::try_acquire) of this client.
-    pub(crate) fn undo_acquire(&self, client: impl Hash) {
+    pub fn undo_acquire(&self, client: impl Hash) {
         let hashes = self.hashes.each_ref().map(|hash| hash.hash_one(&client) as usize);
         let mut cells = self.cells.lock();
         let [first, second] = hashes.map(|hash| hash % cells.len());

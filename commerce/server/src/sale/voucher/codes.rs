@@ -37,7 +37,7 @@ impl SaleHandler {
 
 /// Generates a code. It contains the sale's hash slot, so that a lookup goes to a single partition.
 fn generate_code(vault: &Vault, namespace: &str, (sale, order): (&str, &str)) -> HashedAndEncryptedSecret {
-    let code = rpc::codes::generate(CodeForm::Base32, routing::hash_slot(namespace, sale));
+    let code = crate::codes::generate(CodeForm::Base32, routing::hash_slot(namespace, sale));
     let sealed = vault.encrypt_text(&convert::code_encryption_context(namespace, sale, order), &code);
     HashedAndEncryptedSecret { hash: hash_code(vault, namespace, &code), ciphertext: sealed }
 }

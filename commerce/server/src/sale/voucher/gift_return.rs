@@ -22,7 +22,7 @@ impl SaleHandler {
         code: &str,
         ReturnVoucher { use_request_id: request, shop_key, .. }: ReturnVoucher,
     ) -> Result<v1::ReturnVoucherResponse, Error> {
-        let code = rpc::codes::parse_code_field(code)?;
+        let code = crate::codes::parse_code_field(code)?;
         // A shop's terminal is locked after too many wrong codes, but this call has no such limit. So it must not show
         // a shop whether a guessed numeric code exists. `shop_key` is set if the caller uses a shop's API key.
         let is_guessable = code.form == CodeForm::Digits && shop_key.is_some();

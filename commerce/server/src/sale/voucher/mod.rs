@@ -22,7 +22,7 @@ use crate::shop::api_key::{key_if_shop_role, shop_from_key_or_request};
 impl SaleHandler {
     /// Parses a code as a user typed it, and returns its keyed hash.
     pub(crate) fn parse_and_hash_voucher_code(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {
-        let code = rpc::codes::parse_code_field(code)?;
+        let code = crate::codes::parse_code_field(code)?;
         Ok(hash_code(self.node.require_commerce_vault()?, namespace, &code.text))
     }
 

@@ -1,6 +1,7 @@
 //! The page of one gift: its sender and recipient, masked unless they are revealed, its timeline, and the forms that
 //! change it.
 
+use commerce_rules::notification::mask;
 use node::error::Error;
 use node::security::api_keys::DeniableRight;
 use proto::gift::v1::{
@@ -8,7 +9,6 @@ use proto::gift::v1::{
 };
 use proto::notification::v1::ListNotificationsRequest;
 use proto::payment::v1::GetPaymentRequest;
-use rpc::auth::personal_data;
 
 use super::stale_form::stale_form_error;
 use super::timeline;
@@ -20,11 +20,8 @@ use crate::view::{Block, Cell, Form, Link, Page, ScreenResult, Section, Tone};
 
 /// Returns a person's name and addresses, masked as the API masks them: `김*** · ***78`.
 pub fn masked_name_and_addresses(party: &Option<Party>) -> String {
-    party
-        .as_ref()
-        .map(personal_data::masked)
-        .map(|person| join_details([person.name, person.phone, person.kakao, person.email]))
-        .unwrap_or_default()
+    let Some(Party { name, phone, kakao, email, .. }) = party else { return String::new() };
+    join_details([mask::name(name), mask::phone(phone), mask::name(kakao), mask::email(email)])
 }
 
 fn revealed_party(party: &Option<Party>) -> String {

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use commerce_rules::gifticon::CodeError;
+use commerce_rules::gifticon::{self, CodeError};
 use futures::future::try_join_all;
 use node::error::Error;
 use proto::calls::Request;
@@ -87,7 +87,7 @@ impl<'a> Search<'a> {
     async fn search_by_code_or_link(&mut self, text: &str) -> Result<(), Error> {
         let links = link_tokens(text);
         let code = text.trim_start_matches(|c: char| !c.is_ascii_alphanumeric()).replace(['.', ','], "");
-        let parsed = rpc::codes::parse(&code);
+        let parsed = gifticon::parse(&input::text::fold_lookalikes_and_trim(&code));
         let is_code = parsed.is_ok();
         self.results.is_mistyped_code = parsed == Err(CodeError::WrongCheckCharacter);
         self.results.is_search_text_secret = is_code || text.contains('/') && !links.is_empty();
