@@ -19,13 +19,16 @@
 //! All partitions still start a new cluster, because the epoch and the name belong to the whole cluster.
 
 mod changes;
+#[path = "../../../commerce/server/src/restore/gift_key.rs"]
 mod gift_key;
 mod placement;
 mod planned;
+#[path = "../../node/src/replica/restored.rs"]
 mod replica;
 mod report;
 mod sources;
 mod split;
+#[path = "../../../commerce/server/src/restore/wallets.rs"]
 mod wallets;
 
 use std::path::PathBuf;
