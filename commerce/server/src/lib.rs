@@ -15,11 +15,13 @@
 //! - `payment`: payments, refunds and the ledger.
 //! - `product`, `shop`: the products of gifts, and the terminals that redeem them.
 //! - `gift`, `notification`: gifts, the recipient's page, and the messages about them.
-//! - [`sale`]: sales, orders, vouchers and waiting lines.
+//! - `sale`: sales, orders, vouchers and waiting lines.
 //! - `users`: accounts, sessions, and the rights of a signed-in user.
 //! - [`steps`]: cross-partition steps, which are requests from one partition to another.
 //! - Shared by gifts and sales: `subscription` waits for changes of a record, `watch` streams them to a client, and
 //!   `collisions` retries a command whose generated code or link is taken. `times` converts stored times.
+//!   `codes` generates and parses codes, and `commands` proposes the older style of commands.
+//! - The connections to the scheduler: `extension` for the node, `hooks` for the gateway, [`health`] and [`restore`].
 
 /// Converts an enum value to the variant of the same name in another enum. Like a `match`, it must list all variants.
 macro_rules! same_variant {
@@ -41,7 +43,8 @@ mod hooks;
 mod notification;
 mod payment;
 mod product;
-pub mod sale;
+pub mod restore;
+mod sale;
 mod shop;
 pub mod steps;
 mod subscription;
@@ -64,7 +67,6 @@ use rpc::http::HttpState;
 use rpc::{pagination, routes};
 
 pub use extension::CommerceExtension;
-pub use gift::pre_restore_secrets;
 use gift::{GiftHandler, KakaoDirectory};
 use notification::NotificationHandler;
 use payment::PaymentHandler;

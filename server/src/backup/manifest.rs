@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use commerce_rules::{ledger, recovery};
 use node::Node;
 use node::security::vault::Vault;
+use node::time::format_rfc3339;
 use raft::backup::BACKUP_PARTITIONS_DIR;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
@@ -136,11 +137,6 @@ pub(crate) fn format_cluster_id(id: u64) -> String {
 pub(crate) fn gift_key_fingerprint(vault: &Vault) -> String {
     // The signature of a fixed text depends only on the key.
     vault.signature_of(&["backup"])
-}
-
-pub(crate) fn format_rfc3339(unix_ms: u64) -> String {
-    jiff::Timestamp::from_millisecond(unix_ms.cast_signed())
-        .map_or_else(|_| format!("{unix_ms} ms"), |time| time.to_string())
 }
 
 #[cfg(test)]

@@ -1,14 +1,12 @@
-//! The changes that a restore makes so that nothing is sent, sold or refunded twice. They are all ordinary commands.
+//! The changes that a restore makes to settings, so that nothing runs too early. They are all ordinary commands.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 
 use commerce_rules::recovery::{self, BackupRestoreBusiness};
-use commerce_rules::sale::{self, Order, Sale, SaleBusiness, VoucherState};
 use domain::calendar::{self, CalendarBusiness};
 use node::cluster::shares::settings_with_even_share;
 use node::partition::commands::wrap_business_command;
-use node::security::vault::Vault;
+use node::replica::restored::RestoredReplica;
 use node::validate::DEFAULT_NAMESPACE;
 use scheduler::command::{CommandKind, DeleteTopic, PauseDetails, SetPause, SetTopic};
 use scheduler::read;
@@ -17,9 +15,6 @@ use scheduler::time::Timestamp;
 use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use super::Error;
-use super::replica::RestoredReplica;
-use super::report::{ClosedSale, LostKeyEffects};
-use crate::backup::manifest::format_rfc3339;
 
 const ALL_NAMESPACES: &str = "*";
 
@@ -111,81 +106,6 @@ pub(super) fn merge_calendars_into_partition_zero(replicas: &mut [RestoredReplic
         }
     }
     Ok(())
-}
-
-/// Closes every open or scheduled sale, because stock that was sold after the backup looks available.
-pub(super) fn close_sales(replica: &mut RestoredReplica) -> Result<Vec<ClosedSale>, Error> {
-    let mut sales = Vec::new();
-    recovery::for_each_record(&replica.rows(), commerce_rules::keys::SALE, |namespace, sale: Sale| {
-        if sale.state(replica.watermark()) != sale::State::Closed {
-            sales.push(ClosedSale {
-                namespace,
-                sale: sale.id,
-                opens_at: format_rfc3339(sale.opens_at),
-                closes_at: format_rfc3339(sale.closes_at),
-            });
-        }
-        ControlFlow::Continue(())
-    })?;
-    for closed in &sales {
-        let kind = Some(sale::CommandKind::Close(sale::CloseSale { sale: closed.sale.clone() }));
-        replica.apply_command(wrap_business_command::<SaleBusiness>(&closed.namespace, &sale::Command { kind }))?;
-    }
-    Ok(sales)
-}
-
-/// Marks the gifts that the lost cluster may have sent, and returns their number. `feature_level` is the last level
-/// that the partition is known to have had there.
-pub(super) fn mark_possibly_sent_gifts(
-    replica: &mut RestoredReplica,
-    vault: Option<&Vault>,
-    feature_level: u32,
-    now: Timestamp,
-) -> Result<usize, Error> {
-    let gifts = recovery::due_unsent_gifts(&replica.rows(), now)?;
-    for (namespace, gift_id) in &gifts {
-        // An upgrade or an erasure after the backup changes how a gift's secret URL and code are derived. Derive the
-        // other pair that the old cluster may have sent, because the recipient may have it.
-        let former_secrets =
-            vault.map(|vault| commerce::pre_restore_secrets(vault, &replica.rows(), feature_level, namespace, gift_id));
-        let former_secrets = former_secrets.transpose()?.flatten();
-        let command = recovery::Command {
-            gift_id: gift_id.clone(),
-            restored_at: now.as_millis(),
-            pre_restore_secrets: former_secrets,
-            ..Default::default()
-        };
-        replica
-            .apply_command_at_level(LEVEL_0_4, wrap_business_command::<BackupRestoreBusiness>(namespace, &command))?;
-    }
-    Ok(gifts.len())
-}
-
-/// Marks the gifts whose secret URLs cannot be used without the old gift key. Counts them, and the voucher codes that
-/// are lost too, in `lost`.
-pub(super) fn mark_gifts_with_lost_key(
-    replica: &mut RestoredReplica,
-    now: Timestamp,
-    lost: &mut LostKeyEffects,
-) -> Result<(), Error> {
-    let unsent = recovery::due_unsent_gifts(&replica.rows(), now)?;
-    let sent = recovery::sent_gifts(&replica.rows())?;
-    lost.gifts_sent_anew += unsent.len();
-    lost.gifts_for_review += sent.len();
-    for (namespace, gift_id) in unsent.into_iter().chain(sent) {
-        let command =
-            recovery::Command { gift_id, restored_at: now.as_millis(), is_gift_key_lost: true, ..Default::default() };
-        replica
-            .apply_command_at_level(LEVEL_0_4, wrap_business_command::<BackupRestoreBusiness>(&namespace, &command))?;
-    }
-    Ok(recovery::for_each_record(&replica.rows(), commerce_rules::keys::ORDER, |namespace, order: Order| {
-        let states = order.vouchers.iter().map(|voucher| order.voucher_state(voucher, now, LEVEL_0_4));
-        let issued = states.filter(|state| *state == VoucherState::Issued).count();
-        if issued > 0 {
-            *lost.vouchers.entry(namespace).or_default().entry(order.sale).or_default() += issued;
-        }
-        ControlFlow::Continue(())
-    })?)
 }
 
 /// Records the backup's time, because a backup does not contain the record of its own completion.

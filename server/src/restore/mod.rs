@@ -1,12 +1,11 @@
 //! `bosingakd restore`: creates the data directory of a new cluster's node from a backup, from the data directories
 //! of surviving nodes, or from both.
 //!
-//! 1. `sources` verifies the directories, and picks the newest copy of each partition. `gift_key` checks the *gift
-//!    key*, the secret that encrypts voucher codes and the URLs for gift recipients.
-//! 2. `replica` opens each copy without Raft. `wallets` compares wallets with orders, and `split` may divide the
-//!    partitions.
-//! 3. `changes` pauses all work, closes sales, and marks the gifts that the old cluster may have sent since. After a
-//!    `planned` stop no write is lost, so sales and gifts are left alone.
+//! 1. `sources` verifies the directories, and picks the newest copy of each partition. `key_fingerprint` checks the
+//!    *gift key*, the secret that encrypts voucher codes and the URLs for gift recipients.
+//! 2. Each copy is opened without Raft, and `split` may divide the partitions.
+//! 3. `changes` pauses all work. [`commerce::restore`] protects money, sales and gifts from the lost writes, except
+//!    after a `planned` stop, which loses none.
 //! 4. The Raft state is written, for one node or for the layout of `placement`. The operator gets a `report`.
 //!
 //! Each restore begins a new **epoch**: its time in seconds, or more if the old epoch was not lower. The new log
@@ -19,29 +18,27 @@
 //! All partitions still start a new cluster, because the epoch and the name belong to the whole cluster.
 
 mod changes;
-#[path = "../../../commerce/server/src/restore/gift_key.rs"]
-mod gift_key;
+mod key_fingerprint;
 mod placement;
 mod planned;
-#[path = "../../node/src/replica/restored.rs"]
-mod replica;
 mod report;
 mod sources;
 mod split;
-#[path = "../../../commerce/server/src/restore/wallets.rs"]
-mod wallets;
 
 use std::path::PathBuf;
 
+use commerce::restore::{gift_key, records, wallets};
+use commerce_rules::AllBusinesses;
 use node::config::Config;
+use node::replica::restored::RestoredReplica;
 use raft::restore::RestoreTarget;
 use scheduler::time::Timestamp;
 
+pub use node::replica::restored::Error;
 pub use placement::PlacementOptions;
 pub use report::Report;
 
-use crate::backup::manifest::format_rfc3339;
-use replica::RestoredReplica;
+use node::time::format_rfc3339;
 use sources::Sources;
 
 /// No partition commits so many entries in a second, so the new log begins beyond every index of the lost one.
@@ -60,49 +57,6 @@ pub struct Options {
     pub gift_key_lost: bool,
     /// Restores this node's part of a cluster of all `cluster.members`, instead of a cluster of one node.
     pub placement: Option<PlacementOptions>,
-}
-
-/// The reason why a restore failed.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// A source is damaged, or a disk failed.
-    #[error("{0}")]
-    Failed(String),
-    /// The command cannot be carried out as it was given.
-    #[error("{0}")]
-    InvalidUsage(String),
-    /// The gift key is missing, or is not the old cluster's.
-    #[error(
-        "{0}; set gift.key_file in --config to the old cluster's key, or give --gift-key-lost to restore without links and codes"
-    )]
-    GiftKey(String),
-}
-
-impl Error {
-    pub fn exit_code(&self) -> u8 {
-        match self {
-            Error::Failed(_) => 1,
-            Error::InvalidUsage(_) => 2,
-            Error::GiftKey(_) => node::config::Error::EXIT_CODE,
-        }
-    }
-}
-
-impl From<raft::Error> for Error {
-    fn from(error: raft::Error) -> Self {
-        match error {
-            raft::Error::UnusableDirectory { .. } | raft::Error::Config { .. } => {
-                Error::InvalidUsage(error.to_string())
-            }
-            _ => Error::Failed(error.to_string()),
-        }
-    }
-}
-
-impl From<scheduler::store::StoreError> for Error {
-    fn from(error: scheduler::store::StoreError) -> Self {
-        Error::Failed(error.to_string())
-    }
 }
 
 /// Restores each partition from its newest copy in a backup or in the data directories of stopped nodes. The sources do
@@ -132,10 +86,10 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     }
     // There is a manifest only if one of the sources is a backup.
     if let Some(manifest) = sources.backup_manifest().filter(|_| !gift_key_lost) {
-        gift_key::check_fingerprint(config, manifest)?;
+        key_fingerprint::check_fingerprint(config, manifest)?;
     }
-    let is_key_lost =
-        gift_key_lost && !sources.backup_manifest().is_some_and(|manifest| gift_key::matches_backup(config, manifest));
+    let is_key_lost = gift_key_lost
+        && !sources.backup_manifest().is_some_and(|manifest| key_fingerprint::matches_backup(config, manifest));
 
     let old_partition_count = sources.newest_copy_by_partition.len() as u32;
     let partitions = split::new_partition_count(partitions, old_partition_count)?;
@@ -149,7 +103,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
         let belongs_to_other_nodes =
             layout.as_ref().is_some_and(|layout| !layout.has_replica(partition, config.node_id));
         if belongs_to_other_nodes && copy.is_backup && !is_split {
-            replicas.push(RestoredReplica::open_read_only(partition, source)?);
+            replicas.push(RestoredReplica::open_read_only(&AllBusinesses, partition, source)?);
             continue;
         }
         let store = if is_split {
@@ -157,7 +111,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
         } else {
             target.copy_partition(partition, source)
         }?;
-        replicas.push(RestoredReplica::open_and_replay_log(partition, store, source)?);
+        replicas.push(RestoredReplica::open_and_replay_log(&AllBusinesses, partition, store, source)?);
     }
     let newest_watermark = replicas.iter().map(RestoredReplica::watermark).max().unwrap_or(Timestamp::MIN);
     if now < newest_watermark {
@@ -188,7 +142,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     report.wallet_differences = wallet_differences;
     for replica in &mut replicas {
         if planned {
-            planned::keep_login_sessions(replica, epoch)?;
+            records::keep_login_sessions(replica, epoch)?;
         }
         // The new log continues after the index in the second argument.
         replica.begin_epoch(epoch, epoch * ENTRIES_PER_SECOND_MAX)?;
@@ -201,12 +155,12 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     let vault = gift_key::open_vault(config).ok();
     for (replica, level) in replicas.iter_mut().zip(old_feature_levels) {
         if !planned {
-            report.closed_sales.extend(changes::close_sales(replica)?);
+            report.closed_sales.extend(records::close_sales(replica)?);
         }
         if is_key_lost {
-            changes::mark_gifts_with_lost_key(replica, now, report.lost_key.get_or_insert_default())?;
+            records::mark_gifts_with_lost_key(replica, now, report.lost_key.get_or_insert_default())?;
         } else if !planned {
-            report.gifts_in_doubt += changes::mark_possibly_sent_gifts(replica, vault.as_ref(), level, now)?;
+            report.gifts_in_doubt += records::mark_possibly_sent_gifts(replica, vault.as_ref(), level, now)?;
         }
     }
     if let (Some(manifest), Some(partition_zero)) = (sources.backup_manifest(), replicas.first_mut()) {

@@ -4,6 +4,7 @@
 //! get the same rows, so nothing that differs between the nodes may reach them. That includes their clocks.
 
 use node::config::Config;
+use node::time::format_rfc3339;
 use raft::restore::RestoredClusterLayout;
 use scheduler::time::{Delay, Timestamp};
 use scheduler::upgrade::max_supported_level;
@@ -11,7 +12,6 @@ use sha2::{Digest, Sha256};
 
 use super::Error;
 use super::sources::Sources;
-use crate::backup::manifest::format_rfc3339;
 use crate::placement::planner::{self, Goal, Host};
 
 /// An older `--time` is probably a mistake. Gifts that fell due after it would not be marked as possibly sent, and

@@ -1,17 +1,17 @@
 //! The report of a restore, as text or JSON.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
+use commerce::restore::records::{ClosedSale, LostKeyEffects};
+use commerce::restore::wallets::WalletDifference;
 use jiff::SignedDuration;
 use node::config::Config;
+use node::replica::restored::RestoredReplica;
+use node::time::format_rfc3339;
 use scheduler::time::Timestamp;
 use serde::Serialize;
 
-use super::replica::RestoredReplica;
 use super::sources::Sources;
-use super::wallets::WalletDifference;
-use crate::backup::manifest::format_rfc3339;
 
 #[derive(Debug, Serialize)]
 pub struct Report {
@@ -56,24 +56,6 @@ struct PartitionReport {
     /// The old partition, if it was split.
     #[serde(skip_serializing_if = "Option::is_none")]
     parent: Option<u32>,
-}
-
-/// A sale that the restore closed, with its original times.
-#[derive(Debug, Serialize)]
-pub(super) struct ClosedSale {
-    pub namespace: String,
-    pub sale: String,
-    pub opens_at: String,
-    pub closes_at: String,
-}
-
-/// The gifts and vouchers whose secret URLs and codes were lost with the gift key, which encrypted them.
-#[derive(Debug, Default, Serialize)]
-pub(super) struct LostKeyEffects {
-    pub gifts_sent_anew: usize,
-    pub gifts_for_review: usize,
-    /// The number of usable vouchers, by namespace and sale.
-    pub vouchers: BTreeMap<String, BTreeMap<String, usize>>,
 }
 
 impl Report {

@@ -5,7 +5,9 @@
 //!
 //! The old partition is called the **parent**, and the new ones are its **children**.
 
+use commerce_rules::AllBusinesses;
 use node::cluster::shares::settings_with_even_share;
+use node::replica::restored::RestoredReplica;
 use node::replica::routing;
 use raft::restore::RestoreTarget;
 use raft::{Batch, Store};
@@ -14,7 +16,6 @@ use scheduler::split::{ChildPartitions, RowOwner};
 use scheduler::store::{StoreError, WriteRef};
 
 use super::Error;
-use super::replica::RestoredReplica;
 
 /// The upper bound of `cluster.partitions`.
 const PARTITIONS_MAX: u32 = 1_024;
@@ -62,7 +63,7 @@ pub(super) fn divide(
         for ChildPartition { partition, store, batch } in split.children {
             // The flush frees the write buffers for the next parent's children.
             store.write(batch).and_then(|()| store.flush()).map_err(raft::Error::from)?;
-            replicas.push(RestoredReplica::new(partition, store, applied_index)?);
+            replicas.push(RestoredReplica::new(&AllBusinesses, partition, store, applied_index)?);
         }
     }
     replicas.sort_by_key(|replica| replica.partition);

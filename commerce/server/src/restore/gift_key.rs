@@ -8,34 +8,15 @@ use commerce_rules::gift::{Gift, prepared};
 use commerce_rules::sale::Order;
 use commerce_rules::{keys, recovery};
 use node::config::Config;
+use node::replica::restored::{Error, RestoredReplica};
 use node::security::vault::Vault;
-
-use super::Error;
-use super::replica::RestoredReplica;
-use crate::backup::manifest::{Manifest, gift_key_fingerprint};
 
 /// The number of prepared gifts of a partition whose links are tried.
 const PREPARED_GIFTS_MAX: usize = 100;
 
-/// Compares the configured key with the fingerprint in a backup's manifest.
-pub(super) fn check_fingerprint(config: &Config, manifest: &Manifest) -> Result<(), Error> {
-    let Some(expected) = &manifest.gift_key_fingerprint else { return Ok(()) };
-    match gift_key_fingerprint(&open_vault(config)?) {
-        actual if actual == *expected => Ok(()),
-        actual => {
-            Err(Error::GiftKey(format!("the gift key has the fingerprint {actual}, and the backup needs {expected}")))
-        }
-    }
-}
-
-/// Returns whether the configured key is certainly that of the backup.
-pub(super) fn matches_backup(config: &Config, manifest: &Manifest) -> bool {
-    manifest.gift_key_fingerprint.is_some() && check_fingerprint(config, manifest).is_ok()
-}
-
 /// Checks the key against data directories, which store no fingerprint. If they contain links or voucher codes, the key
 /// must decrypt one of them.
-pub(super) fn check_decrypts_stored_secrets<'a>(
+pub fn check_decrypts_stored_secrets<'a>(
     config: &Config,
     replicas: impl Iterator<Item = &'a RestoredReplica>,
 ) -> Result<(), Error> {
@@ -66,7 +47,7 @@ pub(super) fn check_decrypts_stored_secrets<'a>(
             );
         }
         recovery::for_each_record(&replica.rows(), keys::ORDER, |namespace, order: Order| {
-            let encryption_context = commerce::sale::code_encryption_context(&namespace, &order.sale, &order.id);
+            let encryption_context = crate::sale::code_encryption_context(&namespace, &order.sale, &order.id);
             try_decrypt(&encryption_context, order.vouchers.first().and_then(|voucher| voucher.code.as_ref()))
         })?;
     }
@@ -74,11 +55,19 @@ pub(super) fn check_decrypts_stored_secrets<'a>(
         return Ok(());
     }
     // If the key could not be loaded at all, return that error instead.
-    vault.and(Err(Error::GiftKey("the gift key decrypts none of the stored links and codes".into())))
+    vault.and(Err(wrong_key_error("the gift key decrypts none of the stored links and codes")))
 }
 
-pub(super) fn open_vault(config: &Config) -> Result<Vault, Error> {
-    let file = config.gift_key_file.as_ref().ok_or_else(|| Error::GiftKey("no gift key is configured".into()))?;
+pub fn open_vault(config: &Config) -> Result<Vault, Error> {
+    let file = config.gift_key_file.as_ref().ok_or_else(|| wrong_key_error("no gift key is configured"))?;
     // `false`: do not create a new key if the file is missing.
-    Vault::from_key_file(file, false).map_err(|error| Error::GiftKey(error.to_string()))
+    Vault::from_key_file(file, false).map_err(|error| wrong_key_error(&error.to_string()))
+}
+
+/// Returns the error for a gift key that is missing, or is not the old cluster's.
+pub fn wrong_key_error(problem: &str) -> Error {
+    Error::Config(format!(
+        "{problem}; set gift.key_file in --config to the old cluster's key, or give --gift-key-lost to restore without \
+         links and codes"
+    ))
 }

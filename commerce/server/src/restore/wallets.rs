@@ -9,18 +9,16 @@ use std::ops::ControlFlow;
 use commerce_rules::payment::{self, Payment};
 use commerce_rules::wallet::{self, Movement};
 use commerce_rules::{keys, recovery, subject};
+use node::replica::restored::{Error, RestoredReplica};
 use node::replica::routing;
 use serde::Serialize;
-
-use super::Error;
-use super::replica::RestoredReplica;
 
 /// The most by which the times of two running partitions are assumed to differ.
 const SKEW_MAX_MS: u64 = 10 * 60_000;
 
 /// A payment from a wallet, of which one side is lost.
 #[derive(Debug, Serialize)]
-pub(super) struct WalletDifference {
+pub struct WalletDifference {
     kind: MissingSide,
     namespace: String,
     user: String,
@@ -54,7 +52,7 @@ struct SuspectPayment {
 }
 
 /// Compares the wallets and orders of all partitions of the old cluster. Call it before the epoch changes.
-pub(super) fn find_differences(replicas: &[RestoredReplica]) -> Result<Vec<WalletDifference>, Error> {
+pub fn find_differences(replicas: &[RestoredReplica]) -> Result<Vec<WalletDifference>, Error> {
     let replica_of =
         |namespace: &str, id: &str| &replicas[routing::partition_of(namespace, id, replicas.len() as u32) as usize];
     let mut suspects = BTreeSet::new();

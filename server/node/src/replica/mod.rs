@@ -19,4 +19,5 @@ pub mod machine;
 mod namespaces;
 pub mod record_watchers;
 pub mod recount;
+pub mod restored;
 pub mod routing;

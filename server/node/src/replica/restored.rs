@@ -1,12 +1,11 @@
 //! The state machine of a partition during a restore. It runs without Raft, over a copy of the source's rows.
 
 use bytes::Bytes;
-use commerce_rules::AllBusinesses;
-use node::replica::machine::{self, StoreReadAdapter};
 use prost::Message;
 use raft::restore::PartitionSource;
 use raft::{Batch, Store};
 use scheduler::command::{Command, CommandKind, Entry};
+use scheduler::domain::Domain;
 use scheduler::machine::Machine;
 use scheduler::overlay::Overlay;
 use scheduler::record::Meta;
@@ -14,12 +13,12 @@ use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{LEVEL_0_2, max_supported_level};
 
-use super::Error;
+use super::machine::{self, StoreReadAdapter};
 
-pub(super) struct RestoredReplica {
+pub struct RestoredReplica {
     pub partition: u32,
     store: Store,
-    machine: Machine<AllBusinesses>,
+    machine: Machine<&'static dyn Domain>,
     last_index: u64,
     /// Whether only other nodes will store this partition. Its rows are then read from the source, and changes are
     /// ignored.
@@ -29,11 +28,12 @@ pub(super) struct RestoredReplica {
 impl RestoredReplica {
     /// Opens the copy of a source's rows, and applies the rest of the source's log.
     pub fn open_and_replay_log(
+        domain: &'static dyn Domain,
         partition: u32,
         store: Store,
         source: &PartitionSource,
     ) -> Result<RestoredReplica, Error> {
-        let mut replica = RestoredReplica::new(partition, store, source.last_term_and_index().1)?;
+        let mut replica = RestoredReplica::new(domain, partition, store, source.last_term_and_index().1)?;
         for entry in source.unapplied_entries() {
             let entry = entry?;
             replica.apply(entry.index, entry.payload)?;
@@ -42,26 +42,37 @@ impl RestoredReplica {
     }
 
     /// Opens rows whose last entry has this index.
-    pub fn new(partition: u32, store: Store, last_index: u64) -> Result<RestoredReplica, Error> {
-        let machine = Machine::open(AllBusinesses, &StoreReadAdapter(&store))?;
+    pub fn new(
+        domain: &'static dyn Domain,
+        partition: u32,
+        store: Store,
+        last_index: u64,
+    ) -> Result<RestoredReplica, Error> {
+        let machine = Machine::open(domain, &StoreReadAdapter(&store))?;
         Ok(RestoredReplica { partition, store, machine, last_index, is_read_only: false })
     }
 
     /// Opens the rows of a backup without copying them. The restore only reads them, for the settings and for its
     /// report.
-    pub fn open_read_only(partition: u32, source: &PartitionSource) -> Result<RestoredReplica, Error> {
+    pub fn open_read_only(
+        domain: &'static dyn Domain,
+        partition: u32,
+        source: &PartitionSource,
+    ) -> Result<RestoredReplica, Error> {
         Ok(RestoredReplica {
             is_read_only: true,
-            ..RestoredReplica::new(partition, source.open_rows()?, source.last_term_and_index().1)?
+            ..RestoredReplica::new(domain, partition, source.open_rows()?, source.last_term_and_index().1)?
         })
     }
 
-    /// Changes rows without a command. Use it only for rows that the state machine does not cache, because it would not
+    /// Writes a row without a command. Use it only for rows that the state machine does not cache, because it would not
     /// see the change.
-    pub fn write_rows_directly(&self, batch: Batch) -> Result<(), Error> {
+    pub fn put_row_directly(&self, key: &[u8], value: &[u8]) -> Result<(), Error> {
         if self.is_read_only {
             return Ok(());
         }
+        let mut batch = Batch::default();
+        batch.put(key, value);
         Ok(self.store.write(batch).map_err(raft::Error::from)?)
     }
 
@@ -87,9 +98,7 @@ impl RestoredReplica {
             return Ok(());
         }
         let meta = Meta { epoch, ..scheduler::read::meta(&self.rows())? };
-        let mut batch = Batch::default();
-        batch.put(&scheduler::keys::meta(), &meta.to_value());
-        self.write_rows_directly(batch)?;
+        self.put_row_directly(&scheduler::keys::meta(), &meta.to_value())?;
         self.last_index = self.last_index.max(index);
         Ok(self.machine.reload_from_store(&StoreReadAdapter(&self.store))?)
     }
@@ -132,5 +141,46 @@ impl RestoredReplica {
         machine::add_overlay_to_batch(&overlay, &mut batch);
         self.store.write(batch).map_err(raft::Error::from)?;
         Ok(applied.replies)
+    }
+}
+
+/// The reason why a restore failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A source is damaged, or a disk failed.
+    #[error("{0}")]
+    Failed(String),
+    /// The command cannot be carried out as it was given.
+    #[error("{0}")]
+    InvalidUsage(String),
+    /// The configuration does not fit the sources.
+    #[error("{0}")]
+    Config(String),
+}
+
+impl Error {
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            Error::Failed(_) => 1,
+            Error::InvalidUsage(_) => 2,
+            Error::Config(_) => crate::config::Error::EXIT_CODE,
+        }
+    }
+}
+
+impl From<raft::Error> for Error {
+    fn from(error: raft::Error) -> Self {
+        match error {
+            raft::Error::UnusableDirectory { .. } | raft::Error::Config { .. } => {
+                Error::InvalidUsage(error.to_string())
+            }
+            _ => Error::Failed(error.to_string()),
+        }
+    }
+}
+
+impl From<scheduler::store::StoreError> for Error {
+    fn from(error: scheduler::store::StoreError) -> Self {
+        Error::Failed(error.to_string())
     }
 }

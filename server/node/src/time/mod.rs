@@ -2,3 +2,8 @@
 
 pub mod clock;
 pub mod zones;
+
+pub fn format_rfc3339(unix_ms: u64) -> String {
+    jiff::Timestamp::from_millisecond(unix_ms.cast_signed())
+        .map_or_else(|_| format!("{unix_ms} ms"), |time| time.to_string())
+}
