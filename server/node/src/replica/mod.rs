@@ -7,6 +7,7 @@
 //! - `namespaces` keeps the settings and pending counts of namespaces in memory.
 //! - `recount` reads due times from the rows, to split a coarse slot of the timing wheel.
 //! - `disk` rejects writes when the disk is nearly full.
+//! - `restored` applies entries without Raft, during a restore.
 //! - `routing` maps a trigger's id to its partition.
 //! - `canary_topic` identifies the topic of the canaries, which counts and lists leave out.
 
