@@ -25,7 +25,7 @@
 //! - A command's *generation* ([`Context::generation`]) is a number that is unique in its partition, and grows with the
 //!   log. Records use it as their version.
 //! - A time in a `u64` is replicated time, in milliseconds since 1970.
-//! - Feature level N came with release 0.N.0, so `LEVEL_0_4` is level 4.
+//! - Feature level N came with release 0.N.0, so `LEVEL_0_4` is level 4. `apply_rules` names what each has changed.
 //! - `injected_bugs::is_enabled(Bug::...)` guards a bug that tests inject, to prove that their checks find it.
 
 #![expect(elided_lifetimes_in_paths, reason = "the four lifetimes of `Context` say nothing in a signature")]

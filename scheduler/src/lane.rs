@@ -151,8 +151,8 @@ impl Class {
         }
     }
 
-    /// Returns whether lanes of this class exist only from feature level 4 on.
-    pub fn needs_feature_level_4(self) -> bool {
+    /// Returns whether this is one of the classes that the rules `RetryLanesByPriority` and `TriggerLinks` have added.
+    pub fn is_priority_retry_or_blocked(self) -> bool {
         self > Class::Dead
     }
 }

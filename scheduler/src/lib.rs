@@ -38,7 +38,7 @@
 //! 3. State: `state` derives a trigger's state from its rows, and keeps [`Topics`] and other frequently used data in
 //!    memory. [`read`] has the queries.
 //! 4. The state [`machine`], with a file per command. It calls business domains through [`domain`], and uses
-//!    [`upgrade`] for feature levels.
+//!    [`upgrade`] for feature levels and their named rules.
 //! 5. Timing: the [`wheel`] counts what is due when, and [`wheel::forecast`] summarises it for operators.
 //! 6. Delivery: the [`dispatcher`], which runs only on the leader. [`shares`] divides the limits of topics among the
 //!    partitions.

@@ -15,6 +15,7 @@
 //! - [`keys`]: the tables. `gift_state`: the states of a gift, and their transitions.
 //! - [`triggers`] and [`subject`]: the ids, topics and retry policies of the businesses' triggers. `event`: the
 //!   triggers that report changes to sellers.
+//! - `apply_rules`: what each feature level has changed.
 //! - `idempotency`: duplicate requests. [`secret`], `user_id`: small shared values.
 //!
 //! Parts that several businesses share: [`ledger`], [`payment`], [`notification`], [`redemption`] and [`review`].

@@ -11,6 +11,7 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_2;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::gift::prepared::{self, PreparedGift};
 use crate::gift::{self, Gift, GiftSecrets, State};
@@ -74,10 +75,10 @@ impl Business for BackupRestoreBusiness {
             cx.put(&[keys::LAST_BACKUP], &LastBackup { at })?;
         }
         if let Some(LostRedemption { shop, operator: by }) =
-            command.lost_redemption.filter(|_| cx.has_feature_level_4())
+            command.lost_redemption.filter(|_| cx.has(ApplyRule::RestoreMarks))
         {
             gift::record_redemption_lost_in_restore(cx, &command.gift_id, shop, by)?;
-        } else if command.is_gift_key_lost && cx.has_feature_level_4() {
+        } else if command.is_gift_key_lost && cx.has(ApplyRule::RestoreMarks) {
             gift::mark_gift_key_lost(cx, &command.gift_id, command.restored_at)?;
         } else if !command.gift_id.is_empty() {
             gift::mark_possibly_sent(cx, &command.gift_id, command.restored_at, command.pre_restore_secrets)?;

@@ -18,6 +18,8 @@ use prost::Message;
 use scheduler::domain::DomainError;
 use sha2::{Digest, Sha256};
 
+use crate::base::apply_rules::ApplyRule;
+
 /// The number of returns, of known and unknown uses together, after which a shop can no longer use a code.
 const RETURNS_MAX: u32 = 100;
 /// The most uses of one code by one shop. Only a gift card that is spent in tiny parts has that many.
@@ -76,7 +78,7 @@ impl ShopCallAllowance {
         caller: Option<&ShopApiKey>,
         idempotency_row_key: impl FnOnce(&[u8]) -> Vec<u8>,
     ) -> Result<Self, DomainError> {
-        let Some(caller) = caller.filter(|_| cx.has_feature_level_4()) else {
+        let Some(caller) = caller.filter(|_| cx.has(ApplyRule::LimitShopCalls)) else {
             return Ok(ShopCallAllowance { row_key: None, calls: CallCounts::default() });
         };
         let id = if caller.bound_shop.is_empty() { caller.id.clone() } else { String::new() };

@@ -7,6 +7,7 @@ use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_0_2;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::{keys, stored};
@@ -78,7 +79,7 @@ impl Business for AuditBusiness {
         WriteEntry { entry, retention_ms }: WriteEntry,
     ) -> Result<CommandOutcome<Entry>, DomainError> {
         let now = cx.now().as_millis();
-        let is_late = entry.number == 0 && entry.time > 0 && cx.has_feature_level_4();
+        let is_late = entry.number == 0 && entry.time > 0 && cx.has(ApplyRule::LateAuditEntries);
         let stored_entry = match entry.number {
             0 if is_late => find_stored_duplicate(cx, &entry)?,
             0 => None,

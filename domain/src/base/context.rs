@@ -10,8 +10,9 @@ use scheduler::lane::Generation;
 use scheduler::reply::{Receipt, Refusal as SchedulerRefusal, Reply};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
-use scheduler::upgrade::{LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6};
+use scheduler::upgrade::LevelGated;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::refusal::Refusal;
 use crate::base::{stored, text};
 
@@ -74,35 +75,17 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         self.cx.feature_level()
     }
 
-    /// Returns whether feature level 2, which corrects rules of the first release, is in force.
-    pub fn has_feature_level_2(&self) -> bool {
-        self.feature_level() >= LEVEL_0_2
-    }
-
-    /// Returns whether feature level 3, or a later one, is in force.
-    pub fn has_feature_level_3(&self) -> bool {
-        self.feature_level() >= LEVEL_0_3
-    }
-
-    /// Returns whether feature level 4, or a later one, is in force.
-    pub fn has_feature_level_4(&self) -> bool {
-        self.feature_level() >= LEVEL_0_4
-    }
-
-    /// Returns whether feature level 5, or a later one, is in force.
-    pub fn has_feature_level_5(&self) -> bool {
-        self.feature_level() >= LEVEL_0_5
-    }
-
-    /// Returns whether feature level 6, or a later one, is in force.
-    pub fn has_feature_level_6(&self) -> bool {
-        self.feature_level() >= LEVEL_0_6
+    /// Returns whether a rule is in force. It may be from the table of any crate.
+    #[inline(always)]
+    pub fn has(&self, rule: impl LevelGated) -> bool {
+        self.feature_level() >= rule.first_level()
     }
 
     /// Cuts a name or note to its stored length. The server's limit `chars_max` counts visible characters, which can
-    /// have several code points. From feature level 2, a text within that limit stays whole.
+    /// have several code points.
     pub fn truncate_text(&self, text: String, chars_max: usize) -> String {
-        let code_points_per_char = if self.has_feature_level_2() { text::CODE_POINTS_PER_CHAR_MAX } else { 1 };
+        let code_points_per_char =
+            if self.has(ApplyRule::KeepMultiCodePointTexts) { text::CODE_POINTS_PER_CHAR_MAX } else { 1 };
         text::truncate(text, chars_max * code_points_per_char)
     }
 

@@ -1,5 +1,6 @@
 //! The foundation of all businesses: the context of a command, row keys, rejections and small shared values.
 
+pub(crate) mod apply_rules;
 pub(crate) mod business;
 pub(crate) mod context;
 pub mod keys;

@@ -33,6 +33,7 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_2;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
@@ -127,7 +128,7 @@ fn apply_call(cx: &mut Context, id: &str, call: DebounceCall) -> Result<CommandO
 fn check_call(cx: &Context, id: &str, call: &DebounceCall) -> Result<(), Refusal> {
     let require = |is_valid, field, expected| if is_valid { Ok(()) } else { Err(Refusal::invalid(field, expected)) };
     // The id becomes the `{tag}` in the ids of its triggers, so it must be a valid tag.
-    match cx.has_feature_level_3() {
+    match cx.has(ApplyRule::PrintableTagIds) {
         true => require(tag_id::is_valid(id), "id", tag_id::EXPECTED_FORMAT)?,
         false => require(tag_id::is_valid_before_level_3(id), "id", "1..64 characters of [A-Za-z0-9._-]")?,
     }
@@ -168,7 +169,7 @@ fn join_round(cx: &mut Context, id: &str, call: &DebounceCall, round: &Round) ->
 
 fn start_round(cx: &mut Context, id: &str, call: &DebounceCall, last_round: &Round) -> Result<Round, DomainError> {
     let awaited_round = match last_round.awaited_round {
-        _ if !cx.has_feature_level_3() => 0,
+        _ if !cx.has(ApplyRule::DebounceAwaitsPreviousRound) => 0,
         0 => last_round.number,
         // The last round was cancelled while it was parked.
         earlier => earlier,

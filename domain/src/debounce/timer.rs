@@ -13,6 +13,7 @@ use scheduler::record::StoredReceipt;
 use super::{
     Command, CommandKind, DebounceBusiness, DebounceRow, Round, drop_dead_letter_of, may_round_still_run, trigger_id,
 };
+use crate::base::apply_rules::ApplyRule;
 use crate::base::business::BusinessCommand;
 use crate::base::context::Context;
 use crate::base::{keys, triggers};
@@ -49,7 +50,7 @@ pub(super) fn handle_fired(cx: &mut Context, id: &str) -> Result<(), DomainError
 
 /// Returns whether a later round would have to wait for this one, or drop its dead letter.
 fn must_keep_row(cx: &Context, id: &str, round: &Round) -> Result<bool, DomainError> {
-    Ok(cx.has_feature_level_3()
+    Ok(cx.has(ApplyRule::DebounceAwaitsPreviousRound)
         && (round.awaited_round != 0
             || may_round_still_run(cx, id, round.number)?
             || cx.is_dead_letter(&trigger_id(id, round.number))?))
@@ -86,7 +87,7 @@ fn next_check_at(cx: &Context, round: &Round) -> u64 {
     let remove_at = round.deadline + ROW_RETENTION_MS;
     // A round that is not parked (`awaited_round` is 0) is checked to remove its row, and a parked one to unpark it.
     match round.awaited_round {
-        0 if remove_at > now || !cx.has_feature_level_3() => remove_at,
+        0 if remove_at > now || !cx.has(ApplyRule::DebounceAwaitsPreviousRound) => remove_at,
         0 => now + ((now - remove_at) / 2).clamp(ROW_RETENTION_MS, 86_400_000),
         _ if round.due_when_unparked > now => round.due_when_unparked,
         _ => now + ((now - round.due_when_unparked) / 10).clamp(250, 30_000),

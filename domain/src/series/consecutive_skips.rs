@@ -10,6 +10,7 @@ use scheduler::store::{Read, StoreError};
 
 use super::get;
 use super::record::{OverlapPolicy, Series, State};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::context::Context;
 use crate::base::keys;
 
@@ -36,7 +37,7 @@ impl Series {
 /// Makes `work_id` the latest work, and remembers how long the previous one took.
 pub(super) fn record_new_run(cx: &mut Context, series: &mut Series, work_id: String) -> Result<(), DomainError> {
     let previous_id = std::mem::replace(&mut series.latest_work_trigger_id, work_id);
-    if cx.has_feature_level_6()
+    if cx.has(ApplyRule::RememberRunDurations)
         && series.settings.overlap() != OverlapPolicy::Allow
         && let Some(duration) = cx.time_to_completion(&previous_id)?
     {
@@ -50,7 +51,7 @@ pub(super) fn record_new_run(cx: &mut Context, series: &mut Series, work_id: Str
 
 /// Counts an occurrence that the overlap policy has skipped.
 pub(super) fn count_skip(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
-    if !cx.has_feature_level_3() {
+    if !cx.has(ApplyRule::CountConsecutiveSkips) {
         return Ok(());
     }
     series.skipped_in_a_row = series.skipped_in_a_row.saturating_add(1);

@@ -8,6 +8,7 @@ use scheduler::domain::DomainError;
 use super::command::{Answer, Exclude, MoveNextDate, PutSeries, Resume};
 use super::record::{Date, NotRunReason, Rule, Series, State};
 use super::{consecutive_skips, get, have_calendars_changed, occurrence, save, timer};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::{Detail, Refusal};
@@ -24,7 +25,7 @@ pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
 }
 
 pub(super) fn put(cx: &mut Context, id: &str, put: PutSeries) -> CommandResult {
-    if !cx.has_feature_level_3() && !tag_id::is_valid_before_level_3(id) {
+    if !cx.has(ApplyRule::PrintableTagIds) && !tag_id::is_valid_before_level_3(id) {
         return Err(Refusal::invalid("series.id", "1 to 64 characters of [A-Za-z0-9._-]").into());
     }
     check_id("series.id", id)?;
@@ -40,8 +41,8 @@ pub(super) fn put(cx: &mut Context, id: &str, put: PutSeries) -> CommandResult {
     if is_new || series.settings.rule != put.settings.rule {
         let field = format!("series.{}", put.settings.rule.schedule_field_name());
         let next = put.first_date.ok_or_else(|| Refusal::invalid(field, "a rule with a date in the next ten years"))?;
-        let keeps_dates =
-            cx.has_feature_level_3() && differ_only_in_days_off(&series.settings.rule, &put.settings.rule);
+        let keeps_dates = cx.has(ApplyRule::NewDaysOffKeepDates)
+            && differ_only_in_days_off(&series.settings.rule, &put.settings.rule);
         // If only the days off have changed, `next` may be a date that was already handled: the leader calculated it
         // without knowing the progress of the series.
         let is_next_usable =

@@ -48,6 +48,7 @@ pub use work::{SERIES_LABEL_KEY, WORK_ID_PREFIX, work_schedule_command};
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_2;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::keys;
@@ -79,7 +80,7 @@ impl Business for SeriesBusiness {
             Some(CommandKind::Exclude(exclude)) => manage::exclude(cx, id, exclude),
             Some(CommandKind::Delete(())) => manage::delete(cx, id),
             Some(CommandKind::MoveNextDate(command)) => manage::move_next_date(cx, id, command),
-            Some(CommandKind::RunNow(command)) if cx.has_feature_level_3() => run_now::run_now(cx, id, command),
+            Some(CommandKind::RunNow(command)) if cx.has(ApplyRule::RunSeriesNow) => run_now::run_now(cx, id, command),
             Some(CommandKind::RunNow(_)) | None => {
                 Err(DomainError::Halt("a command about series that this build does not know".into()))
             }

@@ -21,7 +21,7 @@ use crate::lane::{LaneId, Position, TopicId};
 use crate::reply::Reply;
 use crate::store::StoreError;
 use crate::time::Timestamp;
-use crate::upgrade::LEVEL_0_2;
+use crate::upgrade::ApplyRule;
 
 /// Maximum number of unfinished rows within the range of one `ClearCompleted` command.
 const UNFINISHED_ROWS_MAX: usize = 64;
@@ -192,7 +192,7 @@ impl FloorRaiser {
                 .retain(|id| topics.lane(*id).is_some_and(|lane| lane.ended_since_floor_check >= rows_per_removal));
             self.lanes_with_ended_rows.iter().copied().collect()
         };
-        let supports_clear_completed = feature_level >= LEVEL_0_2;
+        let supports_clear_completed = ApplyRule::ClearCompleted.applies_at(feature_level);
         let mut removal_count = 0;
         for id in lanes {
             if raise_all && removal_count == REMOVALS_PER_ROUND_MAX {

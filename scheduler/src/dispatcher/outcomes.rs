@@ -21,7 +21,7 @@ use crate::lane::{Generation, LaneId};
 use crate::reply::{self, Receipt, Refusal, Reply};
 use crate::store::StoreError;
 use crate::time::{Delay, Now, Timestamp, Uptime};
-use crate::upgrade::LEVEL_0_3;
+use crate::upgrade::ApplyRule;
 
 /// Error texts are truncated to this many characters.
 const ERROR_CHARS_MAX: usize = 1_024;
@@ -383,7 +383,7 @@ impl Dispatcher {
                 successes.sort_unstable_by_key(|pending| pending.success.position);
                 let sorted = successes.iter().map(|pending| &pending.success);
                 let mut run = run_codec::encode(id, self.term.epoch, self.term.term, sorted);
-                if self.feature_level >= LEVEL_0_3 {
+                if ApplyRule::RunsCarryIds.applies_at(self.feature_level) {
                     run.ids = run_codec::encode_ids(successes.iter().map(|pending| &*pending.id));
                 }
                 self.proposals.propose(CommandKind::CompleteRun(run), Proposal::Run { lane: id, successes });

@@ -19,7 +19,7 @@ use crate::state::cache::ApplyCache;
 use crate::state::trigger_state;
 use crate::store::{Read, StoreError, break_if};
 use crate::time::Timestamp;
-use crate::upgrade::LEVEL_0_4;
+use crate::upgrade::ApplyRule;
 
 use super::PartitionWriter;
 
@@ -207,7 +207,7 @@ fn store_campaign(partition: &mut PartitionWriter<'_, '_>, changes: &[CountChang
 /// campaign is left.
 pub(super) fn sweep_campaigns(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool, StoreError> {
     let mut expired_keys = Vec::new();
-    if partition.feature_level >= LEVEL_0_4 {
+    if partition.has(ApplyRule::CountCampaigns) {
         let end = keys::campaign_expiry(partition.now.next_millisecond(), &[]);
         partition.buffered_store.scan(&[keys::CAMPAIGN_EXPIRY], &end, &mut |key, _| {
             expired_keys.push(key.to_vec());

@@ -1,14 +1,14 @@
 //! Validates the fields of commands. The server validates requests first, but apply does not rely on that.
 //!
 //! Most functions are named for the field that they validate, as in `check::namespace`. `level` is the feature level in
-//! force, and a constant such as `LEVEL_0_2` is the level that release 0.2.0 introduced.
+//! force.
 
 use crate::command::{
     DeliveryRef, Label, Links, LocalTime, RetryPolicy, Schedule, TopicSettings, When, encrypted_payload,
 };
 use crate::lane::Class;
 use crate::reply::Refusal;
-use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
+use crate::upgrade::ApplyRule;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -27,8 +27,11 @@ fn has_at_most_chars(text: &str, max: usize) -> bool {
 /// Validates a Schedule, and returns its class and due time.
 pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), Refusal> {
     namespace_id_and_topic(&command.namespace, &command.id, &command.topic)?;
-    let payload_bytes =
-        if level < LEVEL_0_2 { command.payload.len() } else { encrypted_payload::plaintext_len(&command.payload) };
+    let payload_bytes = if !ApplyRule::LimitPlaintextSize.applies_at(level) {
+        command.payload.len()
+    } else {
+        encrypted_payload::plaintext_len(&command.payload)
+    };
     sizes(&command.shard_key, payload_bytes, command.labels.len())?;
     labels(&command.labels)?;
     let class = Class::from_priority(command.priority)
@@ -45,7 +48,7 @@ pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), 
     )?;
     local_time(command.local_time.as_ref())?;
     traceparent(&command.traceparent)?;
-    if let Some(requested_links) = command.links.as_deref().filter(|_| level >= LEVEL_0_4) {
+    if let Some(requested_links) = command.links.as_deref().filter(|_| ApplyRule::TriggerLinks.applies_at(level)) {
         links(&command.id, requested_links)?;
     }
     Ok((class, when(command.when)?))

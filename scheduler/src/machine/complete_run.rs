@@ -26,7 +26,7 @@ use crate::reply::{Effect, FiringEntry, Reply};
 use crate::state::trigger_state::{self, FiringEntryFinder};
 use crate::store::StoreError;
 use crate::time::Timestamp;
-use crate::upgrade::{LEVEL_0_3, LEVEL_0_5};
+use crate::upgrade::ApplyRule;
 
 use super::lanes::require_lane;
 use super::links::links_at;
@@ -114,7 +114,7 @@ impl ApplyContext<'_, '_> {
             check::executor_name(executor)?;
         }
         let items: Vec<_> = run_codec::decode(command).map_err(malformed_run_error)?.collect();
-        let ids_from_leader = if self.partition.feature_level >= LEVEL_0_3 {
+        let ids_from_leader = if self.partition.has(ApplyRule::RunsCarryIds) {
             run_codec::decode_ids(command).map_err(malformed_run_error)?
         } else {
             Vec::new()
@@ -183,7 +183,7 @@ impl ApplyContext<'_, '_> {
                     // the children of a parent by their history rows, which a run does not write. So these triggers end
                     // individually.
                     if (!links.parent_id.is_empty() || links.options_as_parent.is_some())
-                        && self.partition.feature_level >= LEVEL_0_5
+                        && self.partition.has(ApplyRule::HistoryLinksChildren)
                     {
                         // `None`: the hash of the id has not been computed yet.
                         self.complete(individual_completion(&namespace, &id, success), None)?;

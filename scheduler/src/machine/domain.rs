@@ -12,7 +12,7 @@ use crate::record::encode_erasure_time;
 use crate::reply::{Refusal, Reply, TriggerStatus};
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::LEVEL_0_4;
+use crate::upgrade::ApplyRule;
 
 use super::triggers::redact::{redact, stored_payload};
 use super::{ApplyContext, CommandError};
@@ -179,7 +179,7 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     /// Records that this entry has removed personal data, so that nodes remove it from their files too
     /// ([`crate::read::erasure`]). Does nothing below feature level 4.
     pub fn request_scrub(&mut self) {
-        if self.feature_level() >= LEVEL_0_4 {
+        if ApplyRule::RecordErasures.applies_at(self.feature_level()) {
             let key = keys::erasure(self.log_index());
             let value = encode_erasure_time(self.now());
             self.context.partition.buffered_store.put(&key, value);

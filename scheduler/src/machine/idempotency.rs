@@ -15,14 +15,14 @@ use crate::record::{IdExtras, IdRecord, PastRequestAndReply, StoredReceipt, corr
 use crate::reply::{Receipt, Refusal, Reply};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
-use crate::upgrade::LEVEL_0_2;
+use crate::upgrade::ApplyRule;
 
 use super::{ApplyContext, CommandError, REQUEST_ID_RETENTION, invalid};
 
 /// Maximum number of requests remembered per id. They take about 3 KiB.
 pub(crate) const REMEMBERED_REQUESTS_MAX: usize = 32;
 
-/// The same limit below [`LEVEL_0_2`], which is feature level 2, that of release 0.2.
+/// The same limit without [`ApplyRule::RememberMoreRequests`].
 const REMEMBERED_REQUESTS_MAX_AT_LEVEL_1: usize = 4;
 
 const REQUEST_ID_BYTES: usize = 16;
@@ -126,7 +126,7 @@ impl DeduplicationWindow {
             _ if request_id.is_empty() => Ok(()),
             Some(time) if self.now.saturating_since(time) > REQUEST_ID_RETENTION => Err(request_too_old()),
             Some(_) => Ok(()),
-            None if self.feature_level < LEVEL_0_2 => {
+            None if !ApplyRule::RequestIdsWithoutTime.applies_at(self.feature_level) => {
                 let expected = "a UUIDv7; others are taken once every node of the cluster runs the newer version";
                 Err(invalid("request_id", expected))
             }
@@ -184,13 +184,13 @@ impl DeduplicationWindow {
             return;
         }
         extras.recent_requests.retain(|past_request| !self.has_expired(past_request));
-        let has_level_2_rules = self.feature_level >= LEVEL_0_2;
-        let max = if has_level_2_rules { REMEMBERED_REQUESTS_MAX } else { REMEMBERED_REQUESTS_MAX_AT_LEVEL_1 };
+        let remembers_more = ApplyRule::RememberMoreRequests.applies_at(self.feature_level);
+        let max = if remembers_more { REMEMBERED_REQUESTS_MAX } else { REMEMBERED_REQUESTS_MAX_AT_LEVEL_1 };
         if extras.recent_requests.len() >= max {
             let evicted_request = extras.recent_requests.remove(0);
             if let Some(time) = uuid_time(&evicted_request.request_id) {
                 // One client with a fast clock must not make the requests of all others too old.
-                let time = if has_level_2_rules { time.min(applied_at(&evicted_request)) } else { time };
+                let time = if remembers_more { time.min(applied_at(&evicted_request)) } else { time };
                 extras.requests_evicted_before_ms = extras.requests_evicted_before_ms.max(time.as_millis() + 1);
             }
         }
@@ -207,7 +207,7 @@ impl DeduplicationWindow {
 
     /// Returns whether the deduplication window of this request has passed.
     fn has_expired(&self, past_request: &PastRequestAndReply) -> bool {
-        self.feature_level >= LEVEL_0_2 && is_past_window(past_request, self.now)
+        ApplyRule::RequestIdsWithoutTime.applies_at(self.feature_level) && is_past_window(past_request, self.now)
     }
 }
 

@@ -8,7 +8,7 @@ use crate::lane::{Class, LaneId, Position};
 use crate::read;
 use crate::record::{LaneMarks, encode_released_range};
 use crate::reply::{FiringEntry, Reply};
-use crate::upgrade::LEVEL_0_4;
+use crate::upgrade::ApplyRule;
 
 use super::{CommandError, PartitionWriter, invalid};
 
@@ -22,7 +22,8 @@ pub(super) fn require_lane(
     number: u32,
 ) -> Result<(LaneId, LaneMarks), CommandError> {
     let lane = LaneId::from_number(number).filter(|lane| partition.topics.topic(lane.topic()).is_some());
-    let lane = lane.filter(|lane| partition.feature_level >= LEVEL_0_4 || !lane.class().needs_feature_level_4());
+    let lane = lane
+        .filter(|lane| partition.has(ApplyRule::RetryLanesByPriority) || !lane.class().is_priority_retry_or_blocked());
     let lane = lane.filter(|lane| lane.class() != Class::Blocked);
     let lane = lane.ok_or_else(|| invalid("lane", "of a topic of this partition"))?;
     Ok((lane, partition.topics.lane_marks(lane)))

@@ -38,7 +38,7 @@ use crate::state::cache::ApplyCache;
 use crate::state::topics::Topics;
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::{LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, is_acting_as_next_release, max_supported_level};
+use crate::upgrade::{ApplyRule, LEVEL_0_1, is_acting_as_next_release, max_supported_level};
 
 use context::ApplyContext;
 use domain::{Domain, DomainContext, DomainError, NoDomain};
@@ -269,8 +269,11 @@ impl<D: Domain> Machine<D> {
             self.cache.add_fire_record(FiringEntry { time: now, index });
         }
         // Nodes scrub their files after each recorded erasure of personal data. Lower levels did not record erasures,
-        // so the entry that reaches level 4 counts as one.
-        if (old_meta.feature_level + 1..=entry_level).contains(&LEVEL_0_4) && erasure::has_business_rows(&*overlay)? {
+        // so the entry that begins to record them counts as one.
+        if !ApplyRule::RecordErasures.applies_at(old_meta.feature_level)
+            && ApplyRule::RecordErasures.applies_at(entry_level)
+            && erasure::has_business_rows(&*overlay)?
+        {
             overlay.put(&keys::erasure(index), encode_erasure_time(now));
         }
         // Upgrade tests let this build pretend to be the next release.
@@ -469,32 +472,34 @@ fn apply_command(
         CommandKind::Requeue(command) => context.requeue(command),
         CommandKind::Drop(command) => context.drop_dead_letter(command),
         CommandKind::RaiseFloor(command) => raise_floor(context.partition, command),
-        CommandKind::ClearCompleted(command) if context.partition.feature_level >= LEVEL_0_2 => {
+        CommandKind::ClearCompleted(command) if context.partition.has(ApplyRule::ClearCompleted) => {
             clear_completed_above_floor(context.partition, command)
         }
-        CommandKind::SetNamespace(command) if context.partition.feature_level >= LEVEL_0_2 => {
+        CommandKind::SetNamespace(command) if context.partition.has(ApplyRule::NamespaceSettings) => {
             set_namespace(context.partition, command)
         }
         // An operator dead-letters a trigger that is due in a paused topic.
-        CommandKind::Skip(command) if context.partition.feature_level >= LEVEL_0_2 => {
+        CommandKind::Skip(command) if context.partition.has(ApplyRule::SkipToDeadLetters) => {
             let namespace_and_id = Some((command.namespace.clone(), command.id.clone()));
             let reply = context.skip_to_dead_letters(command)?;
             notify_if_dead_lettered(domain, context, namespace_and_id, reply)
         }
-        CommandKind::Transact(command) if context.partition.feature_level >= LEVEL_0_2 => context.transact(command),
-        CommandKind::Abort(command) if context.partition.feature_level >= LEVEL_0_3 => context.abort(command),
-        CommandKind::RetryNow(command) if context.partition.feature_level >= LEVEL_0_3 => context.retry_now(command),
-        CommandKind::SetShare(command) if context.partition.feature_level >= LEVEL_0_3 => {
+        CommandKind::Transact(command) if context.partition.has(ApplyRule::Transact) => context.transact(command),
+        CommandKind::Abort(command) if context.partition.has(ApplyRule::AbortAndRetryNow) => context.abort(command),
+        CommandKind::RetryNow(command) if context.partition.has(ApplyRule::AbortAndRetryNow) => {
+            context.retry_now(command)
+        }
+        CommandKind::SetShare(command) if context.partition.has(ApplyRule::LimitShares) => {
             set_share(context.partition, command)
         }
-        CommandKind::SetPause(command) if context.partition.feature_level >= LEVEL_0_4 => {
+        CommandKind::SetPause(command) if context.partition.has(ApplyRule::StampedPauses) => {
             set_pause(context.partition, &command)
         }
-        CommandKind::DeleteTopic(command) if context.partition.feature_level >= LEVEL_0_4 => {
+        CommandKind::DeleteTopic(command) if context.partition.has(ApplyRule::DeleteTopics) => {
             delete_topic(context.partition, &command)
         }
         // Declares that a parent gets no more children.
-        CommandKind::CloseChildren(command) if context.partition.feature_level >= LEVEL_0_4 => {
+        CommandKind::CloseChildren(command) if context.partition.has(ApplyRule::TriggerLinks) => {
             context.close_children(&command)
         }
         // Halt, as a build that supports only this level would.

@@ -3,7 +3,7 @@
 use crate::command::RetryPolicy;
 use crate::lane::Generation;
 use crate::time::Delay;
-use crate::upgrade::LEVEL_0_5;
+use crate::upgrade::ApplyRule;
 
 /// The most times that throttling multiplies the backoff. A delivery is throttled if its receiver is overloaded. It is
 /// then snoozed: postponed without using an attempt. Work that is always throttled ends only after 1,000 snoozes, so
@@ -16,7 +16,8 @@ pub fn effective_policy(trigger: Option<&RetryPolicy>, topic: &RetryPolicy, feat
     let Some(own) = trigger else { return *topic };
     let inherit_u64 = |own: u64, topic: u64| if own == 0 { topic } else { own };
     let inherit_u32 = |own: u32, topic: u32| if own == 0 { topic } else { own };
-    let inherited_max_at_least_ms = if feature_level >= LEVEL_0_5 { own.initial_backoff_ms } else { 0 };
+    let inherited_max_at_least_ms =
+        if ApplyRule::KeepOwnInitialBackoff.applies_at(feature_level) { own.initial_backoff_ms } else { 0 };
     RetryPolicy {
         max_attempts: inherit_u32(own.max_attempts, topic.max_attempts),
         initial_backoff_ms: inherit_u64(own.initial_backoff_ms, topic.initial_backoff_ms),
@@ -72,6 +73,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::upgrade::LEVEL_0_5;
 
     const PLAIN: RetryPolicy = RetryPolicy {
         max_attempts: 5,

@@ -11,7 +11,7 @@ use crate::lane::{Class, Generation, LaneId, Position};
 use crate::record::{IdRecord, LaneMarks, Meta, Stage, SweepProgress, corrupt_row_error, run_visible_until};
 use crate::store::{StoreError, break_if, first_row, try_scan};
 use crate::time::Timestamp;
-use crate::upgrade::LEVEL_0_2;
+use crate::upgrade::ApplyRule;
 
 use super::PartitionWriter;
 use super::campaigns::sweep_campaigns;
@@ -52,7 +52,8 @@ pub(super) fn continue_sweep(
             .get_or_insert(SweepProgress { next_lane_number: 0, oldest_due_seen_ms: partition.now.as_millis() });
     }
     let Some(sweep) = &mut meta.sweep_in_progress else { return Ok(()) };
-    let ids_for_commands = if partition.feature_level >= LEVEL_0_2 { IDS_PER_COMMAND * command_count } else { 0 };
+    let ids_for_commands =
+        if partition.has(ApplyRule::SweepKeepsPaceWithCommands) { IDS_PER_COMMAND * command_count } else { 0 };
     let ids_done = sweep_ids(partition, IDS_PER_ENTRY.max(ids_for_commands))?;
     let campaigns_done = sweep_campaigns(partition, IDS_PER_ENTRY.max(ids_for_commands))?;
     let lanes_done = sweep_lanes(partition, sweep)?;
@@ -60,7 +61,7 @@ pub(super) fn continue_sweep(
         let oldest_due = Timestamp::from_millis(sweep.oldest_due_seen_ms);
         partition.buffered_store.delete_range(&keys::fire_record(Timestamp::MIN), &keys::fire_record(oldest_due));
         meta.sweep_in_progress = None;
-        if partition.feature_level >= LEVEL_0_2 {
+        if partition.has(ApplyRule::PruneFireRecords) {
             // Later fire records are pruned piecemeal. The call returns the time at which the next pass continues.
             let from = oldest_due.max(Timestamp::from_millis(meta.prune_fire_records_from_ms));
             meta.prune_fire_records_from_ms = prune_fire_records_between_triggers(partition, from)?.as_millis();

@@ -15,6 +15,7 @@ use crate::state::topics::Topics;
 use crate::state::trigger_state::{self, PartitionState, TriggerState};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
+use crate::upgrade::ApplyRule;
 
 use super::CommandError;
 
@@ -75,6 +76,12 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
             next_place_in_entry: 0,
             commands_left: 0,
         }
+    }
+
+    /// Returns whether a rule is in force.
+    #[inline(always)]
+    pub(crate) fn has(&self, rule: ApplyRule) -> bool {
+        rule.applies_at(self.feature_level)
     }
 
     /// Gives the next command its generation.

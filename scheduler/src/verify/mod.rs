@@ -40,7 +40,7 @@ use crate::read;
 use crate::record::{LaneMarks, Meta, Topic, decode_erasure_time};
 use crate::store::{Read, StoreError, scan_table};
 use crate::time::Timestamp;
-use crate::upgrade::{LEVEL_0_2, max_supported_level};
+use crate::upgrade::{ApplyRule, max_supported_level};
 
 /// An inconsistency in a row, or between rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -208,7 +208,7 @@ impl Verifier<'_> {
 
     /// Returns whether completed rows above a floor may have been removed.
     fn may_lack_completed_rows(&self) -> bool {
-        self.meta.feature_level >= LEVEL_0_2
+        ApplyRule::ClearCompleted.applies_at(self.meta.feature_level)
     }
 
     fn watermark(&self) -> Timestamp {

@@ -10,7 +10,7 @@ use crate::lane::{Generation, LaneId, Position};
 use crate::record::{IdRecord, Run, Stage, decode_trigger_id};
 use crate::store::StoreError;
 use crate::time::Timestamp;
-use crate::upgrade::LEVEL_0_3;
+use crate::upgrade::ApplyRule;
 
 use super::{Verifier, describe};
 
@@ -118,7 +118,7 @@ impl Verifier<'_> {
     /// Returns whether the id of a run's item was scheduled again within its retention, and so no longer refers to that
     /// item. This is recorded by a row at the item's position, in the index of triggers that ended outside a run.
     pub(super) fn was_id_scheduled_again(&self, lane: LaneId, position: Position) -> Result<bool, StoreError> {
-        Ok(self.meta.feature_level >= LEVEL_0_3
+        Ok(ApplyRule::Restart.applies_at(self.meta.feature_level)
             && self.store.get(&keys::individually_ended_index(lane, position))?.is_some())
     }
 

@@ -206,7 +206,7 @@ impl Verifier<'_> {
             crate::read::unfinished_and_completed_counts(self.store, lane).is_ok_and(|(unfinished, _)| unfinished == 0)
         };
         if is_paused_or_rate_limited != released.is_some()
-            && !(is_paused_or_rate_limited && class.needs_feature_level_4() && is_unused())
+            && !(is_paused_or_rate_limited && class.is_priority_retry_or_blocked() && is_unused())
         {
             let message = match is_paused_or_rate_limited {
                 true => "the released mark is missing, although the topic is paused or rate-limited",

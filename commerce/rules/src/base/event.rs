@@ -6,6 +6,7 @@ use scheduler::command::Label;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 
 /// An event to be scheduled.
@@ -20,7 +21,7 @@ pub(crate) struct SellerEvent<'a> {
     pub payload: Vec<u8>,
 }
 
-/// Schedules an event that is due at once. From feature level 3 on, its trigger has the label `event`.
+/// Schedules an event that is due at once. Its trigger has the label `event`.
 pub(crate) fn schedule(cx: &mut Context, event: SellerEvent<'_>) -> Result<(), DomainError> {
     let SellerEvent { name, subject, purpose, topic, payload } = event;
     // 36 attempts, with delays that grow from a second to an hour, cover a day in which the seller's handler fails.
@@ -28,7 +29,7 @@ pub(crate) fn schedule(cx: &mut Context, event: SellerEvent<'_>) -> Result<(), D
     let plan =
         TriggerPlan { subject, purpose, topic, due: cx.now(), local_time: None, payload, class: Class::Normal, retry };
     let mut trigger = triggers::to_schedule_command(cx, plan);
-    if cx.has_feature_level_3() {
+    if cx.has(ApplyRule::NamedEvents) {
         // Labels are sorted by key, and this one precedes those of the subject.
         trigger.labels.insert(0, Label { key: "event".to_owned(), value: name.to_owned() });
     }

@@ -16,6 +16,7 @@ use prost::Message;
 use scheduler::domain::DomainError;
 use sha2::{Digest, Sha256};
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 
 /// The most requests in an inline list. When the list is full, the oldest is dropped.
@@ -130,9 +131,10 @@ impl IdempotentRequest {
         subject: &str,
         inline_list: &mut Vec<Bytes>,
     ) -> Result<(), DomainError> {
-        let is_limited = cx.has_feature_level_4() && matches!(self.kind, RequestKind::Edit | RequestKind::Cancel);
+        let is_limited =
+            cx.has(ApplyRule::LimitEditRequestRows) && matches!(self.kind, RequestKind::Edit | RequestKind::Cancel);
         let is_full = is_limited && record_keys(cx, subject, RECORDS_MAX)?.len() == RECORDS_MAX;
-        if is_full || !cx.has_feature_level_3() || self.id.len() != REQUEST_ID_BYTES {
+        if is_full || !cx.has(ApplyRule::RequestIdRows) || self.id.len() != REQUEST_ID_BYTES {
             return Ok(remember_inline(cx, inline_list, self.kind, &self.id)?);
         }
         let row =

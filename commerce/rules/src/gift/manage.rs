@@ -12,6 +12,7 @@ use super::{
     Cancel, EDIT_CUTOFF_BEFORE_SEND, Edit, Gift, State, add_history_event, change_state, check_expected_version,
     require_for_update, save, start_refund, validate,
 };
+use crate::base::apply_rules::ApplyRule;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::ledger::Account;
 use crate::payment::Payment;
@@ -26,7 +27,10 @@ pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<CommandOutcome<Gif
     }
     check_expected_version(&gift, command.expected_version)?;
     // A gift whose link (the recipient's secret URL) could not be delivered can still get another recipient.
-    if cx.has_feature_level_2() && gift.state().is_held_by_recipient() && undelivered::is_link_undelivered(&gift) {
+    if cx.has(ApplyRule::TrackUndeliveredLink)
+        && gift.state().is_held_by_recipient()
+        && undelivered::is_link_undelivered(&gift)
+    {
         redirect::edit_recipient(cx, &mut gift, command)?;
         request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
         save(cx, &mut gift)?;
@@ -91,7 +95,7 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome
         return Ok(original.replayed_outcome(gift));
     }
     check_expected_version(&gift, command.expected_version)?;
-    let by_seller = command.by_seller && cx.has_feature_level_4();
+    let by_seller = command.by_seller && cx.has(ApplyRule::CancelBySeller);
     if gift.state() == State::PendingPayment {
         // The result of the payment is not known yet, and may not be for a day, so no refund can start.
         request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;

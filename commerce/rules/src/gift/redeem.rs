@@ -14,6 +14,7 @@ use super::{
     Gift, Redeem, State, add_history_event, change_state, end_review_unless_link_lost, require_for_update_by_secret,
     save, timers,
 };
+use crate::base::apply_rules::ApplyRule;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::{keys, triggers};
 use crate::product::{CodeForm, Product};
@@ -79,7 +80,7 @@ pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<CommandOut
     // The text describes the event in the gift's history.
     change_state(cx, &mut gift, State::Used, "used")?;
     request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
-    if cx.has_feature_level_5() {
+    if cx.has(ApplyRule::RecordRedemption) {
         load_shop_allowance(cx, &gift, &command.code_hash, shop_key.as_ref())?
             // The text is the advice in the error, if the shop has reached its limit.
             .count_use_or_reject(cx, "support can refund the gift")?;

@@ -20,6 +20,7 @@ use super::{
     Gift, Reserve, State, add_history_event, change_state, end_review_unless_link_lost, get, notify,
     require_for_update, save, start_refund, validate,
 };
+use crate::base::apply_rules::ApplyRule;
 use crate::base::idempotency::OriginalLogEntry;
 use crate::base::keys;
 use crate::ledger::Account;
@@ -47,7 +48,9 @@ pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<CommandOutco
     }
     // The id of a deleted gift cannot be reused: the provider would confirm the old payment again, and the new gift
     // would cost nothing.
-    if cx.has_feature_level_3() && payment::get_archived_summary(cx, cx.namespace(), &command.gift_id)?.is_some() {
+    if cx.has(ApplyRule::ArchivePayments)
+        && payment::get_archived_summary(cx, cx.namespace(), &command.gift_id)?.is_some()
+    {
         return Err(Refusal::already_exists("gift").into());
     }
     validate::check_reservation(&command, cx.now())?;
@@ -169,7 +172,7 @@ pub(crate) fn payment_start_if_still_wanted(cx: &Context, id: &str) -> Result<Op
 /// Returns whether [`delete_reservation`] is allowed. A cancelled gift must stay: otherwise a retry of its reservation
 /// would charge for it and send it.
 pub(crate) fn may_delete_reservation(cx: &Context, id: &str) -> Result<bool, DomainError> {
-    if !cx.has_feature_level_3() || injected_bugs::is_enabled(Bug::WithdrawsCancelledGift) {
+    if !cx.has(ApplyRule::KeepCancelledReservation) || injected_bugs::is_enabled(Bug::WithdrawsCancelledGift) {
         return Ok(true);
     }
     Ok(get(cx, cx.namespace(), id)?.is_none_or(|gift| !gift.is_cancel_requested))

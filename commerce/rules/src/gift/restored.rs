@@ -16,6 +16,7 @@ use super::store::secrets;
 use super::{
     Gift, GiftSecrets, State, add_history_event, change_state, request_review, require_for_update, save, start_refund,
 };
+use crate::base::apply_rules::ApplyRule;
 use crate::base::{keys, triggers};
 use crate::ledger::{self, Account};
 
@@ -29,7 +30,7 @@ pub(crate) fn mark_possibly_sent(
 ) -> Result<(), DomainError> {
     let mut gift = require_for_update(cx, id)?;
     gift.restored_while_due_at = restored_at;
-    if cx.has_feature_level_4() {
+    if cx.has(ApplyRule::RestoreMarks) {
         let marks = gift.restore_marks.get_or_insert_default();
         if let Some(candidate) =
             pre_restore_secrets.filter(|_| gift.secrets.is_none() && marks.pre_restore_link_hash.is_empty())
@@ -138,7 +139,7 @@ fn unindex_and_clear_hash(
 /// Returns whether a restore found the gift due, and it is paid but still not known to be sent.
 pub(super) fn may_have_been_sent(cx: &Context, gift: &Gift) -> bool {
     let is_unsent = matches!(gift.state(), State::Reserved | State::Sending | State::SendUnknown);
-    cx.has_feature_level_4() && is_unsent && (gift.restored_while_due_at != 0 || gift.restore_marks.is_some())
+    cx.has(ApplyRule::RestoreMarks) && is_unsent && (gift.restored_while_due_at != 0 || gift.restore_marks.is_some())
 }
 
 /// Cancels a gift that is in doubt, although its send trigger may have fired. The lost cluster may have refunded it,

@@ -12,6 +12,7 @@ use super::{
     Gift, PhoneCorrection, State, add_history_event, change_state, check_expected_version, end_review_unless_link_lost,
     notify, receive, require_for_update, save, start_refund,
 };
+use crate::base::apply_rules::ApplyRule;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::triggers;
 use crate::ledger::Account;
@@ -65,7 +66,7 @@ impl Business for GiftSupportBusiness {
 
     fn apply(cx: &mut Context, command: SupportCommand) -> Result<CommandOutcome<Gift>, DomainError> {
         let is_known =
-            |kind: &SupportAction| cx.has_feature_level_4() || !matches!(kind, SupportAction::CorrectPhone(_));
+            |kind: &SupportAction| cx.has(ApplyRule::CorrectPhone) || !matches!(kind, SupportAction::CorrectPhone(_));
         let Some(kind) = command.kind.filter(is_known) else {
             return Err(DomainError::Halt("a support command that this build does not know".to_owned()));
         };

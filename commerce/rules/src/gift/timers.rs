@@ -15,6 +15,7 @@ use scheduler::lane::Class;
 use scheduler::time::{Delay, Timestamp};
 
 use super::{Expire, Gift, Remind, SendWork};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::notification::Channel;
 
@@ -50,7 +51,8 @@ pub(crate) fn schedule_delivery_check(
     channel: Channel,
     provider_id: &str,
 ) -> Result<(), DomainError> {
-    if !cx.has_feature_level_2() || !matches!(channel, Channel::Kakao | Channel::Sms) || provider_id.is_empty() {
+    if !cx.has(ApplyRule::CheckDelivery) || !matches!(channel, Channel::Kakao | Channel::Sms) || provider_id.is_empty()
+    {
         return Ok(());
     }
     let round = gift.send_progress.as_ref().map_or(0, |sending| sending.retry_round);

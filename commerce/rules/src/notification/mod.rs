@@ -41,6 +41,7 @@ use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 
 /// The payload of a notification's trigger. It has the same encoding as `bosingak.notification.v1.Notice`.
@@ -128,7 +129,7 @@ pub(crate) fn schedule(cx: &mut Context, notice: &Notice) -> Result<bool, Domain
         return Ok(false);
     }
     let masked_name = mask::name(&addressee.name);
-    let holder = if cx.has_feature_level_2() { notice.holder } else { 0 };
+    let holder = if cx.has(ApplyRule::TrackUndeliveredLink) { notice.holder } else { 0 };
     let news = notice.news;
     let at = cx.now().as_millis();
     record::append(

@@ -10,6 +10,7 @@ use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
 use super::{Channel, NotificationKind};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::base::triggers::{self, Purpose};
 
@@ -118,7 +119,7 @@ pub(super) fn append(cx: &mut Context, gift_id: &str, notification: Notification
     let mut row: NotificationsRow = cx.get("notifications", &key)?.unwrap_or_default();
     // A trigger's payload holds personal data, and an erasure finds triggers only through this row. So a notification
     // that is dropped from the row loses its trigger.
-    if let Some(dropped) = row.push(notification).filter(|_| cx.has_feature_level_4()) {
+    if let Some(dropped) = row.push(notification).filter(|_| cx.has(ApplyRule::RedactTriggers)) {
         end_and_redact_trigger(cx, &triggers::id(gift_id, Purpose::Notify, dropped.trigger_number))?;
     }
     cx.put(&key, &row)
@@ -260,7 +261,7 @@ pub(super) fn end_and_redact_trigger(cx: &mut Context, trigger_id: &str) -> Resu
     cx.drop_dead_letter(trigger_id)?;
     // An abort cancels a trigger even if it has fired.
     cx.abort_trigger(trigger_id)?;
-    if cx.has_feature_level_4() {
+    if cx.has(ApplyRule::RedactTriggers) {
         // A trigger that was completed without a result may still have its row, and so its payload.
         cx.redact_trigger_payload(trigger_id, Bytes::new())?;
     }

@@ -9,6 +9,7 @@ use scheduler::store::{Read, StoreError};
 
 use super::resolve::MANUAL_REFUND_EVENT_TEXT;
 use super::{Payment, get};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 
 /// Returns whether no money is owed, and the provider is no longer asked about the payment.
@@ -21,15 +22,15 @@ pub(crate) fn is_fully_settled(cx: &Context, id: &str) -> Result<bool, DomainErr
     Ok(!payment.awaits_capture_result() && !payment.owes_refund() && !has_pending_status_query)
 }
 
-/// Deletes a payment. From feature level 3 on, a captured one leaves its summary. `events` are the texts in the history
-/// of its gift or order, which are the only record of a manual refund before level 4.
+/// Deletes a payment. A captured one leaves its summary. `events` are the texts in the history of its gift or order,
+/// which are the only record of a manual refund before level 4.
 pub(crate) fn archive_and_delete<'a>(
     cx: &mut Context,
     id: &str,
     mut events: impl Iterator<Item = &'a str>,
 ) -> Result<(), DomainError> {
     let namespace = cx.namespace();
-    if cx.has_feature_level_3()
+    if cx.has(ApplyRule::ArchivePayments)
         && let Some(payment) = get(cx, namespace, id)?.filter(|payment| payment.captured_won > 0)
     {
         let Payment { provider, amount_won, state, captured_won, captured_at, .. } = payment;
@@ -37,7 +38,7 @@ pub(crate) fn archive_and_delete<'a>(
         let Payment { refund, refunded_at, partial_refund_number: part, partially_refunded_won: parts_won, .. } =
             payment;
         let refunded_manually = payment.refunded_manually
-            || cx.has_feature_level_4() && events.any(|event| event.contains(MANUAL_REFUND_EVENT_TEXT));
+            || cx.has(ApplyRule::RecordManualRefunds) && events.any(|event| event.contains(MANUAL_REFUND_EVENT_TEXT));
         let summary = Payment {
             provider,
             amount_won,

@@ -11,6 +11,7 @@ use scheduler::time::Delay;
 
 use super::settle::try_schedule_status_query;
 use super::{PayWork, Payment, PaymentHooks, build_trigger_payload, get_or_reject, save};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 
 /// The time from the start of a payment in which its confirmation is repeated. Providers discard an authorization
@@ -42,7 +43,7 @@ pub(super) fn may_confirm_again(
     hooks: &impl PaymentHooks,
     payment: &Payment,
 ) -> Result<bool, DomainError> {
-    if !cx.has_feature_level_4() || !payment.is_current_trigger_for(Purpose::QueryPayment) {
+    if !cx.has(ApplyRule::ConfirmAgain) || !payment.is_current_trigger_for(Purpose::QueryPayment) {
         return Ok(false);
     }
     Ok(hooks

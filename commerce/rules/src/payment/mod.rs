@@ -50,6 +50,7 @@ use domain::{Context, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::{keys, subject};
 
 /// Creates the payment of a gift or an order, and schedules its confirmation.
@@ -118,10 +119,10 @@ pub(crate) fn get_or_reject(cx: &Context, id: &str) -> Result<Payment, DomainErr
 }
 
 pub(crate) fn save(cx: &mut Context, payment: &Payment) -> Result<(), DomainError> {
-    // Update the index of gifts' UNKNOWN payments, which exists since feature level 3; orders keep their own. Only a
-    // payment with status queries has ever been UNKNOWN.
+    // Update the index of gifts' UNKNOWN payments; orders keep their own. Only a payment with status queries has
+    // ever been UNKNOWN.
     if payment.status_query_count > 0
-        && cx.has_feature_level_3()
+        && cx.has(ApplyRule::IndexUnknownPayments)
         && subject::parse_sale_and_order(&payment.id).is_none()
     {
         let key = keys::gift_with_unknown_payment(cx.namespace(), &payment.id);

@@ -9,6 +9,7 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
 use super::{Payment, PaymentAnswer, PaymentHooks, RefundState, RefundWork, get_or_reject, save};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::ledger::{self, Account};
 
@@ -77,7 +78,7 @@ pub(crate) fn request_partial_refund(
 /// into one full refund, if [they cover the whole payment](Payment::can_merge_into_full_refund). If it returns true,
 /// the caller must request that refund.
 fn try_merge_into_full_refund(cx: &Context, payment: &mut Payment) -> bool {
-    let can_merge = cx.has_feature_level_4() && payment.can_merge_into_full_refund();
+    let can_merge = cx.has(ApplyRule::MergeFailedPartialRefund) && payment.can_merge_into_full_refund();
     if can_merge {
         payment.partial_refund_number = 0;
         payment.partial_refund_won = 0;
@@ -159,7 +160,7 @@ pub(crate) fn settle_refund<O: PaymentHooks>(
     }
     // A late report on a part says nothing about the full refund that has replaced it.
     let is_current = command.part == payment.partial_refund_number
-        || payment.partial_refund_number == 0 && !cx.has_feature_level_4();
+        || payment.partial_refund_number == 0 && !cx.has(ApplyRule::MergeFailedPartialRefund);
     let awaits_result = payment.owes_refund() && is_current;
     let gift_or_order = match (awaits_result, command.outcome()) {
         (_, RefundOutcome::Unspecified) => return Err(Refusal::invalid("outcome", "one of the outcomes").into()),

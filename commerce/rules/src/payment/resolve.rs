@@ -11,6 +11,7 @@ use super::{
     Outcome, Payment, PaymentAnswer, PaymentHooks, PaymentState, RefundOutcome, RefundState, SettlePayment,
     SettleRefund, get_or_reject, save, settle_payment, settle_refund,
 };
+use crate::base::apply_rules::ApplyRule;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
 
 /// The stored length of an operator's name, in characters.
@@ -85,8 +86,9 @@ pub(crate) fn resolve_payment<O: PaymentHooks>(
     // While status queries still run, what the operator saw a moment ago may be out of date. So the payment must be in
     // manual review, or stalled: without a result for so long that no executor seems to work on it.
     let needs_review = payment.state() == PaymentState::Unknown && hooks.needs_review(cx, &payment)?;
-    let is_stalled =
-        cx.has_feature_level_3() && payment.awaits_capture_result() && hooks.is_payment_stalled(cx, &payment)?;
+    let is_stalled = cx.has(ApplyRule::StalledPayments)
+        && payment.awaits_capture_result()
+        && hooks.is_payment_stalled(cx, &payment)?;
     if !needs_review && !is_stalled {
         let target_state = if captured { PaymentState::Done } else { PaymentState::Fail };
         return Err(Refusal::no_review_needed("payment", payment.state().name(), target_state.name()).into());
@@ -116,7 +118,7 @@ pub(crate) fn resolve_payment<O: PaymentHooks>(
     if let Some(payment) = &mut reply.answer.payment
         && !captured
         && !payment.may_still_be_captured
-        && cx.has_feature_level_2()
+        && cx.has(ApplyRule::QueryAfterManualFailure)
         && payment.status_query_count < STATUS_QUERIES_MAX
     {
         payment.may_still_be_captured = true;
@@ -145,7 +147,7 @@ pub(crate) fn resolve_refund<O: PaymentHooks>(
     let operator = cx.truncate_text(operator, OPERATOR_NAME_CHARS_MAX);
     let note = cx.truncate_text(note, NOTE_CHARS_MAX);
     hooks.record_operator_decision(cx, &id, &request, &format!("{operator}{MANUAL_REFUND_EVENT_TEXT}{note}"))?;
-    if cx.has_feature_level_4() {
+    if cx.has(ApplyRule::RecordManualRefunds) {
         payment.refunded_manually = true;
         save(cx, &payment)?;
     }

@@ -12,6 +12,7 @@ use super::{
     Payment, PaymentAnswer, PaymentHooks, PaymentState, build_trigger_payload, confirm, get_or_reject,
     request_full_refund, save,
 };
+use crate::base::apply_rules::ApplyRule;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::ledger::{self, Account};
 
@@ -107,12 +108,12 @@ pub(crate) fn settle_payment<O: PaymentHooks>(
         (true, Outcome::Captured) if command.captured_won == payment.amount_won => {
             record_capture(cx, &mut payment, command.captured_won, command.method, Account::Held)?;
             payment.state = PaymentState::Done.into();
-            if cx.has_feature_level_4() {
+            if cx.has(ApplyRule::StoreRefundLimits) {
                 payment.whole_refund_only = command.whole_refund_only;
                 payment.refundable_until = command.refundable_until;
             }
             save(cx, &payment)?;
-            let refundable_until = if cx.has_feature_level_2() { command.refundable_until } else { 0 };
+            let refundable_until = if cx.has(ApplyRule::CheckRefundPeriod) { command.refundable_until } else { 0 };
             Some(hooks.handle_paid(cx, &mut payment, refundable_until)?)
         }
         // Refund a capture of the wrong amount. The `true` for `handle_payment_failed` means that money was captured.

@@ -4,6 +4,7 @@ use domain::{Context, Refusal, stored, text};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::{event, keys};
 use crate::payment;
 
@@ -98,7 +99,7 @@ pub(crate) fn put(cx: &mut Context, command: PutProduct) -> Result<Product, Doma
 pub(crate) fn normalize_and_check(cx: &Context, product: Option<Product>) -> Result<Product, Refusal> {
     // The second argument of `invalid` is what the field was expected to be.
     let mut product = product.ok_or_else(|| Refusal::invalid("product", "present"))?;
-    if !cx.has_feature_level_3() {
+    if !cx.has(ApplyRule::ProductTopics) {
         // Older replicas do not know the field. The server never proposes it at this level.
         product.topic.clear();
     }

@@ -6,6 +6,7 @@ use domain::{BusinessCommand, BusinessReply, Context, Refusal};
 use prost::Message;
 use scheduler::domain::DomainError;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::subject;
 use crate::product::{self, PutProduct};
 use crate::routing::registry::BUSINESSES;
@@ -160,7 +161,7 @@ fn check_level_1_lengths(kind: &CommandKind) -> Result<(), Refusal> {
 /// Applies a command. Its stack frame is large, so callers must not inline it.
 #[inline(never)]
 pub(crate) fn apply(cx: &mut Context, kind: CommandKind) -> Result<Reply, DomainError> {
-    if !cx.has_feature_level_2() {
+    if !cx.has(ApplyRule::AcceptMultiCodePointTexts) {
         check_level_1_lengths(&kind)?;
     }
     // Only the executor that sends the gift and its current recipient may see its secret URL and code.

@@ -22,6 +22,7 @@ use scheduler::time::{Delay, Timestamp};
 use super::command::ItemWithCounts;
 use super::ordering::order_record::{Order, OrderState};
 use super::record::Item;
+use crate::base::apply_rules::ApplyRule;
 use crate::base::event::{self, SellerEvent};
 use crate::base::triggers::Purpose;
 use crate::base::{keys, subject};
@@ -109,13 +110,13 @@ pub(super) fn set_date_change_fields(cx: &Context, old: Option<&ItemWithCounts>,
     let dates = |item: &Item| (item.starts_at, item.valid_until, item.valid_days);
     let have_dates_changed = dates(old) != dates(new);
     let has_tickets = counts.orders_placed > 0 && (old.is_ticket() || new.is_ticket());
-    new.ticket_dates_ever_changed =
-        cx.has_feature_level_3() && (old.ticket_dates_ever_changed || has_tickets && have_dates_changed);
+    new.ticket_dates_ever_changed = cx.has(ApplyRule::TicketsFollowItemDates)
+        && (old.ticket_dates_ever_changed || has_tickets && have_dates_changed);
     new.former_dates.clone_from(&old.former_dates);
     // Coupons and gift cards take their expiry from the item only once, when their order completes. So a change affects
     // only the units that pending orders hold.
     let affected_units = if new.ticket_dates_ever_changed { counts.sold_or_held_units() } else { counts.held_units };
-    if !cx.has_feature_level_4() || !have_dates_changed || affected_units == 0 {
+    if !cx.has(ApplyRule::TicketsKeepBestTerms) || !have_dates_changed || affected_units == 0 {
         return;
     }
     let last_excluded_order = old.last_provisional_order(cx.now());
@@ -132,7 +133,7 @@ pub(super) fn set_date_change_fields(cx: &Context, old: Option<&ItemWithCounts>,
         starts_at: old.starts_at,
         fixed_expiry: old.voucher_expiry(Timestamp::MIN),
         valid_days: old.valid_days,
-        replaced_at: if cx.has_feature_level_5() { cx.now().as_millis() } else { 0 },
+        replaced_at: if cx.has(ApplyRule::ProvisionalDates) { cx.now().as_millis() } else { 0 },
         last_order_before_mistake: last_excluded_order,
     });
 }
@@ -192,7 +193,7 @@ fn latest_show_start(item: &Item, order: &Order, issued_at: Timestamp) -> u64 {
 
 /// Removes from an order the part of [`apply_item_dates`] that nodes below feature level 4 would not store.
 pub(super) fn clear_latest_start_below_level_4(cx: &Context, order: &mut Order) {
-    if let Some(terms) = order.refund_terms.as_mut().filter(|_| !cx.has_feature_level_4()) {
+    if let Some(terms) = order.refund_terms.as_mut().filter(|_| !cx.has(ApplyRule::TicketsKeepBestTerms)) {
         terms.latest_show_start = 0;
     }
 }

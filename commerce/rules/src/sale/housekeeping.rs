@@ -15,6 +15,7 @@ use super::vouchers::voucher;
 use super::waiting_line::line_record::{Place, PlaceState};
 use super::waiting_line::{departures, line};
 use super::{read, timer};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::triggers::{self, ParsedTriggerId, Purpose};
 use crate::base::{keys, subject};
 use crate::payment;
@@ -124,7 +125,7 @@ fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Resu
     // The balance of an expired gift card can still be claimed.
     let has_balance = order.vouchers.iter().any(|voucher| voucher.revoked_at == 0 && voucher.balance_won() > 0);
     // So can the price of a ticket whose show waits for a new date.
-    let is_postponed = cx.has_feature_level_4()
+    let is_postponed = cx.has(ApplyRule::PostponedShows)
         && order.refund_terms.as_ref().is_some_and(RefundTerms::is_postponed_without_date)
         && order.vouchers.iter().any(|voucher| voucher.revoked_at == 0 && !voucher.has_unreturned_use());
     let keep_ms = if has_balance || is_postponed {

@@ -6,20 +6,21 @@ use scheduler::domain::DomainError;
 use super::command::{Answer, CloseSale, ItemWithCounts, OpenSale, PutSale};
 use super::record::{Item, ItemCounts, Sale, State};
 use super::seating::storage_names;
-use super::validate::{check_sale, check_vouchers_outlast_sale, needs_level_4};
+use super::validate::{check_sale, check_vouchers_outlast_sale, has_extended_settings};
 use super::{dates, housekeeping, read, sold_out};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 
 pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<Answer>, DomainError> {
     let PutSale { sale, mut items, expected_version, create_only } = command;
     let mut sale = sale.ok_or_else(|| Refusal::invalid("sale", "a sale"))?;
     check_sale(&sale, &items)?;
-    if !cx.has_feature_level_3()
+    if !cx.has(ApplyRule::MultiwordSections)
         && items.iter().flat_map(|item| &item.seats).any(|block| block.has_multiword_section_name())
     {
         return Err(Refusal::invalid("sale.items", "sections without spaces and hyphens before feature level 3").into());
     }
-    if !cx.has_feature_level_4() && needs_level_4(&sale, &items) {
+    if !cx.has(ApplyRule::ExtendedSaleSettings) && has_extended_settings(&sale, &items) {
         return Err(Refusal::invalid("sale", "no settings of release 0.4.0 before feature level 4").into());
     }
     items.sort_by(|one, other| one.id.cmp(&other.id));
@@ -39,7 +40,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
         let old = stored_items.iter().find(|old| old.item.as_ref().is_some_and(|old| old.id == new.id));
         dates::set_date_change_fields(cx, old, new, stored_version + 1);
     }
-    if cx.has_feature_level_4() {
+    if cx.has(ApplyRule::OrderedItemMayJoinShow) {
         // Chooses the name under which each item's seats and per-user unit counts are stored.
         storage_names::assign(&mut items, stored_items);
     }
@@ -84,8 +85,9 @@ fn reconcile_stored_items(
         let item = old.item.clone().unwrap_or_default();
         let counts = old.counts.clone().unwrap_or_default();
         // Items that are price classes of one performance name the same *show*. Once an item has orders, it can still
-        // get a show, from feature level 4 on, but cannot change it.
-        let is_show_fixed = counts.orders_placed > 0 && !(cx.has_feature_level_4() && item.show.is_empty());
+        // get a show, but cannot change it.
+        let is_show_fixed =
+            counts.orders_placed > 0 && !(cx.has(ApplyRule::OrderedItemMayJoinShow) && item.show.is_empty());
         match items.iter().find(|new| new.id == item.id) {
             // `stock` is the total number of units, including those that are sold or held.
             Some(new) if new.stock < counts.sold_or_held_units() => {

@@ -70,6 +70,7 @@ use domain::{Business, CommandOutcome, Context};
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_2;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 
 /// The business of sales.
@@ -106,7 +107,7 @@ impl Business for SaleBusiness {
                     .map(|()| CommandOutcome::default())
             }
             Some(CommandKind::DecideOrder(_) | CommandKind::RefundOrder(_) | CommandKind::ExtendVoucher(_))
-                if !cx.has_feature_level_3() =>
+                if !cx.has(ApplyRule::OperatorAdjustments) =>
             {
                 Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()))
             }

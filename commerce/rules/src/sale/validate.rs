@@ -32,8 +32,8 @@ const VALID_DAYS_MAX: u32 = 3_650;
 /// The highest `rejoin_max`, which is how often a user whose time is up goes back to the end of the waiting line.
 const REJOINS_MAX: u32 = 10;
 
-/// Returns whether a sale has settings that feature level 4 introduces.
-pub(super) fn needs_level_4(sale: &Sale, items: &[Item]) -> bool {
+/// Returns whether a sale has settings that need the rule `ExtendedSaleSettings`.
+pub(super) fn has_extended_settings(sale: &Sale, items: &[Item]) -> bool {
     sale.close_when_sold_out
         || !sale.rejection_topic.is_empty()
         // With `restrict_reads`, only users whom the waiting room has let in can read dates and seats.

@@ -19,6 +19,7 @@ use scheduler::injected_bugs::{self, Bug};
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_0_2;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::base::user_id::check_user_id;
 use crate::ledger::{self, Account};
@@ -39,7 +40,7 @@ impl Business for WalletBusiness {
 
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Answer>, DomainError> {
         let is_operator_debit = matches!(command.kind(), MovementKind::Correction | MovementKind::Payout);
-        if is_operator_debit && !cx.has_feature_level_3() {
+        if is_operator_debit && !cx.has(ApplyRule::OperatorAdjustments) {
             return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
         }
         check_command(&command)?;
@@ -168,7 +169,7 @@ fn update_balance(cx: &mut Context, wallet: &mut Wallet, movement: &Movement) ->
         wallet.recent_movements.remove(0);
     }
     wallet.recent_movements.push(movement.clone());
-    if cx.has_feature_level_3() {
+    if cx.has(ApplyRule::WalletHistory) {
         // The command's generation is unique in the partition, and orders the history.
         cx.put(&keys::wallet_history(cx.namespace(), &wallet.user, cx.generation().number()), movement)?;
     }

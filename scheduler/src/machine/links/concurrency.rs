@@ -30,7 +30,7 @@ use crate::record::{Stage, corrupt_row_error};
 use crate::state::trigger_state::TriggerState;
 use crate::store::{StoreError, first_row};
 use crate::time::Timestamp;
-use crate::upgrade::LEVEL_0_5;
+use crate::upgrade::ApplyRule;
 
 use super::blocked::{block, load_blocked, unblock};
 use super::follow_up::FollowUpWorkDone;
@@ -196,7 +196,7 @@ pub(in crate::machine) fn links_if_strict_dead_letter(
     partition: &PartitionWriter<'_, '_>,
     lookup: &IdRecordWithState,
 ) -> Result<Option<Box<TriggerLinks>>, StoreError> {
-    if lookup.record.stage != Stage::Dead || partition.feature_level < LEVEL_0_5 {
+    if lookup.record.stage != Stage::Dead || !partition.has(ApplyRule::RestartKeepsStrictSlot) {
         return Ok(None);
     }
     Ok(links_of(partition, &lookup.record)?.filter(|links| super::has_strict_concurrency_key(links)))

@@ -42,7 +42,7 @@ use crate::reply::TriggerStatus;
 use crate::state::trigger_state;
 use crate::store::StoreError;
 use crate::time::Timestamp;
-use crate::upgrade::{LEVEL_0_4, LEVEL_0_5};
+use crate::upgrade::ApplyRule;
 
 use super::{CommandError, PartitionWriter, invalid};
 use children::{ChildState, stop_counting_children};
@@ -69,7 +69,7 @@ impl Linker<'_, '_, '_> {
         command: &mut Schedule,
         payload: &[u8],
     ) -> Result<Option<Box<TriggerLinks>>, CommandError> {
-        match command.links.take().filter(|_| self.partition.feature_level >= LEVEL_0_4) {
+        match command.links.take().filter(|_| self.partition.has(ApplyRule::TriggerLinks)) {
             Some(links) => self.attach(&command.namespace, &command.id, *links, payload).map(Some),
             None => Ok(None),
         }
@@ -115,7 +115,7 @@ impl Linker<'_, '_, '_> {
         due: Timestamp,
     ) -> Result<Option<Box<TriggerLinks>>, CommandError> {
         let requested_links =
-            command.links.take().filter(|_| self.partition.feature_level >= LEVEL_0_4).unwrap_or_default();
+            command.links.take().filter(|_| self.partition.has(ApplyRule::TriggerLinks)).unwrap_or_default();
         let stored_links = links_of(self.partition, record)?;
         if let Some(field) =
             first_differing_field(stored_links.as_deref().unwrap_or(&TriggerLinks::default()), &requested_links)
@@ -126,7 +126,7 @@ impl Linker<'_, '_, '_> {
         let Some(mut links) = stored_links else { return Ok(None) };
         self.leave_concurrency_key_and_count(record, &links)?;
         set_queue_due_if_future(self.partition.now, &mut links, due);
-        if self.partition.feature_level >= LEVEL_0_5 {
+        if self.partition.has(ApplyRule::RelinkReplacement) {
             self.relink_parent_and_dependencies(&command.namespace, &command.id, &mut links)?;
         }
         if requested_links.concurrency.is_some() {
@@ -215,8 +215,9 @@ impl Linker<'_, '_, '_> {
     ) -> Result<(), StoreError> {
         // Inserting the next generation counts the trigger again.
         add_to_linked_trigger_count(self.partition, lane.topic(), -1);
-        // From feature level 5 on, every requeued trigger keeps its queue position.
-        if links.concurrency.is_some() && !has_strict_concurrency_key(links) && self.partition.feature_level < LEVEL_0_5
+        if links.concurrency.is_some()
+            && !has_strict_concurrency_key(links)
+            && !self.partition.has(ApplyRule::RequeueKeepsQueuePosition)
         {
             links.queue_due_ms = QUEUE_DUE_UNSET;
         }
@@ -239,7 +240,7 @@ impl Linker<'_, '_, '_> {
     ) -> Result<(), StoreError> {
         let Some(links) = links_of(self.partition, record)? else { return Ok(()) };
         add_to_linked_trigger_count(self.partition, record.lane.topic(), -1);
-        if self.partition.feature_level >= LEVEL_0_5 {
+        if self.partition.has(ApplyRule::HistoryLinksChildren) {
             history.parent.clone_from(&links.parent_id);
             // Only a parent needs this, to tell its children from those of an earlier parent with the same id.
             history.first_generation = links.options_as_parent.as_ref().map_or(0, |_| links.first_generation);
@@ -302,7 +303,7 @@ pub(super) fn shift_queue_due(
     old_due_ms: u64,
     new_due_ms: u64,
 ) {
-    if has_strict_concurrency_key(links) && partition.feature_level >= LEVEL_0_5 {
+    if has_strict_concurrency_key(links) && partition.has(ApplyRule::ShiftMovesStrictPosition) {
         // A dead letter that was requeued or scheduled again keeps its queue position, which may then be before its due
         // time. A strict key keeps that distance, although the triggers behind this one then wait for it.
         links.queue_due_ms = links.queue_due_ms.saturating_add(new_due_ms).saturating_sub(old_due_ms);

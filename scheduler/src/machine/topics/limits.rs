@@ -7,7 +7,7 @@
 use crate::record::is_built_in_topic;
 use crate::reply::Refusal;
 use crate::state::topics::Topics;
-use crate::upgrade::LEVEL_0_4;
+use crate::upgrade::ApplyRule;
 
 /// Maximum number of topics of one namespace.
 pub const TOPICS_PER_NAMESPACE_MAX: u32 = 1_024;
@@ -27,7 +27,7 @@ pub(crate) const LEGACY_OR_RELAXED_TOPICS_MAX: u32 = 4_096;
 /// Returns how many topic numbers exist. From feature level 4 on, they cover all reserves, built-in topics, and deleted
 /// topics that still retain triggers.
 pub(crate) fn topic_numbers_max(level: u32) -> u32 {
-    if level >= LEVEL_0_4 { 1 << 19 } else { LEGACY_OR_RELAXED_TOPICS_MAX }
+    if ApplyRule::TopicReserves.applies_at(level) { 1 << 19 } else { LEGACY_OR_RELAXED_TOPICS_MAX }
 }
 
 /// The limits that apply to the creation of a topic.

@@ -12,7 +12,7 @@ use crate::read;
 use crate::record::{LaneMarks, Topic, encode_topic_id};
 use crate::reply::{Effect, Refusal};
 use crate::store::StoreError;
-use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
+use crate::upgrade::ApplyRule;
 
 use super::limits as topic_limits;
 use super::limits::{LEGACY_OR_RELAXED_TOPICS_MAX, TopicCreationLimits};
@@ -32,7 +32,7 @@ pub(crate) fn find_or_create_topic(
     if let Some(topic) = stored_topic.filter(|topic| !topic.deleted) {
         return Ok(topic.id);
     }
-    let id = if partition.feature_level >= LEVEL_0_4 {
+    let id = if partition.has(ApplyRule::TopicReserves) {
         topic_limits::check_room_for_new_topic(partition.topics, namespace, name, limits)?;
         if let Some(deleted) = stored_topic {
             let topic = Topic { deleted: false, empty_at_last_sweep: false, ..deleted.clone() };
@@ -43,12 +43,11 @@ pub(crate) fn find_or_create_topic(
         find_legacy_number(partition, namespace, limits)?
     };
     let next_unused = partition.topics.len_including_deleted() as u32;
-    let has_level_2_rules = partition.feature_level >= LEVEL_0_2;
     // The pause may be that of the topic's own namespace, or that of all namespaces.
-    let namespace_paused =
-        has_level_2_rules && read::namespace_whose_pause_applies(partition.buffered_store, namespace, name)?.is_some();
+    let namespace_paused = partition.has(ApplyRule::NamespaceSettings)
+        && read::namespace_whose_pause_applies(partition.buffered_store, namespace, name)?.is_some();
     let mut settings = crate::record::default_topic_settings();
-    if has_level_2_rules && name == crate::record::SERIES_TIMER_TOPIC {
+    if partition.has(ApplyRule::ShortSeriesTimerRetention) && name == crate::record::SERIES_TIMER_TOPIC {
         // Every occurrence of a series has a timer, and ended timers are never read.
         settings.retention_ms = 1_000;
     }
@@ -99,17 +98,17 @@ fn find_legacy_number(
     limits: TopicCreationLimits,
 ) -> Result<TopicId, CommandError> {
     let next_unused = partition.topics.len_including_deleted() as u32;
-    let has_level_2_rules = partition.feature_level >= LEVEL_0_2;
+    let has_limit_and_reuse = partition.has(ApplyRule::TopicLimitAndReuse);
     let is_namespace_full =
         partition.topics.namespace_len_including_deleted(namespace) >= TOPICS_PER_NAMESPACE_MAX as usize;
-    if has_level_2_rules && is_namespace_full && limits == TopicCreationLimits::Normal {
+    if has_limit_and_reuse && is_namespace_full && limits == TopicCreationLimits::Normal {
         return Ok(find_empty_topic(partition, Some(namespace))?
             .ok_or(Refusal::TooManyTopics { max: TOPICS_PER_NAMESPACE_MAX })?);
     }
     if next_unused < LEGACY_OR_RELAXED_TOPICS_MAX {
         return Ok(TopicId(next_unused));
     }
-    let reusable = if has_level_2_rules { find_empty_topic(partition, None)? } else { None };
+    let reusable = if has_limit_and_reuse { find_empty_topic(partition, None)? } else { None };
     Ok(reusable.ok_or(Refusal::TooManyTopics { max: LEGACY_OR_RELAXED_TOPICS_MAX })?)
 }
 
@@ -133,11 +132,11 @@ pub(crate) fn update_idle_and_deleted_flags(
     let are_numbers_scarce = partition.topics.len_including_deleted() >= half(LEGACY_OR_RELAXED_TOPICS_MAX)
         || partition.topics.namespace_len_including_deleted(&topic.namespace) >= half(TOPICS_PER_NAMESPACE_MAX);
     // A topic with explicit settings is kept even if it is empty.
-    if partition.feature_level < LEVEL_0_2 || !are_numbers_scarce || topic.has_explicit_settings() {
+    if !partition.has(ApplyRule::TopicLimitAndReuse) || !are_numbers_scarce || topic.has_explicit_settings() {
         return Ok(0);
     }
     let idle = read::is_topic_empty(partition.buffered_store, id, partition.now)?;
-    let deleted = topic.deleted || idle && partition.feature_level >= LEVEL_0_4;
+    let deleted = topic.deleted || idle && partition.has(ApplyRule::DeleteTopics);
     if (idle, deleted) != (topic.empty_at_last_sweep, topic.deleted) {
         let topic = Topic { empty_at_last_sweep: idle, deleted, ..topic.clone() };
         rewrite_topic(partition, topic);

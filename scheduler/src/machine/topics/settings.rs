@@ -11,7 +11,7 @@ use crate::machine::{CommandError, PartitionWriter, check, invalid};
 use crate::read;
 use crate::record::{EVERY_NAMESPACE, LaneMarks, Namespace};
 use crate::reply::{Effect, Refusal, Reply};
-use crate::upgrade::{LEVEL_0_2, LEVEL_0_3, LEVEL_0_4};
+use crate::upgrade::ApplyRule;
 
 use super::limits::TopicCreationLimits;
 use super::numbers::find_or_create_topic;
@@ -25,15 +25,15 @@ pub(crate) fn set_topic(partition: &mut PartitionWriter<'_, '_>, command: SetTop
     check::namespace(&command.namespace)?;
     check::topic_name(&command.topic)?;
     let mut settings = command.settings.ok_or(Refusal::Invalid { field: "settings", expected: "present" })?;
-    if partition.feature_level < LEVEL_0_2 {
+    if !partition.has(ApplyRule::PauseReasonAndLatenessTarget) {
         // The first release does not know these fields, and stores the row without them.
         settings.pause = None;
         settings.lateness_target_ms = 0;
     }
-    if partition.feature_level < LEVEL_0_3 {
+    if !partition.has(ApplyRule::MaxRunTime) {
         settings.max_run_ms = 0;
     }
-    if partition.feature_level < LEVEL_0_4 {
+    if !partition.has(ApplyRule::StampedPauses) {
         settings.pause_stamp = 0;
     }
     check::topic_settings(&settings)?;
@@ -53,10 +53,10 @@ pub(crate) fn set_topic(partition: &mut PartitionWriter<'_, '_>, command: SetTop
     let id = find_or_create_for_settings(partition, &command.namespace, &command.topic)?;
 
     partition.topics.change(id, |topic| {
-        if partition.feature_level >= LEVEL_0_3 {
+        if ApplyRule::LimitShares.applies_at(partition.feature_level) {
             share::adapt_to_settings(topic, &settings, partition.now);
         }
-        if partition.feature_level >= LEVEL_0_4 {
+        if ApplyRule::RememberFormerLeases.applies_at(partition.feature_level) {
             topic.former_lease_durations.record_if_shortened(topic.settings.lease_ms, settings.lease_ms, partition.now);
         }
         // A stored pause or resume that is newer than the one in the new settings stays in force.
@@ -78,7 +78,7 @@ pub(crate) fn set_namespace(
     if version <= stored.version {
         return Ok(Reply::Done);
     }
-    let pause_stamp = if partition.feature_level < LEVEL_0_4 { 0 } else { pause_stamp };
+    let pause_stamp = if !partition.has(ApplyRule::StampedPauses) { 0 } else { pause_stamp };
     let mut row = Namespace { namespace, version, pause, settings, pause_stamp };
     row.apply_pause_if_newer(&stored.to_pause_command());
     store_namespace(partition, row)
@@ -105,15 +105,18 @@ pub(crate) fn set_pause(partition: &mut PartitionWriter<'_, '_>, command: &SetPa
 
 /// Finds or creates the topic that gets settings or a pause.
 ///
-/// Every partition must store them, even one that has reached the normal limits. So from feature level 4 on the relaxed
-/// limits apply here, and the leader of partition 0 checks the normal ones for a new topic.
+/// Every partition must store them, even one that has reached the normal limits. So the relaxed limits apply here, and
+/// the leader of partition 0 checks the normal ones for a new topic.
 fn find_or_create_for_settings(
     partition: &mut PartitionWriter<'_, '_>,
     namespace: &str,
     name: &str,
 ) -> Result<TopicId, CommandError> {
-    let limits =
-        if partition.feature_level >= LEVEL_0_4 { TopicCreationLimits::Relaxed } else { TopicCreationLimits::Normal };
+    let limits = if partition.has(ApplyRule::RelaxedTopicLimitForSettings) {
+        TopicCreationLimits::Relaxed
+    } else {
+        TopicCreationLimits::Normal
+    };
     find_or_create_topic(partition, namespace, name, limits)
 }
 
@@ -150,7 +153,7 @@ pub(crate) fn init_released_mark_if_needed(
     lane: LaneId,
 ) -> Result<(), CommandError> {
     let marks = partition.topics.lane_marks(lane);
-    if lane.class().needs_feature_level_4()
+    if lane.class().is_priority_retry_or_blocked()
         && marks.released.is_none()
         && partition.topic_of(lane)?.is_paused_or_rate_limited()
     {
@@ -165,8 +168,8 @@ pub(crate) fn store_topic_and_update_marks(partition: &mut PartitionWriter<'_, '
     let Some(topic) = partition.topics.topic(id) else { return };
     let is_held_back = topic.is_paused_or_rate_limited();
     partition.buffered_store.put(&keys::topic(id), topic.encode());
-    let has_all_lanes = partition.feature_level >= LEVEL_0_4;
-    for class in Class::DELIVERABLE.into_iter().filter(|class| has_all_lanes || !class.needs_feature_level_4()) {
+    let has_all_lanes = partition.has(ApplyRule::RetryLanesByPriority);
+    for class in Class::DELIVERABLE.into_iter().filter(|class| has_all_lanes || !class.is_priority_retry_or_blocked()) {
         let lane = LaneId::new(id, class);
         let marks = partition.topics.lane_marks(lane);
         let released = match marks.released {

@@ -20,7 +20,7 @@ use crate::machine::{ApplyContext, CommandError, PartitionWriter, check, invalid
 use crate::record::{PastRequestAndReply, StoredReceipt};
 use crate::reply::Reply;
 use crate::state::trigger_state::{TriggerState, scheduled_receipt};
-use crate::upgrade::LEVEL_0_3;
+use crate::upgrade::ApplyRule;
 
 use super::schedule::{build_trigger, resolve_due};
 use super::target::require_unfired;
@@ -35,7 +35,7 @@ impl ApplyContext<'_, '_> {
     ) -> Result<Reply, CommandError> {
         match (IfExists::try_from(command.if_exists), lookup) {
             (Ok(IfExists::Replace), lookup) => self.create_or_replace(lookup, command, hash),
-            (Ok(IfExists::Restart), lookup) if self.partition.feature_level >= LEVEL_0_3 => {
+            (Ok(IfExists::Restart), lookup) if self.partition.has(ApplyRule::Restart) => {
                 self.create_or_replace(lookup, command, hash)
             }
             (Ok(IfExists::Keep), Some(lookup)) => keep_existing(self.partition, &lookup, &command),
@@ -86,7 +86,7 @@ impl ApplyContext<'_, '_> {
         let (class, when) = check::schedule(&command, self.partition.feature_level)?;
         let has_ended = lookup.state.has_ended_or_is_dead();
         let is_restart =
-            has_ended && command.if_exists() == IfExists::Restart && self.partition.feature_level >= LEVEL_0_3;
+            has_ended && command.if_exists() == IfExists::Restart && self.partition.has(ApplyRule::Restart);
         let hash = lookup.id_hash;
         // With a strict concurrency key, a dead letter keeps its slot. The restarted trigger inherits it below.
         let dead_letter_links = links_if_strict_dead_letter(self.partition, &lookup)?;

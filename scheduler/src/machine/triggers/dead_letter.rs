@@ -9,7 +9,7 @@ use crate::machine::{ApplyContext, CommandError, PartitionWriter};
 use crate::record::{AttemptHistory, EndedTriggerDetails, Trigger, corrupt_row_error};
 use crate::reply::{Receipt, Refusal, Reply, TriggerStatus};
 use crate::state::trigger_state::{self, TriggerState};
-use crate::upgrade::LEVEL_0_3;
+use crate::upgrade::ApplyRule;
 
 use super::schedule::ResolvedDue;
 use super::target::Precheck;
@@ -44,7 +44,7 @@ impl ApplyContext<'_, '_> {
         trigger.local_time = None;
         // The work is the same, so its deliveries must have the same idempotency key as before. The field keeps the
         // generation for that key, and is 0 until the first requeue.
-        if self.partition.feature_level >= LEVEL_0_3 && trigger.idempotency_generation == 0 {
+        if self.partition.has(ApplyRule::RequeueKeepsIdempotencyKey) && trigger.idempotency_generation == 0 {
             trigger.idempotency_generation = lookup.record.position.generation.number();
         }
         if let Some(links) = &mut trigger.links {

@@ -16,7 +16,7 @@ use crate::machine::{ApplyContext, check};
 use crate::record::{Trigger, campaign, encode_format_and_id};
 use crate::reply::Reply;
 use crate::state::trigger_state::scheduled_receipt;
-use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
+use crate::upgrade::ApplyRule;
 
 use super::schedule::{new_id_record, resolve_due};
 
@@ -131,12 +131,12 @@ impl ApplyContext<'_, '_> {
             // This is 0 unless the requested time was in the past.
             requested_due_plus_one: due.requested_due_plus_one,
             created_ms: self.partition.now.as_millis(),
-            traceparent: if self.partition.feature_level >= LEVEL_0_2 {
+            traceparent: if self.partition.has(ApplyRule::Traceparent) {
                 schedule.traceparent.to_owned()
             } else {
                 String::new()
             },
-            is_counted_in_campaign: self.partition.feature_level >= LEVEL_0_4 && !schedule.campaign.is_empty(),
+            is_counted_in_campaign: self.partition.has(ApplyRule::CountCampaigns) && !schedule.campaign.is_empty(),
             ..Trigger::default()
         };
         if other_fields.is_counted_in_campaign {

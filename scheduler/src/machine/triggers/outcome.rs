@@ -19,7 +19,7 @@ use crate::record::{AttemptHistory, EndedTriggerDetails, IdRecord, Stage, Trigge
 use crate::reply::{FiringEntry, Receipt, Refusal, Reply, TriggerStatus};
 use crate::state::trigger_state::{self, TriggerState, first_firing_entry};
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::{LEVEL_0_3, LEVEL_0_4};
+use crate::upgrade::ApplyRule;
 
 use super::retry_now::earliest_retry_time;
 use super::target::{Precheck, require_generation};
@@ -78,7 +78,7 @@ impl ApplyContext<'_, '_> {
     /// hash of the trigger's id, if the caller has already calculated it.
     pub(crate) fn complete(&mut self, command: Complete, hash: Option<IdHash>) -> Result<Reply, CommandError> {
         let delivery = check::delivery_ref(command.delivery)?;
-        let output = if self.partition.feature_level >= LEVEL_0_4 { command.output } else { Bytes::new() };
+        let output = if self.partition.has(ApplyRule::Outputs) { command.output } else { Bytes::new() };
         check::output(&output)?;
         let hash = hash.unwrap_or_else(|| IdHash::of(&delivery.namespace, &delivery.id));
         let lookup = self.partition.look_up_id(hash)?.ok_or(Refusal::NotFound)?;
@@ -132,10 +132,10 @@ impl ApplyContext<'_, '_> {
             Precheck::ReplyEarly(reply) => return Ok(reply),
         };
         let mut fired_trigger = load_fired(self.partition, &lookup)?;
-        let is_snooze =
-            command.snooze && self.partition.feature_level >= LEVEL_0_3 && fired_trigger.snoozes < SNOOZES_MAX;
+        let is_snooze = command.snooze && self.partition.has(ApplyRule::Snooze) && fired_trigger.snoozes < SNOOZES_MAX;
         fired_trigger.snoozes += u32::from(is_snooze);
-        fired_trigger.expired_leases += u32::from(command.lease_expired && self.partition.feature_level >= LEVEL_0_3);
+        fired_trigger.expired_leases +=
+            u32::from(command.lease_expired && self.partition.has(ApplyRule::CountExpiredLeases));
         let topic = self.partition.topic_of(fired_trigger.first_attempt.lane)?;
         let policy = topic.settings.retry.as_ref().ok_or_else(|| corrupt_row_error("topic"))?;
         let policy =
@@ -144,7 +144,7 @@ impl ApplyContext<'_, '_> {
             (true, true) => "lease expired".to_owned(),
             _ => check::truncate_error(command.error),
         };
-        let no_effect = command.no_effect && self.partition.feature_level >= LEVEL_0_4;
+        let no_effect = command.no_effect && self.partition.has(ApplyRule::RetryHints);
         let failed_attempts = if is_snooze && !injected_bugs::is_enabled(Bug::SnoozeUsesAttempt) {
             fired_trigger.failed_attempts
         } else {
@@ -165,7 +165,7 @@ impl ApplyContext<'_, '_> {
         let generation = lookup.record.position.generation;
         let requested_delay = Delay::from_millis(command.retry_after_ms);
         let delay = match command.retry_after_ms {
-            _ if command.retry_after_is_minimum && self.partition.feature_level >= LEVEL_0_4 => {
+            _ if command.retry_after_is_minimum && self.partition.has(ApplyRule::RetryHints) => {
                 let throttle_count = if is_snooze { fired_trigger.snoozes } else { 0 };
                 retry::backoff(
                     &policy,
@@ -178,7 +178,7 @@ impl ApplyContext<'_, '_> {
             0 => retry::backoff(&policy, generation, delivery.attempt),
             _ => requested_delay,
         };
-        let not_before = if command.retry_immediately && is_snooze && self.partition.feature_level >= LEVEL_0_4 {
+        let not_before = if command.retry_immediately && is_snooze && self.partition.has(ApplyRule::RetryHints) {
             let lane = fired_trigger.first_attempt.lane;
             earliest_retry_time(self.partition, LaneId::new(lane.topic(), lane.class().retry_class()), generation)
         } else {
@@ -317,7 +317,9 @@ impl ApplyContext<'_, '_> {
         };
         let (class, outcome) = match stage {
             Stage::Dead => (Class::Dead, TriggerStatus::DeadLettered),
-            _ if self.partition.feature_level >= LEVEL_0_4 => (lane.class().retry_class(), TriggerStatus::Retrying),
+            _ if self.partition.has(ApplyRule::RetryLanesByPriority) => {
+                (lane.class().retry_class(), TriggerStatus::Retrying)
+            }
             _ => (Class::Retry, TriggerStatus::Retrying),
         };
         record.stage = stage;

@@ -8,7 +8,7 @@ use crate::machine::{ApplyContext, CommandError, PartitionWriter};
 use crate::reply::{Refusal, Reply};
 use crate::state::trigger_state::TriggerState;
 use crate::time::Timestamp;
-use crate::upgrade::LEVEL_0_4;
+use crate::upgrade::ApplyRule;
 
 use super::target::Precheck;
 
@@ -67,7 +67,7 @@ pub(crate) fn earliest_retry_time(
     generation: Generation,
 ) -> Timestamp {
     let is_above_floor = Position { due: partition.now, generation } >= partition.topics.lane_marks(lane).floor;
-    if is_above_floor && partition.feature_level >= LEVEL_0_4 {
+    if is_above_floor && partition.has(ApplyRule::RetryInSameMillisecond) {
         partition.now
     } else {
         partition.now.next_millisecond()

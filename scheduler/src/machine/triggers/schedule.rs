@@ -19,7 +19,7 @@ use crate::record::{IdExtras, IdRecord, Stage, Trigger, campaign};
 use crate::reply::{Refusal, Reply};
 use crate::state::trigger_state::{creation_receipt, scheduled_receipt};
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::{LEVEL_0_2, LEVEL_0_4, LEVEL_0_5};
+use crate::upgrade::ApplyRule;
 
 /// A resolved due time.
 pub(crate) struct ResolvedDue {
@@ -32,7 +32,7 @@ pub(crate) struct ResolvedDue {
 impl ApplyContext<'_, '_> {
     /// Creates a trigger. A duplicate request gets the reply of the first one.
     pub(crate) fn schedule(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, CommandError> {
-        if self.partition.feature_level >= LEVEL_0_5
+        if self.partition.has(ApplyRule::UpdateDependentsBeforeSchedule)
             && (command.links.is_some() || command.if_exists() == IfExists::Restart)
         {
             // Earlier commands of this entry may have ended triggers. Update their dependents now, so that this command
@@ -41,7 +41,7 @@ impl ApplyContext<'_, '_> {
         }
         let lookup = self.partition.look_up_id(hash)?;
         // `Same` is the default: it accepts a duplicate request, and rejects other content.
-        if command.if_exists != IfExists::Same as i32 && self.partition.feature_level >= LEVEL_0_2 {
+        if command.if_exists != IfExists::Same as i32 && self.partition.has(ApplyRule::IfExists) {
             return self.schedule_applying_if_exists(lookup, command, hash);
         }
         self.create_or_replay(lookup, command, hash, TopicCreationLimits::Normal)
@@ -130,7 +130,7 @@ pub(crate) fn build_trigger(
     created: Timestamp,
 ) -> Trigger {
     let mut trigger = Trigger {
-        is_counted_in_campaign: partition.feature_level >= LEVEL_0_4
+        is_counted_in_campaign: partition.has(ApplyRule::CountCampaigns)
             && campaign::name_from_labels(&command.labels).is_some(),
         shard_key: take(&mut command.shard_key),
         payload: take(&mut command.payload),
@@ -147,7 +147,7 @@ pub(crate) fn build_trigger(
         idempotency_generation: 0,
         links: None,
         blocked_ms: 0,
-        traceparent: if partition.feature_level >= LEVEL_0_2 { take(&mut command.traceparent) } else { String::new() },
+        traceparent: if partition.has(ApplyRule::Traceparent) { take(&mut command.traceparent) } else { String::new() },
     };
     injected_bugs::maybe_shuffle(&mut trigger.labels);
     trigger

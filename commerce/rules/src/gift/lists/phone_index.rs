@@ -10,6 +10,7 @@ use domain::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::gift::{Gift, Party, get, is_e164_phone, is_index_backfill_complete, list, normalized_phone};
 
@@ -45,12 +46,12 @@ fn level_4_terms(gift: &Gift) -> impl Iterator<Item = String> {
 
 /// Returns the keys of a gift's rows at the feature level in force.
 fn index_keys(cx: &Context, gift: &Gift) -> Vec<Vec<u8>> {
-    if !cx.has_feature_level_3() {
+    if !cx.has(ApplyRule::GiftIndexes) {
         return Vec::new();
     }
     let mut terms: Vec<String> = [gift.sender(), gift.recipient()].into_iter().filter_map(primary_phone).collect();
     terms.dedup();
-    if cx.has_feature_level_4() {
+    if cx.has(ApplyRule::MoreGiftSearchTerms) {
         terms.extend(level_4_terms(gift));
     }
     terms.iter().map(|term| keys::gift_phone_index(cx.namespace(), term, &gift.id)).collect()

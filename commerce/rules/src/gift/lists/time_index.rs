@@ -11,6 +11,7 @@ use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::gift::{Gift, get, is_index_backfill_complete, list};
 use crate::ledger::KoreanDay;
@@ -28,12 +29,12 @@ pub(crate) fn key(namespace: &str, gift: &Gift) -> Vec<u8> {
 
 /// Indexes a gift under its current send time.
 pub(crate) fn add(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
-    if cx.has_feature_level_3() { cx.put(&key(cx.namespace(), gift), &gift.send_at) } else { Ok(()) }
+    if cx.has(ApplyRule::GiftIndexes) { cx.put(&key(cx.namespace(), gift), &gift.send_at) } else { Ok(()) }
 }
 
 /// Removes a gift from the index.
 pub(crate) fn remove(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
-    if cx.has_feature_level_3() { cx.delete(&key(cx.namespace(), gift)) } else { Ok(()) }
+    if cx.has(ApplyRule::GiftIndexes) { cx.delete(&key(cx.namespace(), gift)) } else { Ok(()) }
 }
 
 /// Changes the send time of a gift, and its place in the index.

@@ -5,6 +5,7 @@
 use domain::{Context, Refusal};
 use scheduler::domain::DomainError;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::gift::lists::phone_index;
 use crate::gift::lists::read::{get, list_by_sender};
 use crate::gift::{Gift, require_for_update, save};
@@ -73,8 +74,7 @@ pub(crate) fn erase_sender_from_gifts(cx: &mut Context, sender: &str, before: u6
 
 fn mark_sender_erased(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     gift.sender_erased = true;
-    // From feature level 4 on, `save` removes the sender's data.
-    if gift.state().is_held_by_recipient() && !cx.has_feature_level_4() {
+    if gift.state().is_held_by_recipient() && !cx.has(ApplyRule::RedactOnEveryWrite) {
         phone_index::change_parties_and_reindex(cx, gift, Gift::erase_sender)?;
     }
     Ok(())

@@ -9,6 +9,7 @@
 use domain::Context;
 use scheduler::domain::DomainError;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::gift::lists::phone_index;
 use crate::gift::lists::phone_index::phones_of;
 use crate::gift::{Gift, Party, SendAttempt, SendProgress, State, get};
@@ -112,7 +113,7 @@ impl Gift {
 
 /// Overwrites the erased people whom a gift no longer needs, in `gift` and in its other rows. The caller writes it.
 pub(crate) fn remove_erased_people(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    if !cx.has_feature_level_4() {
+    if !cx.has(ApplyRule::RedactOnEveryWrite) {
         return remove_erased_people_before_level_4(cx, gift);
     }
     let before = gift.clone();
@@ -131,7 +132,7 @@ fn remove_erased_people_before_level_4(cx: &mut Context, gift: &mut Gift) -> Res
     if gift.sender_erased {
         phone_index::change_parties_and_reindex(cx, gift, Gift::erase_sender)?;
     }
-    if cx.has_feature_level_3() {
+    if cx.has(ApplyRule::EraseIdentifiers) {
         phone_index::change_parties_and_reindex(cx, gift, Gift::erase_recipient)?;
     } else {
         gift.recipient = Some(gift.recipient().without_name_and_addresses());
@@ -139,7 +140,7 @@ fn remove_erased_people_before_level_4(cx: &mut Context, gift: &mut Gift) -> Res
     notification::erase_addressees_before_level_4(cx, &gift.id)
 }
 
-/// Gives a gift another recipient. From feature level 4 on, nothing of the former one stays.
+/// Gives a gift another recipient. Nothing of the former one stays.
 pub(crate) fn replace_and_erase_former_recipient(
     cx: &mut Context,
     gift: &mut Gift,
@@ -148,7 +149,7 @@ pub(crate) fn replace_and_erase_former_recipient(
     let is_replaced = *gift.recipient() != new_recipient;
     let may_be_same = may_be_same_person(gift.recipient(), &new_recipient);
     phone_index::change_parties_and_reindex(cx, gift, |gift| gift.recipient = Some(new_recipient))?;
-    if !is_replaced || !cx.has_feature_level_4() {
+    if !is_replaced || !cx.has(ApplyRule::EraseReplacedRecipient) {
         return Ok(());
     }
     gift.clear_send_errors();
@@ -189,7 +190,7 @@ pub(crate) fn upgrade_to_level_4(cx: &mut Context, gift: &mut Gift) -> Result<bo
 
 /// Redacts a new dead letter of a gift, whose payload or error may name a person who was erased or replaced.
 pub(crate) fn redact_new_dead_letter(cx: &mut Context, id: &str) -> Result<(), DomainError> {
-    if cx.has_feature_level_4()
+    if cx.has(ApplyRule::RedactTriggers)
         && let Some(gift) = get(cx, cx.namespace(), id)?
         && redact_related_rows(cx, &gift)?
         && gift.has_erased_party()
@@ -202,7 +203,7 @@ pub(crate) fn redact_new_dead_letter(cx: &mut Context, id: &str) -> Result<(), D
 /// Removes the notifications of a gift whose unpaid reservation is about to be deleted. No later erasure could find
 /// them.
 pub(crate) fn remove_notifications_of_reservation(cx: &mut Context, id: &str) -> Result<(), DomainError> {
-    if cx.has_feature_level_4() {
+    if cx.has(ApplyRule::RedactTriggers) {
         notification::delete_all(cx, id)?;
     }
     cx.request_scrub()

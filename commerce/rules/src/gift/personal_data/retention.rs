@@ -14,6 +14,7 @@ use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::{idempotency, keys};
 use crate::gift::lists::{phone_index, time_index};
 use crate::gift::{Gift, get, watch_id};
@@ -177,7 +178,7 @@ fn delete_rows(cx: &mut Context, gift: &Gift, pre_transfer_link_hash: &[u8]) -> 
         }
     }
     notification::delete_all(cx, &gift.id)?;
-    if cx.has_feature_level_4() {
+    if cx.has(ApplyRule::RedactTriggers) {
         // The send trigger's error may quote the recipient's address, and without the gift no later erasure could find
         // it.
         cx.drop_dead_letter(&gift.send_trigger_id)?;

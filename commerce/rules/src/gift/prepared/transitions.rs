@@ -10,6 +10,7 @@ use scheduler::injected_bugs::{self, Bug};
 
 use super::record::{LogEntryRef, PreparedGift};
 use super::{BeginFirstTurn, Prepare, UnsettledGift};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::gift::sending::outcomes;
 use crate::gift::store::secrets;
@@ -18,7 +19,7 @@ use crate::ledger::{self, Account};
 use crate::notification::Channel;
 
 fn load_prepared_row(cx: &Context, id: &str) -> Result<Option<PreparedGift>, DomainError> {
-    Ok(if cx.has_feature_level_3() { PreparedGift::get(cx, cx.namespace(), id)? } else { None })
+    Ok(if cx.has(ApplyRule::PreparedGifts) { PreparedGift::get(cx, cx.namespace(), id)? } else { None })
 }
 
 /// Stores the small row with the gift's link and code. Does nothing if the gift cannot be prepared.
@@ -50,13 +51,13 @@ pub(super) fn begin_first_turn(cx: &mut Context, command: BeginFirstTurn) -> Res
     if !is_ready || validate::check_expiry_and_reminders(cx, command.expires_at, &command.remind_at).is_err() {
         return Ok(None);
     }
-    if cx.has_feature_level_4() {
-        // The nonce identifies a retry of this request. The executor skips channels for which it has no provider.
+    if cx.has(ApplyRule::TurnNonces) {
+        // The nonce identifies a retry of this request.
         row.first_turn_nonce = command.nonce;
-        if !command.skipped_channels.is_empty() {
-            row.channel = command.channel;
-            row.skipped_channels = command.skipped_channels;
-        }
+    }
+    if cx.has(ApplyRule::SkipChannelsWithoutProvider) && !command.skipped_channels.is_empty() {
+        row.channel = command.channel;
+        row.skipped_channels = command.skipped_channels;
     }
     // An injected bug, which the simulation must detect.
     if injected_bugs::is_enabled(Bug::GrantsUnloggedTurn) {

@@ -8,6 +8,7 @@
 use domain::Context;
 use scheduler::domain::DomainError;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::gift::{Event, Gift, State};
 use crate::notification::{self, Channel, NotificationStatus};
 
@@ -20,8 +21,7 @@ pub(crate) const CORRECTED_EVENT: &str = "the recipient's number was corrected b
 
 /// Records that the current holder has the link.
 pub(crate) fn mark_link_arrived(cx: &Context, gift: &mut Gift) {
-    // The flag is stored only from feature level 4 on.
-    gift.has_link_arrived = cx.has_feature_level_4();
+    gift.has_link_arrived = cx.has(ApplyRule::TrackLinkArrival);
 }
 
 /// Returns whether the current holder is known to have the link. Always false below feature level 4.
@@ -33,7 +33,7 @@ pub(crate) fn holder_provably_has_link(cx: &Context, gift: &Gift) -> bool {
             && (gift.holder_number == 1
                 || events_of_current_holder(gift).any(|event| event.description == ACCEPTED_EVENT))
     };
-    cx.has_feature_level_4() && (gift.has_link_arrived || has_accepted())
+    cx.has(ApplyRule::TrackLinkArrival) && (gift.has_link_arrived || has_accepted())
 }
 
 /// Returns whether the link has arrived, or is in a message that has neither failed nor stayed unconfirmed for a day.
@@ -51,7 +51,7 @@ pub(crate) fn link_may_reach_holder(cx: &Context, gift: &Gift) -> Result<bool, D
 
 /// Counts the messages with the current link that a provider accepted and has not reported as failed.
 fn count_unfailed_messages(cx: &Context, gift: &Gift) -> Result<usize, DomainError> {
-    if !cx.has_feature_level_4() {
+    if !cx.has(ApplyRule::TrackLinkArrival) {
         return Ok(0);
     }
     let original = gift.accepted_attempt_with_current_link();

@@ -13,6 +13,7 @@ use scheduler::domain::DomainError;
 
 use super::send::PROVIDER_OUTAGE_WAIT_MAX;
 use super::{arrival, undelivered};
+use crate::base::apply_rules::ApplyRule;
 use crate::gift::timers::schedule_delivery_check;
 use crate::gift::{Gift, ResolveSend, SendCheckResult, State, add_history_event, load_for_update, notify, save};
 use crate::notification::{self, Channel, Notification, NotificationKind, NotificationReport, NotificationStatus};
@@ -37,7 +38,7 @@ pub(crate) fn apply_notification_result(
 /// Updates the gift after a notification with its link was sent or became obsolete.
 fn after_link_notification(cx: &mut Context, id: &str, notification: &Notification) -> Result<(), DomainError> {
     let delivers_gift = notification.news().is_first_link_delivery();
-    if !delivers_gift && !cx.has_feature_level_2() {
+    if !delivers_gift && !cx.has(ApplyRule::TrackUndeliveredLink) {
         return Ok(());
     }
     let Some(mut gift) = load_for_update(cx, id)? else { return Ok(()) };
@@ -45,7 +46,7 @@ fn after_link_notification(cx: &mut Context, id: &str, notification: &Notificati
     // that the notification names no holder.
     let sent_current_link = notification.status() == NotificationStatus::Sent
         && (notification.holder_number == 0 || notification.holder_number == gift.holder_number);
-    if cx.has_feature_level_2() && !sent_current_link {
+    if cx.has(ApplyRule::TrackUndeliveredLink) && !sent_current_link {
         return Ok(());
     }
     if undelivered::clear_link_undelivered_mark(cx, &mut gift)? {
@@ -66,14 +67,14 @@ pub(crate) fn apply_report(
     gift: Gift,
     command: &ResolveSend,
 ) -> Result<CommandOutcome<Gift>, DomainError> {
-    if cx.has_feature_level_3() && command.check_result() == SendCheckResult::Unknown {
+    if cx.has(ApplyRule::ReviewUnconfirmedDelivery) && command.check_result() == SendCheckResult::Unknown {
         return handle_unconfirmed(cx, gift, &command.provider_id);
     }
-    if cx.has_feature_level_4() && command.check_result() == SendCheckResult::Sent {
+    if cx.has(ApplyRule::TrackLinkArrival) && command.check_result() == SendCheckResult::Sent {
         return handle_delivered(cx, gift, &command.provider_id);
     }
     let has_failed = command.check_result() == SendCheckResult::NotSent && !command.provider_id.is_empty();
-    if !cx.has_feature_level_2() || !has_failed || !gift.state().is_held_by_recipient() {
+    if !cx.has(ApplyRule::CheckDelivery) || !has_failed || !gift.state().is_held_by_recipient() {
         return Ok(CommandOutcome::replayed(gift));
     }
     handle_failed(cx, gift, command)
@@ -136,7 +137,7 @@ fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Res
 
 /// Records an error of the provider account as an outage. Returns whether the failed channels may be tried again.
 fn record_account_outage(cx: &Context, gift: &mut Gift, report: &ResolveSend) -> bool {
-    if !cx.has_feature_level_5() || !report.is_account_error || !gift.is_unexpired_at(cx.now()) {
+    if !cx.has(ApplyRule::AccountOutageCostsNoChannel) || !report.is_account_error || !gift.is_unexpired_at(cx.now()) {
         return false;
     }
     let now = cx.now().as_millis();

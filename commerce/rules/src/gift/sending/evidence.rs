@@ -10,6 +10,7 @@ use domain::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 
 use super::outcomes::mark_sent;
+use crate::base::apply_rules::ApplyRule;
 use crate::gift::timers::schedule_send;
 use crate::gift::{
     Gift, ResolveSend, SendCheckResult, SendProgress, State, change_state, end_review_unless_link_lost, save,
@@ -58,7 +59,7 @@ fn discard_unsent_attempt(cx: &mut Context, gift: &mut Gift) -> Result<(), Domai
 
 /// Records a gift in SEND_UNKNOWN as sent, because its recipient uses the link.
 pub(crate) fn handle_link_used(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    if !cx.has_feature_level_5() || gift.state() != State::SendUnknown {
+    if !cx.has(ApplyRule::EvidenceSettlesUnknownSend) || gift.state() != State::SendUnknown {
         return Ok(());
     }
     let channel = gift.send_progress.as_ref().map_or(Channel::Unspecified, SendProgress::channel_of_attempt_in_flight);

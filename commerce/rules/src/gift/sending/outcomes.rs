@@ -9,6 +9,7 @@ use scheduler::overlay::decode_counter;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Delay;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::gift::record::sent_event_text;
@@ -105,7 +106,7 @@ pub(super) fn fail_and_refund(cx: &mut Context, gift: &mut Gift, reason: &str) -
 }
 
 pub(crate) fn count_send_outcome(cx: &mut Context, state: State) -> Result<(), DomainError> {
-    if cx.has_feature_level_2() {
+    if cx.has(ApplyRule::CountSendOutcomes) {
         cx.add_to_counter(&keys::send_outcome_counter(cx.namespace(), state.name()), 1)
     } else {
         Ok(())

@@ -6,6 +6,7 @@ use scheduler::domain::DomainError;
 
 use super::outcomes::{fail_and_refund, mark_sent};
 use super::{delivery_reports, evidence};
+use crate::base::apply_rules::ApplyRule;
 use crate::gift::{
     Gift, ResolveSend, SendAttempt, SendCheckResult, State, add_history_event, request_review, require_for_update, save,
 };
@@ -16,7 +17,7 @@ use crate::notification::Channel;
 pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<CommandOutcome<Gift>, DomainError> {
     let mut gift = require_for_update(cx, &command.gift)?;
     // Only an executor's report on its own e-mail has a nonce.
-    if cx.has_feature_level_5() && command.nonce != 0 {
+    if cx.has(ApplyRule::EvidenceSettlesUnknownSend) && command.nonce != 0 {
         return evidence::apply_mail_report(cx, gift, command);
     }
     if gift.state() != State::SendUnknown {
@@ -51,7 +52,7 @@ pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<Com
             // `trouble` is the stored reason for a failure or review. Requesting the review overwrites it.
             let cause = gift.trouble;
             gift = request_review(cx, &command.gift, REVIEW_REASON)?;
-            if cx.has_feature_level_4() && !cause.is_empty() {
+            if cx.has(ApplyRule::ReviewKeepsCause) && !cause.is_empty() {
                 // The operator needs to know where to look.
                 gift.trouble = if cause.starts_with(REVIEW_REASON) {
                     cause

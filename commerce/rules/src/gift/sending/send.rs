@@ -28,6 +28,7 @@ use scheduler::time::{Delay, Timestamp};
 
 use super::channels::skipped_channel_rejection;
 use super::outcomes::{fail_and_refund, mark_send_unknown, mark_sent};
+use crate::base::apply_rules::ApplyRule;
 use crate::gift::record::{SENDING_STARTED_EVENT, SendAttempt};
 use crate::gift::store::secrets;
 use crate::gift::timers::schedule_send;
@@ -76,7 +77,7 @@ pub(crate) fn begin_send(
     let Some(mut sending) = gift.send_progress.clone().filter(|sending| sending.retry_round == command.round) else {
         return Ok(nothing_to_send(gift));
     };
-    let nonce = if cx.has_feature_level_4() { command.nonce } else { 0 };
+    let nonce = if cx.has(ApplyRule::TurnNonces) { command.nonce } else { 0 };
     if let Some(attempt) =
         sending.attempt_in_flight.as_ref().filter(|_| nonce != 0 && nonce == sending.newest_turn_nonce)
     {
@@ -91,7 +92,8 @@ pub(crate) fn begin_send(
         return Ok(CommandOutcome::replayed((gift, turn)));
     }
     // The channels for which the executor has no provider.
-    let without_provider: Vec<Channel> = command.without_provider().filter(|_| cx.has_feature_level_4()).collect();
+    let without_provider: Vec<Channel> =
+        command.without_provider().filter(|_| cx.has(ApplyRule::SkipChannelsWithoutProvider)).collect();
     // Ignore rejections from an earlier turn. That executor gets the attempt that has begun since, and checks it.
     if is_newest_turn(cx, &sending, command.turn) {
         record_rejections(cx, &gift, &mut sending, command.rejected);
@@ -115,12 +117,12 @@ pub(crate) fn begin_send(
     let attempt = attempt.unwrap_or(SendAttempt { channel: channel.into(), at: now, ..SendAttempt::default() });
     let begun_at = attempt.at;
     sending.attempt_in_flight = Some(attempt);
-    if cx.has_feature_level_5() {
+    if cx.has(ApplyRule::EvidenceSettlesUnknownSend) {
         sending.resumed_attempt_nonce = if resumed { sending.nonce_that_began_attempt() } else { 0 };
     }
     sending.newest_turn_nonce = nonce;
     sending.was_newest_turn_resumed = resumed && nonce != 0;
-    if cx.has_feature_level_2() {
+    if cx.has(ApplyRule::NumberedTurns) {
         sending.turn_count = sending.turn_count.saturating_add(1);
     }
     let number = sending.turn_count;
@@ -139,7 +141,7 @@ fn record_rejections(cx: &Context, gift: &Gift, sending: &mut SendProgress, reje
         if !is_recorded && channels.contains(&rejected.channel()) {
             let provider_id = truncate(rejected.provider_id, 128);
             let error = truncate(rejected.error, 128);
-            let is_account_error = rejected.is_account_error && cx.has_feature_level_2();
+            let is_account_error = rejected.is_account_error && cx.has(ApplyRule::WaitAfterAccountError);
             let at = cx.now().as_millis();
             sending.rejected_attempts.push(SendAttempt {
                 channel: rejected.channel,
@@ -215,7 +217,7 @@ fn find_in_round(cx: &mut Context, id: &str, round: u32) -> Result<Result<Gift, 
         State::Sending => gift.send_progress.as_ref().is_some_and(|sending| sending.retry_round < round),
         _ => false,
     };
-    if is_future_round && cx.has_feature_level_4() {
+    if is_future_round && cx.has(ApplyRule::RejectFutureRound) {
         return Err(Refusal::invalid("round", "one in which sending has begun").into());
     }
     let is_current_round = gift.send_progress.as_ref().is_some_and(|sending| sending.retry_round == round);
@@ -225,7 +227,7 @@ fn find_in_round(cx: &mut Context, id: &str, round: u32) -> Result<Result<Gift, 
 /// Returns whether a report about this turn counts, because no later turn has begun. Turn 0 means that the executor
 /// gave no number.
 fn is_newest_turn(cx: &Context, sending: &SendProgress, turn: u32) -> bool {
-    !cx.has_feature_level_2() || turn == 0 || turn == sending.turn_count
+    !cx.has(ApplyRule::NumberedTurns) || turn == 0 || turn == sending.turn_count
 }
 
 /// Rejects a report about an earlier turn. Treating it as a duplicate would complete the trigger that the newest turn

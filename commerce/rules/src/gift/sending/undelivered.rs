@@ -11,6 +11,7 @@ use domain::Context;
 use scheduler::domain::DomainError;
 
 use super::arrival;
+use crate::base::apply_rules::ApplyRule;
 use crate::gift::{Gift, RestoreMarks, end_review_unless_link_lost, get, request_review, require_for_update, save};
 use crate::notification::{Notification, NotificationKind};
 
@@ -40,7 +41,7 @@ pub(crate) fn handle_dead_letter(cx: &mut Context, id: &str, notification: &Noti
 
 /// Marks the gift's link as undelivered, which needs manual review.
 pub(crate) fn mark_for_review(cx: &mut Context, id: &str) -> Result<Gift, DomainError> {
-    if !cx.has_feature_level_2() {
+    if !cx.has(ApplyRule::TrackUndeliveredLink) {
         return request_review(cx, id, REVIEW_REASON);
     }
     let mut stored_gift = require_for_update(cx, id)?;
@@ -74,7 +75,7 @@ pub(crate) fn clear_mark_if_arrived(cx: &mut Context, gift: &mut Gift) -> Result
 /// Clears every review reason except an undelivered link.
 pub(crate) fn clear_other_review_reasons(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     clear_mark_if_arrived(cx, gift)?;
-    if cx.has_feature_level_2() && is_link_undelivered(gift) {
+    if cx.has(ApplyRule::TrackUndeliveredLink) && is_link_undelivered(gift) {
         REVIEW_REASON.clone_into(&mut gift.trouble);
         return Ok(());
     }

@@ -4,6 +4,7 @@ use domain::{Context, Refusal};
 use scheduler::domain::DomainError;
 
 use super::seller_events;
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::gift::personal_data::redaction;
 use crate::gift::{Event, Gift, State};
@@ -18,7 +19,7 @@ pub(crate) fn save(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError>
 /// informs the seller.
 pub(crate) fn save_keeping_version(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     if gift.has_erased_party() {
-        if cx.has_feature_level_3() {
+        if cx.has(ApplyRule::EraseIdentifiers) {
             // The fingerprint is an unkeyed hash of the request that reserved the gift. Hashing that request with every
             // possible phone number would reveal the erased one.
             gift.reservation_fingerprint = 0;

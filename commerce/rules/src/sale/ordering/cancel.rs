@@ -8,6 +8,7 @@ use super::order_record::{Order, OrderState};
 use super::quote::{CancelQuote, quote_cancellation};
 use super::seller_events::OrderChange;
 use super::{holds, payment_hooks, transition};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::ledger::{self, Account};
 use crate::payment::{self, RefundState};
@@ -50,11 +51,11 @@ pub(crate) fn revoke_and_refund(cx: &mut Context, order: &mut Order, quote: &Can
     for &(unit_index, won) in &quote.unit_refunds {
         let voucher = &mut order.vouchers[unit_index];
         voucher.revoked_at = cx.now().as_millis();
-        if cx.has_feature_level_3() {
+        if cx.has(ApplyRule::RecordVoucherRefunds) {
             voucher.refunded_won += won;
         }
         // A unit whose voucher was used, even in part, cannot be sold again, and still counts toward its user's limit.
-        if !cx.has_feature_level_3() || !voucher.has_unreturned_use() {
+        if !cx.has(ApplyRule::UsedUnitsStaySold) || !voucher.has_unreturned_use() {
             freed_units.push(unit_index);
         }
     }

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_4;
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::secret::HashedAndEncryptedSecret;
 use crate::base::subject;
 use crate::sale::record::storage_name;
@@ -176,9 +176,10 @@ impl Order {
         if voucher.transferred_to.is_empty() { &self.user } else { &voucher.transferred_to }
     }
 
-    /// Returns whether its show waits for a new date. Always false below feature level 4.
+    /// Returns whether its show waits for a new date.
     pub fn is_show_awaiting_new_date(&self, feature_level: u32) -> bool {
-        feature_level >= LEVEL_0_4 && self.refund_terms.as_ref().is_some_and(RefundTerms::is_postponed_without_date)
+        ApplyRule::PostponedShows.applies_at(feature_level)
+            && self.refund_terms.as_ref().is_some_and(RefundTerms::is_postponed_without_date)
     }
 
     /// Returns the state of one of its vouchers at `now`. The tickets of a postponed show do not expire.

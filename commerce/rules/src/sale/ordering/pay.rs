@@ -7,6 +7,7 @@ use scheduler::lane::Generation;
 use super::holds;
 use super::order_record::{Order, OrderState};
 use super::transition::{self, add_history_event, save, wrong_state_error};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::idempotency::OriginalLogEntry;
 use crate::payment::{self, Payment};
 use crate::sale::command::{Answer, PayOrder};
@@ -23,7 +24,10 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
     let payment_id = order.sale_and_order_id();
     if let Some(existing) = payment::get(cx, cx.namespace(), &payment_id)? {
         let is_same_key = existing.payment_key == authorization.payment_key;
-        if cx.has_feature_level_3() && is_same_key && existing.amount_won != authorization.amount_won {
+        if cx.has(ApplyRule::CheckRepeatedPaymentAmount)
+            && is_same_key
+            && existing.amount_won != authorization.amount_won
+        {
             return Err(
                 Refusal::invalid("amount_won", format!("the price of the order, {}", existing.amount_won)).into()
             );

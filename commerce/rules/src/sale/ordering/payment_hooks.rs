@@ -10,6 +10,7 @@ use scheduler::time::{Delay, Timestamp};
 use super::order_record::{Order, OrderState};
 use super::transition::{self, add_history_event, change_state, save, wrong_state_error};
 use super::{holds, payment_metrics};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::idempotency::IdempotentRequest;
 use crate::base::triggers::{ParsedTriggerId, Purpose};
 use crate::base::{keys, subject};
@@ -115,7 +116,7 @@ impl payment::PaymentHooks for OrderPaymentHooks {
     fn request_review(&self, cx: &mut Context, id: &str, reason: &str) -> Result<(), DomainError> {
         let mut order = require_order_of_payment(cx, id)?;
         // Alert the operators only once. The notice was made for gifts, so its field `gift` holds the payment's id.
-        if !order.attention && cx.has_feature_level_5() {
+        if !order.attention && cx.has(ApplyRule::NotifyOfOrderReview) {
             let notice = Notice {
                 gift: id.to_owned(),
                 news: NotificationKind::Attention.into(),
@@ -195,7 +196,7 @@ pub(crate) fn end_review(cx: &mut Context, order: &mut Order) -> Result<(), Doma
 /// may have called the provider. If no executor had received its trigger, the leader would have
 /// [deleted](super::withdrawal) the payment already.
 pub(crate) fn end_hold(cx: &mut Context, command: &ExpireOrder) -> Result<CommandOutcome<Answer>, DomainError> {
-    if cx.has_feature_level_3()
+    if cx.has(ApplyRule::StalledPayments)
         && let Some(payment) = payment::get(cx, cx.namespace(), &subject::id_of_order(&command.sale, &command.order))?
         && payment.state() == PaymentState::InProgress
         && cx.now().as_millis() >= require_order_of_payment(cx, &payment.id)?.expires_at

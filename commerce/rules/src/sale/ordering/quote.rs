@@ -2,10 +2,10 @@
 
 use domain::{Detail, Refusal};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
 use super::order_record::{Order, OrderState, VoucherState};
 use super::transition::wrong_state_error;
+use crate::base::apply_rules::ApplyRule;
 use crate::ledger::KoreanDay;
 use crate::sale::command::CancelOrder;
 use crate::sale::terms::RefundTerms;
@@ -67,7 +67,7 @@ fn quote_completed(
     let terms = order.refund_terms.clone().unwrap_or_default();
     // Moving a show to an earlier date must not reduce a refund, so the terms use the latest start that it has had.
     // Earlier feature levels ignore that start, which 0 expresses.
-    let terms = if feature_level >= LEVEL_0_4 {
+    let terms = if ApplyRule::TicketsKeepBestTerms.applies_at(feature_level) {
         terms.with_latest_show_start()
     } else {
         RefundTerms { latest_show_start: 0, ..terms }
@@ -75,7 +75,7 @@ fn quote_completed(
     let mut quote = CancelQuote::default();
     for &unit in units {
         let voucher = &order.vouchers[unit];
-        let is_gift_card = voucher.value_won > 0 && feature_level >= LEVEL_0_3;
+        let is_gift_card = voucher.value_won > 0 && ApplyRule::RefundGiftCardBalance.applies_at(feature_level);
         // A gift card that an operator gave manually has a balance, but no price.
         let refund_without_fee_won =
             unit_price_won.min(refundable_won).min(if is_gift_card { voucher.balance_won() } else { unit_price_won });

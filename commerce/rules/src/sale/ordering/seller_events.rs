@@ -5,6 +5,7 @@ use domain::Context;
 use scheduler::domain::DomainError;
 
 use super::order_record::{Order, OrderState};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::event::{self, SellerEvent};
 use crate::base::triggers::Purpose;
 
@@ -88,7 +89,7 @@ pub(crate) fn schedule(cx: &mut Context, order: &Order, topic: &str, change: Ord
         return Ok(());
     }
     let event_name = change.event_name(order.state());
-    let payload = encode_order_json(order, cx.has_feature_level_3().then_some(event_name))?;
+    let payload = encode_order_json(order, cx.has(ApplyRule::NamedEvents).then_some(event_name))?;
     event::schedule(
         cx,
         SellerEvent { name: event_name, subject: &order.sale_and_order_id(), purpose: Purpose::Notify, topic, payload },

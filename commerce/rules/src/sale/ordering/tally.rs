@@ -7,6 +7,7 @@ use domain::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 
 use super::rejections::{self, RejectedOrder};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::sale::command::Answer;
 use crate::sale::record::{ItemCounts, RejectionCount, TallyId};
@@ -66,7 +67,7 @@ pub(crate) fn add_to_counts(
         .iter()
         .flat_map(|item| &item.refused)
         .filter(|rejection| rejections::is_rejection_reported_to_seller(&rejection.reason));
-    let closed_count = if cx.has_feature_level_5() { closed_as_sold_out } else { 0 };
+    let closed_count = if cx.has(ApplyRule::AnnounceSoldOutRejections) { closed_as_sold_out } else { 0 };
     rejections::schedule_event(
         cx,
         &sale,

@@ -8,6 +8,7 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 
 use super::voucher;
+use crate::base::apply_rules::ApplyRule;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::keys;
 use crate::base::user_id::check_user_id;
@@ -17,7 +18,7 @@ use crate::sale::ordering::seller_events::OrderChange;
 use crate::sale::ordering::transition::{self, wrong_state_error};
 
 pub(crate) fn reissue(cx: &mut Context, mut command: ReissueVoucher) -> Result<CommandOutcome<Answer>, DomainError> {
-    if !cx.has_feature_level_4() {
+    if !cx.has(ApplyRule::ReissueVouchers) {
         return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
     }
     if command.request_id.len() != 16 {

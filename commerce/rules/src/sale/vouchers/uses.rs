@@ -9,6 +9,7 @@ use domain::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::sale::ordering::order_record::{INLINE_USES_MAX, VoucherUse};
 use crate::sale::read::VoucherWithOrder;
@@ -94,7 +95,7 @@ pub(crate) fn find_by_request_id(
 pub(crate) fn push(cx: &mut Context, found: &mut VoucherWithOrder, new_use: VoucherUse) -> Result<(), DomainError> {
     if found.voucher().newest_uses.len() >= INLINE_USES_MAX {
         let oldest = found.voucher_mut().newest_uses.remove(0);
-        if cx.has_feature_level_3() {
+        if cx.has(ApplyRule::ArchiveVoucherUses) {
             found.voucher_mut().archived_use_count += 1;
             let number = found.voucher().archived_use_count;
             cx.put(&use_key(cx.namespace(), found, number), &oldest)?;

@@ -10,6 +10,7 @@ use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 
 use super::uses::{self, KnownRequest};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::base::secret::HashedAndEncryptedSecret;
 use crate::redemption::{ShopApiKey, ShopCallAllowance, other_shops_use_error, redemption_already_undone_error};
@@ -122,7 +123,7 @@ pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<CommandOut
     check_expected_item(&found, &command)?;
     let UseVoucher { request_id: request, shop, amount_won, api_key_id: key_id, shop_key, .. } = command;
     let now = cx.now();
-    let key_id = if cx.has_feature_level_3() { key_id } else { String::new() };
+    let key_id = if cx.has(ApplyRule::StrictDuplicateUses) { key_id } else { String::new() };
     let shop = cx.truncate_text(shop, SHOP_CHARS_MAX);
     let new_use = VoucherUse {
         request_id: request,
@@ -206,7 +207,7 @@ fn check_duplicate_use(
         let expected = format!("another one: this one has spent {} won", original.amount_won);
         return Err(Refusal::invalid("request_id", expected));
     }
-    if !cx.has_feature_level_3() {
+    if !cx.has(ApplyRule::StrictDuplicateUses) {
         return Ok(());
     }
     if original.shop != repeat.shop || !is_callers_use(original, shop_key) {
@@ -257,7 +258,7 @@ pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<Co
         }
         // The return may have overtaken its use, which must then be rejected. A rejected command stores nothing, so
         // this one succeeds, and the server turns `is_use_unknown` into an error.
-        None if cx.has_feature_level_3() && !command.use_request_id.is_empty() => {
+        None if cx.has(ApplyRule::RecordEarlyReturns) && !command.use_request_id.is_empty() => {
             allowance.count_return(cx)?;
             uses::record_early_return(cx, &found, &command.use_request_id)?;
             return Ok(CommandOutcome::applied(unknown_use(found)));
@@ -309,7 +310,7 @@ fn save(
     before: CountedUsage,
     change: OrderChange,
 ) -> Result<(), DomainError> {
-    if !cx.has_feature_level_3() {
+    if !cx.has(ApplyRule::ReportVoucherUses) {
         return transition::save(cx, &mut found.order);
     }
     found.voucher_mut().are_uses_in_item_counts = true;

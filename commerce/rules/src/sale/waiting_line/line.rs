@@ -16,6 +16,7 @@ use scheduler::time::Timestamp;
 
 use super::departures;
 use super::line_record::{LineCounters, LineSettings, Place, PlaceState};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::triggers::{self, Purpose};
 use crate::base::user_id::check_user_id;
 use crate::base::{keys, subject};
@@ -226,7 +227,7 @@ fn join(
         ..Place::default()
     };
     let queue = line.queue_of(former_place);
-    if cx.has_feature_level_3()
+    if cx.has(ApplyRule::RecordLineDepartures)
         && former_place.priority == place.priority
         && former_place.number > queue.last_offered_or_skipped
     {
@@ -305,7 +306,7 @@ fn end_place(
     }
     if place.state() == PlaceState::Active {
         line.record_active_user_left(cx.now());
-    } else if cx.has_feature_level_3() && line.position(place) > 0 {
+    } else if cx.has(ApplyRule::RecordLineDepartures) && line.position(place) > 0 {
         departures::add(cx, sale, line.queue_of(place), place)?;
     } else {
         // Release the user's offer, if there is one. Below feature level 3, a number without an offer stays in its
@@ -385,7 +386,7 @@ pub(crate) fn extend_place_for_order(cx: &mut Context, order: &Order, mut place:
         let added_ms = order.expires_at.saturating_sub(place.ends_at);
         place.is_extended_by_order = true;
         place.ends_at += added_ms;
-        if cx.has_feature_level_3() {
+        if cx.has(ApplyRule::RecordPlaceExtension) {
             place.extending_order_id = order.id.clone();
             place.extension_ms = added_ms;
         }

@@ -10,11 +10,15 @@
 //!
 //! Only the previous release can be in one cluster with this one, so a leader never writes below
 //! [`PREVIOUS_RELEASE_LEVEL`]. Apply keeps the behaviour of all lower levels, because the logs of older releases are
-//! replayed. `docs/adr/0009-feature-levels.md` lists the changes of each level.
+//! replayed. Each change is a named rule in the file `apply_rules.rs` of its crate.
 //!
 //! Levels are plain integers. Each constant is named for the release that introduced its level: [`LEVEL_0_4`] is 4.
 
+mod apply_rules;
+
 use std::sync::atomic::{AtomicBool, Ordering};
+
+pub(crate) use apply_rules::ApplyRule;
 
 /// The level of release 0.1.0, which is the lowest.
 pub const LEVEL_0_1: u32 = 1;
@@ -38,6 +42,59 @@ pub const RELEASE_PREVIOUS: &str = "0.5.0";
 /// The level of [`RELEASE_PREVIOUS`]. Leaders never write below it, so an API handler may use the features of this
 /// level or a lower one without a check.
 pub const PREVIOUS_RELEASE_LEVEL: u32 = LEVEL_0_5;
+
+/// A rule from the table of any crate.
+pub trait LevelGated {
+    /// Returns the lowest level at which the rule applies.
+    fn first_level(self) -> u32;
+}
+
+/// Defines a crate's enum `ApplyRule`, from rules that are grouped by their first level. Also defines a test that
+/// compares the released rules with the crate's `tests/released_apply_rules.txt`.
+#[macro_export]
+macro_rules! define_apply_rules {
+    ($($level:ident { $($(#[$doc:meta])+ $rule:ident,)+ })+) => {
+        /// A behaviour that a feature level has introduced. Entries of lower levels are applied without it.
+        #[derive(Clone, Copy)]
+        pub(crate) enum ApplyRule {
+            $($($(#[$doc])+ $rule,)+)+
+        }
+
+        impl $crate::upgrade::LevelGated for ApplyRule {
+            // Every caller names one rule, so inlining leaves a constant.
+            #[inline(always)]
+            fn first_level(self) -> u32 {
+                match self {
+                    $($(Self::$rule)|+ => $crate::upgrade::$level,)+
+                }
+            }
+        }
+
+        impl ApplyRule {
+            /// Returns whether the rule is in force at a feature level.
+            #[inline(always)]
+            pub(crate) fn applies_at(self, level: u32) -> bool {
+                level >= $crate::upgrade::LevelGated::first_level(self)
+            }
+        }
+
+        #[cfg(test)]
+        mod tests {
+            use $crate::upgrade::{LevelGated, PREVIOUS_RELEASE_LEVEL};
+
+            #[test]
+            fn released_levels_keep_their_rules() {
+                let released: Vec<String> = [$($((super::ApplyRule::$rule.first_level(), stringify!($rule)),)+)+]
+                    .into_iter()
+                    .filter(|(level, _)| *level <= PREVIOUS_RELEASE_LEVEL)
+                    .map(|(level, name)| format!("{level} {name}"))
+                    .collect();
+                let recorded = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released_apply_rules.txt"));
+                assert_eq!(released, Vec::from_iter(recorded.lines()), "old logs would be replayed differently");
+            }
+        }
+    };
+}
 
 static ACTS_AS_NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
 

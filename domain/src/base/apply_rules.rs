@@ -1,0 +1,33 @@
+//! What each [feature level](scheduler::upgrade) has changed for series, debounce and the audit log.
+//!
+//! A whole new business needs no rule, because it has `Business::FEATURE_LEVEL`.
+
+scheduler::define_apply_rules! {
+    LEVEL_0_2 {
+        /// A stored text may have four code points per character of its limit.
+        KeepMultiCodePointTexts,
+    }
+
+    LEVEL_0_3 {
+        /// The id of a series or a debounced call may have any printable ASCII character but spaces and braces.
+        PrintableTagIds,
+        /// A debounce round waits for the previous one.
+        DebounceAwaitsPreviousRound,
+        /// A series that keeps skipping is marked.
+        CountConsecutiveSkips,
+        /// A series keeps its progress if only its days off change.
+        NewDaysOffKeepDates,
+        /// A series can be run manually.
+        RunSeriesNow,
+    }
+
+    LEVEL_0_4 {
+        /// An audit entry that is stored late keeps the time of its call, and is stored once.
+        LateAuditEntries,
+    }
+
+    LEVEL_0_6 {
+        /// A series remembers the durations of its last completed runs.
+        RememberRunDurations,
+    }
+}
