@@ -11,8 +11,8 @@ use super::lanes::{DeliverySideEffect, LaneState};
 use super::leases::{Lease, LeasePhase};
 use super::proposals::{PendingSuccess, Proposal};
 use super::types::{
-    OutcomeReporterId, OutcomeVerdict, ProposalResult, ProposalTicket, ReportedOutcome, RetryHints, RowSource,
-    WorkResult,
+    ExecutorLeaseRef, OutcomeReporterId, OutcomeVerdict, ProposalResult, ProposalTicket, ReportedOutcome, RetryHints,
+    RowSource, WorkResult,
 };
 use super::withdraw::Withdrawal;
 use crate::command::run_codec::{self, Success};
@@ -81,98 +81,85 @@ impl Dispatcher {
     fn report_one(&mut self, now: Now, from: OutcomeReporterId, executor: &Arc<str>, outcome: ReportedOutcome) {
         // `sequence` is the executor's number for this outcome, which the verdict echoes.
         let ReportedOutcome { sequence, lease, result } = outcome;
-        let generation = lease.generation;
         if let WorkResult::Release { no_effect } = result {
-            let is_current = self.leases.find_in_flight(&lease, &self.topics).is_some();
-            if is_current {
-                let effect = if no_effect { DeliverySideEffect::NoEffect } else { DeliverySideEffect::PossibleEffect };
-                self.take_back_for_redelivery(now, generation, effect);
-            }
-            let verdict = if is_current { OutcomeVerdict::Accepted } else { OutcomeVerdict::Superseded };
+            let effect = if no_effect { DeliverySideEffect::NoEffect } else { DeliverySideEffect::PossibleEffect };
+            let was_in_flight = self.take_back_if_in_flight(now, &lease, effect);
+            let verdict = if was_in_flight { OutcomeVerdict::Accepted } else { OutcomeVerdict::Superseded };
             // A verdict that needed no log entry has no receipt, hence `None`.
             return self.sessions.queue_verdict(from, sequence, verdict, None);
         }
-        let known_lease = self
-            .leases
-            .get(generation)
-            .filter(|held| held.id == lease.id && self.topics.namespace_of(held.lane) == Some(&lease.namespace));
-        if matches!(result, WorkResult::EndedWithoutEffect { .. })
-            && known_lease.is_none_or(|known_lease| known_lease.token != lease.token)
-        {
-            self.sessions.queue_verdict(from, sequence, OutcomeVerdict::Superseded, None);
-            return;
-        }
-        // A leader between the lease's term and this one may have dispatched the work to another executor, which may
-        // have done it. So dispatch it again, and let that handler check.
-        if matches!(result, WorkResult::EndedWithoutEffect { .. }) && lease.token.term + 1 < self.term.term {
-            if self.leases.find_in_flight(&lease, &self.topics).is_some() {
-                self.take_back_for_redelivery(now, generation, DeliverySideEffect::PossibleEffect);
-            }
+
+        let newest = self.newest_lease_of_trigger(&lease);
+        if self.is_superseded(&lease, &result, newest) {
+            self.take_back_if_in_flight(now, &lease, DeliverySideEffect::PossibleEffect);
             return self.sessions.queue_verdict(from, sequence, OutcomeVerdict::Superseded, None);
         }
-        let mut attempt = lease.attempt;
-        let mut leased_generation = None;
-        if let Some(known_lease) = known_lease {
-            if lease.token < known_lease.token && !matches!(result, WorkResult::Success { .. }) {
-                self.sessions.queue_verdict(from, sequence, OutcomeVerdict::Superseded, None);
-                return;
-            }
-            if lease.token == known_lease.token && known_lease.is_awaiting_outcome() {
-                attempt = known_lease.attempt;
-                leased_generation = Some(generation);
-                let Lease { lane, started_at: started, .. } = *known_lease;
-                let is_plain_success = match &result {
-                    WorkResult::Success { business_command: business, output } => {
-                        business.is_empty() && output.is_empty()
-                    }
-                    _ => false,
-                };
-                let is_first_attempt = known_lease.attempt == 1 && !known_lease.lane.class().is_retry();
-                if is_plain_success
-                    && is_first_attempt
-                    && known_lease.token.term == self.term.term
-                    && known_lease.token.epoch == self.term.epoch
-                {
-                    let Lease { position, firing_entry: fired, was_counted_as_late: is_late, .. } = *known_lease;
-                    let id = known_lease.id.clone();
-                    let success =
-                        Success { position, executor: executor.clone(), token_counter: known_lease.token.counter };
-                    self.mark_outcome_known(now, generation);
-                    self.record_attempt_run_time(now, lane, lease.token, started);
-                    self.proposals.count_undecided_outcome();
-                    self.lanes_with_successes.insert(lane);
-                    if let Some(lane) = self.topics.lane_mut(lane) {
-                        lane.successes_awaiting_run.push(PendingSuccess {
-                            success,
-                            firing_entry: fired,
-                            id,
-                            was_counted_as_late: is_late,
-                            reply_to: from,
-                            sequence,
-                        });
-                    }
-                    return;
-                }
-                self.mark_outcome_known(now, generation);
-                if !matches!(result, WorkResult::Snooze { .. }) {
-                    self.record_attempt_run_time(now, lane, lease.token, started);
-                }
-            }
+        let Some(held) = newest.filter(|held| held.token == lease.token && held.is_awaiting_outcome()) else {
+            let command = command_for(result, Some(delivery_ref(&lease, lease.attempt, executor)), false);
+            return self.proposals.propose_single_command(command, None, Some((from, sequence)));
+        };
+
+        let Lease { lane, attempt, started_at, .. } = *held;
+        if self.may_join_run(held, &result) {
+            let success = pending_success(held, executor, from, sequence);
+            self.mark_outcome_known(now, lease.generation);
+            self.record_attempt_run_time(now, lane, lease.token, started_at);
+            return self.queue_for_run(lane, success);
         }
-        let delivery = Some(DeliveryRef {
-            namespace: lease.namespace.to_string(),
-            id: lease.id.to_string(),
-            generation: generation.number(),
-            fencing_token: Some(lease.token),
-            attempt,
-            executor: executor.to_string(),
-        });
-        let command = command_for(result, delivery, leased_generation.is_some());
-        self.proposals.propose_single_command(
-            command,
-            leased_generation.and_then(|generation| self.leases.get(generation)),
-            Some((from, sequence)),
-        );
+
+        self.mark_outcome_known(now, lease.generation);
+        if !matches!(result, WorkResult::Snooze { .. }) {
+            self.record_attempt_run_time(now, lane, lease.token, started_at);
+        }
+        let command = command_for(result, Some(delivery_ref(&lease, attempt, executor)), true);
+        self.proposals.propose_single_command(command, self.leases.get(lease.generation), Some((from, sequence)));
+    }
+
+    /// Returns whether the delivery was in flight.
+    fn take_back_if_in_flight(&mut self, now: Now, lease: &ExecutorLeaseRef, effect: DeliverySideEffect) -> bool {
+        let is_in_flight = self.leases.find_in_flight(lease, &self.topics).is_some();
+        if is_in_flight {
+            self.take_back_for_redelivery(now, lease.generation, effect);
+        }
+        is_in_flight
+    }
+
+    /// Returns the stored lease of the same trigger and generation, whatever its token.
+    #[inline]
+    fn newest_lease_of_trigger(&self, lease: &ExecutorLeaseRef) -> Option<&Lease> {
+        let held = self.leases.get(lease.generation);
+        held.filter(|held| held.id == lease.id && self.topics.namespace_of(held.lane) == Some(&lease.namespace))
+    }
+
+    /// Returns whether a result does not count, because another executor has the work or may have had it.
+    #[inline]
+    fn is_superseded(&self, lease: &ExecutorLeaseRef, result: &WorkResult, newest: Option<&Lease>) -> bool {
+        match result {
+            WorkResult::Success { .. } => false,
+            // A leader between the lease's term and this one may have dispatched the work to another executor, which
+            // may have done it. So it is dispatched again, and that handler checks.
+            WorkResult::EndedWithoutEffect { .. } => {
+                newest.is_none_or(|held| held.token != lease.token) || lease.token.term + 1 < self.term.term
+            }
+            _ => newest.is_some_and(|held| lease.token < held.token),
+        }
+    }
+
+    #[inline]
+    fn may_join_run(&self, held: &Lease, result: &WorkResult) -> bool {
+        let WorkResult::Success { business_command, output } = result else { return false };
+        let is_first_attempt = held.attempt == 1 && !held.lane.class().is_retry();
+        let is_from_this_term = held.token.term == self.term.term && held.token.epoch == self.term.epoch;
+        business_command.is_empty() && output.is_empty() && is_first_attempt && is_from_this_term
+    }
+
+    #[inline]
+    fn queue_for_run(&mut self, lane: LaneId, success: PendingSuccess) {
+        self.proposals.count_undecided_outcome();
+        self.lanes_with_successes.insert(lane);
+        if let Some(lane) = self.topics.lane_mut(lane) {
+            lane.successes_awaiting_run.push(success);
+        }
     }
 
     /// Processes the result of a proposal. Call it after passing the effects of its entry. Unknown tickets are ignored.
@@ -409,6 +396,26 @@ fn count_fitting(successes: &[PendingSuccess], rows_max: usize) -> usize {
     successes.iter().take(rows_max).take_while(fits).count()
 }
 
+#[inline]
+fn pending_success(held: &Lease, executor: &Arc<str>, reply_to: OutcomeReporterId, sequence: u64) -> PendingSuccess {
+    let Lease { position, firing_entry, was_counted_as_late, .. } = *held;
+    let success = Success { position, executor: executor.clone(), token_counter: held.token.counter };
+    PendingSuccess { success, firing_entry, id: held.id.clone(), was_counted_as_late, reply_to, sequence }
+}
+
+#[inline]
+fn delivery_ref(lease: &ExecutorLeaseRef, attempt: u32, executor: &str) -> DeliveryRef {
+    DeliveryRef {
+        namespace: lease.namespace.to_string(),
+        id: lease.id.to_string(),
+        generation: lease.generation.number(),
+        fencing_token: Some(lease.token),
+        attempt,
+        executor: executor.to_owned(),
+    }
+}
+
+#[inline]
 fn command_for(result: WorkResult, delivery: Option<DeliveryRef>, is_from_lease_holder: bool) -> CommandKind {
     // Only the executor with the current lease can know that no other executor has done the work.
     let verified_hints = |hints: RetryHints| RetryHints { no_effect: hints.no_effect && is_from_lease_holder, ..hints };
