@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use prost::Message;
 use proto::v1::Receipt;
+use tls::HandshakeError;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, RpcStatusExt, StatusExt, pb};
 
@@ -81,6 +82,19 @@ pub enum Repeat {
     /// The call may have taken effect. Retry it only if it is idempotent.
     MaybeExecuted,
 }
+
+/// What is known about the cause of an [`Error::Disconnected`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DisconnectCause {
+    /// The TLS handshake failed.
+    TlsHandshake,
+    /// Another node responded, and reported that the cluster cannot serve the call.
+    ClusterOutage,
+}
+
+/// Precedes another node's report in the message of an [`Error::Disconnected`].
+pub(crate) const OUTAGE_REPORT_PREFIX: &str = "; another node reported: ";
 
 macro_rules! reasons {
     ($($name:ident $text:literal $doc:literal)*) => {
@@ -205,6 +219,16 @@ impl Error {
     /// Returns the server's reason, if the server rejected the call.
     pub fn reason(&self) -> Option<&Reason> {
         self.refusal().map(|refusal| &refusal.reason)
+    }
+
+    /// Returns why there is no connection, if that is the error and its cause is known.
+    pub fn disconnect_cause(&self) -> Option<DisconnectCause> {
+        // The released variant cannot gain a field, so its message carries the cause.
+        let Error::Disconnected { message, .. } = self else { return None };
+        if message.starts_with(HandshakeError::MESSAGE_PREFIX) {
+            return Some(DisconnectCause::TlsHandshake);
+        }
+        message.contains(OUTAGE_REPORT_PREFIX).then_some(DisconnectCause::ClusterOutage)
     }
 
     /// Returns the details, if the server rejected the call.
@@ -406,6 +430,15 @@ mod tests {
         details.add_bad_request_violation("due", "beyond the horizon");
         details.set_retry_info(Some(Duration::from_millis(70)));
         Status::with_error_details(code, "no", details)
+    }
+
+    #[test]
+    fn a_failed_handshake_is_the_cause_of_a_disconnection() {
+        let refused = HandshakeError::Refused { name: "a".into(), reason: "expired".into() };
+        for failure in [refused, HandshakeError::NoTls("closed".into())] {
+            let error = Error::Disconnected { endpoint: "a:1".into(), message: failure.to_string() };
+            assert_eq!(error.disconnect_cause(), Some(DisconnectCause::TlsHandshake), "{error}");
+        }
     }
 
     fn error(status: &Status) -> Error {

@@ -71,7 +71,7 @@ pub use builder::Builder;
 pub use call::Client;
 pub use call::ids::new_id;
 pub use commerce::record_watch::{GiftWatch, OrderWatch, RecordWatch, WatchRecord};
-pub use error::{Error, FieldViolation, Reason, Refusal, Repeat};
+pub use error::{DisconnectCause, Error, FieldViolation, Reason, Refusal, Repeat};
 pub use proto;
 pub use scheduling::links::id_for;
 pub use scheduling::schedule::Schedule;

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use crate::error::{Error, Reason, Repeat};
+use crate::error::{Error, OUTAGE_REPORT_PREFIX, Reason, Repeat};
 
 /// An exponential backoff with jitter and an upper bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -176,7 +176,7 @@ impl Attempts {
             // Add what another node reported. Otherwise a lost partition or a full disk would look like a wrong
             // address.
             (Error::Disconnected { endpoint, message }, Some(outage_message)) => {
-                Error::Disconnected { endpoint, message: format!("{message}; another node reported: {outage_message}") }
+                Error::Disconnected { endpoint, message: format!("{message}{OUTAGE_REPORT_PREFIX}{outage_message}") }
             }
             // The deadline of the call cut this attempt short.
             (Error::TimedOut { after }, _) if self.attempt_count > 1 && after < self.policy.attempt => {
@@ -237,7 +237,7 @@ pub(crate) fn error_for_all_attempts(unknown: Option<&Error>, last: Error) -> Er
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::Refusal;
+    use crate::error::{DisconnectCause, Refusal};
     use std::collections::BTreeMap;
     use tonic::Code;
 
@@ -387,6 +387,8 @@ mod tests {
                 assert!(matches!(attempts.failed(MS, error, 0), Next::Again { .. }), "{error}");
             }
             assert_eq!(attempts.verdict(dead.clone()).to_string(), expected);
+            assert_eq!(attempts.verdict(dead.clone()).disconnect_cause(), Some(DisconnectCause::ClusterOutage));
+            assert_eq!(dead.disconnect_cause(), None);
             assert_eq!(attempts.verdict(Error::TimedOut { after: 487 * MS }).to_string(), "no answer within 10000 ms");
         }
     }

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use client::{Error, FieldViolation, Reason};
+use client::{DisconnectCause, Error, FieldViolation, Reason};
 use proto::v1::Receipt;
 use serde_json::{Value, json};
 use tables::text::escape_controls;
@@ -233,16 +233,14 @@ fn exit_code_for(code: Code) -> u8 {
 /// Returns the next step to suggest for an error.
 fn hint_for(error: &Error) -> Option<&'static str> {
     let reason = match error {
-        Error::Disconnected { message, .. } if message.starts_with("TLS") => {
-            return Some("--access FILE or BOSINGAK_ACCESS, with an access file of this cluster");
-        }
-        Error::Disconnected { message, .. } if message.contains("another node reported") => {
-            return Some("`bosingak cluster status`");
-        }
         Error::Disconnected { .. } => {
-            return Some(
-                "is a server there? `bosingakd dev` starts one; --address or BOSINGAK_ADDRESS selects another",
-            );
+            return Some(match error.disconnect_cause() {
+                Some(DisconnectCause::TlsHandshake) => {
+                    "--access FILE or BOSINGAK_ACCESS, with an access file of this cluster"
+                }
+                Some(DisconnectCause::ClusterOutage) => "`bosingak cluster status`",
+                _ => "is a server there? `bosingakd dev` starts one; --address or BOSINGAK_ADDRESS selects another",
+            });
         }
         Error::TimedOut { .. } => {
             return Some("a longer --timeout, or `bosingak cluster status`; a change may have taken effect");
