@@ -120,7 +120,7 @@ impl Cx {
 
     /// Returns the error for a form field, with a message in the request's language.
     pub fn invalid_field(&self, name: &str, korean: &'static str, english: &'static str) -> Error {
-        Error::invalid(name, self.t(korean, english))
+        Error::invalid(name, self.t(korean, english)).translated()
     }
 
     pub fn read_required_text(&self, name: &str) -> Result<String, Error> {
@@ -138,7 +138,8 @@ impl Cx {
             return Err(Error::invalid(
                 "reason",
                 tr!(self, "{REASON_CHARS_MAX}자 이내로 적어 주세요.", "Write at most {REASON_CHARS_MAX} characters."),
-            ));
+            )
+            .translated());
         }
         Ok(reason)
     }
@@ -161,7 +162,7 @@ impl Cx {
         } else if let Some(at) = input::time::parse_human_timestamp(text) {
             return Ok(to_proto_time(at));
         }
-        let invalid = |text: String| Error::invalid(name, text);
+        let invalid = |text: String| Error::invalid(name, text).translated();
         let unreadable =
             || invalid(tr!(self, "2030-03-01 12:00과 같이 입력하세요.", "Enter a time such as 2030-03-01 12:00."));
         // `None`: the order of day and month is not known.
@@ -202,7 +203,7 @@ impl Cx {
     /// Reads a positive duration, such as `30m`, `30 minutes` or `1시간 30분`.
     pub fn read_required_duration(&self, name: &str) -> Result<Duration, Error> {
         let expected = self.t("30분 또는 1시간 30분과 같이 입력하세요.", "Enter a duration such as 30m or 1h 30m.");
-        parse_duration(self.param(name)).ok_or_else(|| Error::invalid(name, expected))
+        parse_duration(self.param(name)).ok_or_else(|| Error::invalid(name, expected).translated())
     }
 }
 

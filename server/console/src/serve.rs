@@ -151,7 +151,7 @@ impl<'a> RequestHandler<'a> {
                 "This cluster requires a client certificate. Install yours in the browser, or ask an operator about \
                  the option console.client_certificates.",
             );
-            return Err(Error::Unauthenticated { why });
+            return Err(Error::Unauthenticated { why }.translated());
         }
         let home = cx.home_screen();
         if screen_name.is_empty() || screen_name == "sign-in" && cx.signed_in_caller.is_some() && !cx.is_post {
@@ -177,7 +177,7 @@ impl<'a> RequestHandler<'a> {
         }
         if cx.signed_in_caller.is_some() && !cx.may_open_screen(screen_name) {
             let why = tr!(cx, "이 키로는 열 수 없는 화면입니다.", "This key cannot open this screen.");
-            return Err(Error::ResourceDenied { why });
+            return Err(Error::ResourceDenied { why }.translated());
         }
         preferences_result?;
         if cx.is_post {
@@ -197,7 +197,8 @@ impl<'a> RequestHandler<'a> {
                     "The form has expired or came from another site. Open the page again.",
                 )
                 .into(),
-        };
+        }
+        .translated();
         if head.headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin") {
             return Err(forged_form_error);
         }
@@ -251,7 +252,8 @@ impl<'a> RequestHandler<'a> {
                     "{name} 네임스페이스의 페이지입니다. 이 키로는 다음 네임스페이스만 열 수 있습니다: {allowed}.",
                     "This page is in the namespace {name}. Your key is limited to these namespaces: {allowed}."
                 ),
-            });
+            }
+            .translated());
         }
         cx.namespace = name;
         Ok(())

@@ -74,7 +74,7 @@ pub async fn receive(
             Language::Korean => format!("파일이 끝까지 전송되지 않았거나 {mib} MiB를 넘습니다."),
             Language::English => format!("The upload was incomplete, or the file has more than {mib} MiB."),
         };
-        Error::invalid("file", text)
+        Error::invalid("file", text).translated()
     };
     // Without a permit the form is still read to its end, or the browser would not show the response.
     let permit = permits.clone().try_acquire_owned().ok();

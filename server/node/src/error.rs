@@ -136,6 +136,9 @@ pub enum Error {
     /// Another node's error for a forwarded call, unchanged.
     #[error("{}", .0.message())]
     Remote(Box<tonic::Status>),
+    /// An error whose text is already in its reader's language, so that a page shows it unchanged.
+    #[error("{0}")]
+    Translated(Box<Error>),
 }
 
 /// An invalid field.
@@ -151,6 +154,11 @@ impl Error {
     /// Returns the error for one invalid field.
     pub fn invalid(field: impl Into<String>, description: impl Into<String>) -> Error {
         Error::Invalid(vec![Violation { field: field.into(), description: description.into() }])
+    }
+
+    /// Marks the text as written in its reader's language.
+    pub fn translated(self) -> Error {
+        Error::Translated(Box::new(self))
     }
 }
 

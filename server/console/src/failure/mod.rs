@@ -20,12 +20,12 @@ impl Cx {
         let detail = problem.detail().to_owned();
         let title = self.error_title(problem.reason());
         if !problem.field_errors().is_empty() {
-            let lines = problem
-                .field_errors()
-                .iter()
-                .map(|field_error| self.violation_text_with_field_label(&field_error.field, &field_error.expected));
+            let lines = problem.field_errors().iter().map(|field_error| match error {
+                Error::Translated(_) => field_error.expected.clone(),
+                _ => self.violation_text_with_field_label(&field_error.field, &field_error.expected),
+            });
             return Notice::new(Tone::Bad, title, lines);
-        } else if violations::is_already_translated(&detail) {
+        } else if matches!(error, Error::Translated(_)) {
             return Notice::new(Tone::Bad, title, [detail]);
         }
         // `command` is displayed as code. Here it holds the API's untranslated text.
@@ -49,7 +49,11 @@ impl Cx {
         let Some(problem) = self.form_error.clone().map(Problem::from) else { return String::new() };
         let found =
             problem.field_errors().iter().find(|field_error| violations::matches_form_field(&field_error.field, name));
-        found.map(|field_error| self.violation_text(&field_error.field, &field_error.expected)).unwrap_or_default()
+        match (found, &self.form_error) {
+            (None, _) => String::new(),
+            (Some(field_error), Some(Error::Translated(_))) => field_error.expected.clone(),
+            (Some(field_error), _) => self.violation_text(&field_error.field, &field_error.expected),
+        }
     }
 
     fn is_marketer_or_support(&self) -> bool {

@@ -50,18 +50,9 @@ pub fn matches_form_field(path: &str, name: &str) -> bool {
         || FIELDS.iter().any(|(names, field, ..)| *field == name && names.contains(&api_name.as_str()))
 }
 
-/// Returns whether an error text comes from the console, and so is in the person's language already. The console's
-/// texts end with a period, and the API's texts do not.
-pub fn is_already_translated(text: &str) -> bool {
-    text.ends_with('.')
-}
-
 impl Cx {
     /// Returns what the API expects of a field, in the person's language.
     pub fn violation_text(&self, field: &str, description: &str) -> String {
-        if is_already_translated(description) {
-            return description.to_owned();
-        }
         let expectation = Expectation::parse(description);
         if let Some(Expectation::Range { min, max, unit }) = expectation {
             return self.range_text(min, max, unit);
@@ -83,11 +74,7 @@ impl Cx {
     pub(super) fn violation_text_with_field_label(&self, field: &str, description: &str) -> String {
         let text = self.violation_text(field, description);
         let name = normalized_name(field);
-        match FIELDS
-            .iter()
-            .find(|(names, ..)| names.contains(&name.as_str()))
-            .filter(|_| !is_already_translated(description))
-        {
+        match FIELDS.iter().find(|(names, ..)| names.contains(&name.as_str())) {
             Some((_, _, korean, english)) => format!("{}: {text}", self.t(korean, english)),
             None => text,
         }

@@ -27,7 +27,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let expected = cx.t("Asia/Seoul과 같은 시간대 이름을 입력하세요.", "Enter the name of a zone, such as Asia/Seoul.");
     // `form_error` is set when the form is shown again with an error, and must not fail a second time.
     if cx.form_error.is_none() && cx.has_non_empty_param("zone") && input::time::find_zone(cx.param("zone")).is_none() {
-        return Err(Error::invalid("zone", expected));
+        return Err(Error::invalid("zone", expected).translated());
     }
     let zone: Field = cx.field_with_default("zone", cx.t("시간대", "Time zone"), cx.zone_name()).required();
     // The form only reloads this screen with the zone as a parameter. `&[]`: no extra hidden fields.

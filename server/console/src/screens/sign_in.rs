@@ -52,7 +52,8 @@ pub async fn submit(cx: &Cx) -> Result<(Arc<ApiKey>, String), Error> {
         return Err(Error::invalid(
             "id",
             tr!(cx, "{role} 역할은 콘솔을 사용할 수 없습니다.", "The role {role} cannot use the console."),
-        ));
+        )
+        .translated());
     }
     let cx = Cx { signed_in_caller: Some(Caller::ApiKey(key.clone())), namespace: String::new(), ..cx.clone() };
     // Only writes the audit entry: a sign-in has no target, and nothing else to run.

@@ -50,6 +50,7 @@ impl Error {
             },
             // The status has its own delay, and reaches the client unchanged.
             Error::Remote(status) => (remote_retry_horizon(status)?, Duration::ZERO),
+            Error::Translated(error) => return error.retry_horizon_and_delay(),
             Error::Invalid(_) | Error::Refused { .. } | Error::WrongState { .. } => return None,
             Error::Unauthenticated { .. }
             | Error::RoleDenied { .. }

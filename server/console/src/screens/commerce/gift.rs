@@ -198,7 +198,7 @@ pub fn required_phone(cx: &Cx) -> Result<String, Error> {
     );
     let phone = input::contact::normalize_phone(&cx.read_required_text("phone")?)
         .filter(|phone| (9..=16).contains(&phone.len()));
-    phone.ok_or_else(|| Error::invalid("phone", expected))
+    phone.ok_or_else(|| Error::invalid("phone", expected).translated())
 }
 
 pub async fn change(cx: &Cx) -> ScreenResult {

@@ -132,7 +132,7 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
             let payment_key = input::text::fold_lookalikes_and_trim(cx.param("payment_key"));
             if was_captured && payment_key != get_payment(cx).await?.payment_key {
                 let text = cx.t("이 결제의 결제 키가 아닙니다.", "This is not the key of this payment.");
-                return Err(Error::invalid("payment_key", text));
+                return Err(Error::invalid("payment_key", text).translated());
             }
             cx.call(ResolvePaymentRequest { id, was_captured, payment_key, operator, ..Default::default() }).await?;
         }

@@ -174,7 +174,7 @@ pub async fn reissue(cx: &Cx) -> ScreenResult {
     if user_id.len() > 64 || !user_id.bytes().all(|byte| byte.is_ascii_graphic()) {
         let expected = cx
             .t("영문, 숫자, 기호로 공백 없이 64자까지 입력하세요.", "Enter up to 64 ASCII characters without spaces.");
-        return Err(Error::invalid("user_id", expected));
+        return Err(Error::invalid("user_id", expected).translated());
     }
     if !user_id.is_empty() {
         // An outdated form must not take a voucher from the user to whom a colleague has transferred it. The parameter

@@ -155,7 +155,7 @@ fn merge_edits(cx: &Cx, before: &Sale) -> Result<(Sale, Vec<SaleSetting>), Error
             continue;
         }
         if let Some(message) = conflict_message(cx, before, setting) {
-            return Err(Error::invalid(setting.field_name(before), message));
+            return Err(Error::invalid(setting.field_name(before), message).translated());
         }
         after = next;
         changed.push(setting);
@@ -171,7 +171,7 @@ fn check_changes(cx: &Cx, sale: &Sale, changed: &[SaleSetting]) -> Result<(), Er
             let taken = format_with_commas((item.sold + item.held).into());
             let text =
                 tr!(cx, "이미 {taken}개가 판매되었거나 결제 대기 중입니다.", "{taken} are already sold or held.");
-            return Err(Error::invalid(setting.field_name(sale), text));
+            return Err(Error::invalid(setting.field_name(sale), text).translated());
         }
     }
     check_opens_before_closing(cx, sale.opens_at, sale.closes_at)?;

@@ -53,7 +53,7 @@ pub fn check_closes_before_voucher_expiry(cx: &Cx, sale: &Sale, closes_at: Optio
         "{name}의 유효 기한({until})보다 늦을 수 없습니다.",
         "Enter a time up to {until}, when the vouchers of {name} expire."
     );
-    Err(Error::invalid("closes_at", text))
+    Err(Error::invalid("closes_at", text).translated())
 }
 
 pub fn coupon_campaign_form(cx: &Cx) -> Reply {

@@ -198,7 +198,7 @@ pub fn required_number_in_range(cx: &Cx, name: &str, range: RangeInclusive<u32>)
     cx.read_required_number(name)
         .ok()
         .filter(|number| range.contains(number))
-        .ok_or_else(|| Error::invalid(name, expected))
+        .ok_or_else(|| Error::invalid(name, expected).translated())
 }
 
 pub fn check_length(cx: &Cx, name: &str, text: String, chars_max: usize) -> Result<String, Error> {
@@ -206,5 +206,5 @@ pub fn check_length(cx: &Cx, name: &str, text: String, chars_max: usize) -> Resu
         return Ok(text);
     }
     let max = format_with_commas(chars_max as u64);
-    Err(Error::invalid(name, tr!(cx, "{max}자 이내로 입력하세요.", "Write at most {max} characters.")))
+    Err(Error::invalid(name, tr!(cx, "{max}자 이내로 입력하세요.", "Write at most {max} characters.")).translated())
 }

@@ -265,7 +265,7 @@ pub async fn export_orders(cx: &Cx) -> ScreenResult {
                 "파일이 {mib_max} MiB를 넘어 내려받을 수 없습니다. 운영자에게 주문 내보내기를 요청하세요.",
                 "The file would exceed {mib_max} MiB. Ask an operator to export the orders."
             );
-            return Err(Error::ResourceDenied { why });
+            return Err(Error::ResourceDenied { why }.translated());
         }
         request.page_token = page.next_page_token;
         // Later pages belong to the same export, so they get no audit entries of their own.

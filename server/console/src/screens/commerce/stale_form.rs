@@ -18,5 +18,5 @@ pub fn stale_form_error(cx: &Cx) -> Error {
         "It has changed meanwhile, so nothing was done. Check it, and submit again.",
     );
     // No visible field has this name, so the error concerns the whole form.
-    Error::invalid("request", text)
+    Error::invalid("request", text).translated()
 }

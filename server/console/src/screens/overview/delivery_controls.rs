@@ -91,7 +91,7 @@ async fn detect_pause_change(cx: &Cx, wants_pause: bool) -> Result<bool, Error> 
         ),
         _ => return Ok(has_changed),
     };
-    Err(Error::invalid("seen", text))
+    Err(Error::invalid("seen", text).translated())
 }
 
 pub async fn pause_form(cx: &Cx) -> ScreenResult {
@@ -226,7 +226,7 @@ pub async fn set_rate_and_target(cx: &Cx) -> ScreenResult {
             "이 화면을 연 뒤에 토픽 설정이 바뀌었습니다. 현재 속도는 {current}입니다. 그래도 바꾸려면 다시 저장하세요.",
             "The topic was changed after you opened this form. Its rate is {current} now. Submit again to change it.",
         );
-        return Err(Error::invalid("rate_per_second", text));
+        return Err(Error::invalid("rate_per_second", text).translated());
     }
     if target != current_target {
         let request = SetTopicTargetRequest { name: name.clone(), target, ..Default::default() };

@@ -51,7 +51,7 @@ pub fn from_request(cx: &Cx) -> Result<TriggerFilter, Error> {
             .param("label")
             .split_once('=')
             .filter(|(_, value)| !value.is_empty())
-            .ok_or_else(|| Error::invalid("label", expected))?;
+            .ok_or_else(|| Error::invalid("label", expected).translated())?;
         filter.labels.insert(input::text::normalize_single_line(key), input::text::normalize_single_line(value));
     }
     Ok(filter)
@@ -80,7 +80,7 @@ fn has_dead_letter_params(cx: &Cx) -> bool {
 pub fn dead_letter_filter(cx: &Cx) -> Result<DeadLetterFilter, Error> {
     if cx.param("error").chars().count() > ERROR_CHARS_MAX {
         let expected = tr!(cx, "{ERROR_CHARS_MAX}자 이내로 입력하세요.", "Enter at most {ERROR_CHARS_MAX} characters.");
-        return Err(Error::invalid("error", expected));
+        return Err(Error::invalid("error", expected).translated());
     }
     let (died_from, died_to) = read_time_range(cx, "died-from", "died-to")?;
     let error_contains = cx.param("error").into();

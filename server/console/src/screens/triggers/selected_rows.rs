@@ -68,7 +68,7 @@ fn read_selection(cx: &Cx) -> Result<(TriggerAction, Vec<SelectedRow<'_>>), Erro
         let row: SelectedRow<'_> = row.filter(|(_, generation)| *generation > 0).ok_or_else(|| no_such_error("row"))?;
         if rows.len() == PAGE_SIZE as usize {
             let expected = tr!(cx, "{PAGE_SIZE}개까지 선택하세요.", "Select at most {PAGE_SIZE} rows.");
-            return Err(Error::invalid("id", expected));
+            return Err(Error::invalid("id", expected).translated());
         }
         rows.extend(Some(row).filter(|row| !rows.contains(row)));
     }

@@ -134,7 +134,7 @@ pub async fn pause_or_resume(cx: &Cx) -> ScreenResult {
             "이 화면을 연 뒤에 시리즈가 변경되어 적용하지 않았습니다. 그래도 적용하려면 다시 누르세요.",
             "The series was changed after you opened this form, so nothing was done. Submit again to go ahead.",
         );
-        return Err(Error::invalid("seen", text));
+        return Err(Error::invalid("seen", text).translated());
     }
     let notice = if wants_pause {
         cx.call(PauseSeriesRequest { id: id.clone(), ..Default::default() }).await?;

@@ -71,6 +71,7 @@ pub fn to_status_proto(error: Error) -> pb::Status {
     }
     let reason = match error {
         Error::Remote(status) => return remote_status_proto(&status),
+        Error::Translated(error) => return to_status_proto(*error),
         Error::Invalid(violations) => {
             details.add_bad_request(violations);
             Reason::InvalidField

@@ -162,7 +162,8 @@ pub fn read_settings(cx: &Cx) -> Result<ImportSettings, Error> {
     Ok(ImportSettings {
         read_options: ReadOptions {
             sheet: optional_text("sheet"),
-            column_mappings: columns.map_err(|error| Error::invalid("column", translate_message(cx, &error)))?,
+            column_mappings: columns
+                .map_err(|error| Error::invalid("column", translate_message(cx, &error)).translated())?,
             ignored_headers: lines("ignore-column"),
         },
         defaults: defaults.into_iter().filter_map(|(field, value)| Some((field, value?))).collect(),

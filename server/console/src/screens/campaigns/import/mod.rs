@@ -39,7 +39,7 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     let name = campaign.clone();
     let allow_past = cx.has_non_empty_param("allow-past");
     let rows = import_thread.run(move || ImportRows::parse_and_check(&file.bytes, settings, name, allow_past)).await?;
-    let mut rows = rows.map_err(|error| Error::invalid("file", form::translate_message(cx, &error)))?;
+    let mut rows = rows.map_err(|error| Error::invalid("file", form::translate_message(cx, &error)).translated())?;
     calls::compare_with_cluster(cx, &mut rows, &mut import_thread).await?;
 
     let invalid_count = rows.count_with_outcome(RowOutcome::Invalid);
