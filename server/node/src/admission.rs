@@ -22,6 +22,7 @@ use crate::error::Error;
 use crate::node::Node;
 use crate::partition::Replica;
 use crate::security::payload_keys::PayloadKey;
+use crate::validate::Restriction::IsReserved;
 
 /// The settings of a namespace, as they apply to one call at the leader of a partition.
 pub struct NamespaceAdmission<'a> {
@@ -68,8 +69,8 @@ impl<'a> NamespaceAdmission<'a> {
         Err(Error::invalid(
             field,
             format!(
-                "expected a topic of your own: {topic} is reserved for the gifts, orders and payments of the namespace \
-                 {namespace}. Use their calls, or choose another topic or namespace"
+                "expected a topic of your own: {topic} {IsReserved} for the gifts, orders and payments of the \
+                 namespace {namespace}. Use their calls, or choose another topic or namespace"
             ),
         ))
     }

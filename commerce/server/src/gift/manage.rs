@@ -6,6 +6,7 @@ use domain::Reason;
 use node::error::{Error, not_found};
 use node::partition::Partition;
 use node::security::vault::Vault;
+use node::validate::Restriction::IsReserved;
 use node::validate::Violations;
 use node::wire::local_time_to_proto;
 use prost::Message;
@@ -164,7 +165,9 @@ impl LeaderHandler<v1::ResolveGiftRequest> for GiftHandler {
         require_valid_gift_id(&message.gift_id)?;
         let mut v = Violations::new();
         let operator = v.check_and_normalize_single_line("operator", &message.operator, 1..=64);
-        v.require(operator != "provider", "operator", || "expected the operator's name; `provider` is reserved".into());
+        v.require(operator != "provider", "operator", || {
+            format!("expected the operator's name; `provider` {IsReserved}")
+        });
         // With a shop, the operator reports a redemption that was lost in a restore from a backup.
         if !message.shop.is_empty() {
             return super::after_restore::record_redemption_lost_in_restore(leader, v, operator, message).await;

@@ -3,7 +3,7 @@
 //! If the violation states a range, the translation takes the numbers from it, so that the limits are not repeated
 //! here. Any other violation is replaced by a fixed text that describes the field's valid values.
 
-use node::validate::{Expectation, RangeUnit};
+use node::validate::{Expectation, RangeUnit, Restriction};
 use pages::Language;
 
 use crate::context::Cx;
@@ -110,11 +110,12 @@ impl Cx {
     /// [`normalized_name`].
     fn valid_values_text(&self, field: &str, expectation: Option<Expectation<'_>>) -> Option<&'static str> {
         let t = |korean, english| self.t(korean, english);
+        let breaks = |restriction| expectation == Some(Expectation::Restriction(restriction));
         Some(match field {
-            _ if expectation == Some(Expectation::UnreservedName) => {
+            _ if breaks(Restriction::IsReserved) => {
                 t("시스템이 사용하는 이름입니다. 다른 이름을 입력하세요.", "The system uses this name. Enter another.")
             }
-            "id" if expectation == Some(Expectation::NonBusinessTrigger) => t(
+            "id" if breaks(Restriction::OfYourOwn) => t(
                 "선물, 주문 또는 결제에 속한 트리거입니다. 해당 화면에서 변경하세요.",
                 "This trigger belongs to a gift, an order or a payment. Change it there.",
             ),
@@ -134,7 +135,7 @@ impl Cx {
                 "This shift is too long. Enter a shorter one.",
             ),
             "filter" => t("토픽, 레이블, 시각 중 하나 이상을 입력하세요.", "Enter a topic, a label or a time."),
-            "phone" if expectation == Some(Expectation::DifferentValue) => {
+            "phone" if breaks(Restriction::OtherThan) => {
                 t("지금 받는 사람의 번호와 같습니다. 다른 번호를 입력하세요.", "The recipient has this number already.")
             }
             "phone" | "recipientaddress" => t(

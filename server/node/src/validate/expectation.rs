@@ -3,7 +3,7 @@
 //! The released API describes an invalid field only as `expected WHAT, got VALUE`. The response to a forwarded call has
 //! nothing but that text, and so does a rejection by the state machine. This file is the server's only parser of it.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::ops::RangeInclusive;
 
 /// The rule that an invalid field broke.
@@ -11,12 +11,34 @@ use std::ops::RangeInclusive;
 pub enum Expectation<'a> {
     /// An inclusive range. The bounds are formatted for people, as in `1,000`.
     Range { min: &'a str, max: &'a str, unit: RangeUnit },
-    /// A name that the server does not use for itself.
-    UnreservedName,
-    /// A trigger that belongs to no gift, order or payment.
-    NonBusinessTrigger,
-    /// Any value but this one.
-    DifferentValue,
+    /// A rule without numbers.
+    Restriction(Restriction),
+}
+
+/// A rule that a fixed phrase identifies. A description gets the phrase by formatting this value.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Restriction {
+    /// The server uses the name for itself.
+    IsReserved,
+    /// The trigger must not belong to a business.
+    OfYourOwn,
+    /// Any value but one is valid.
+    OtherThan,
+}
+
+impl Restriction {
+    /// If a description has several phrases, the first in this list counts.
+    const ALL: [Self; 3] = [Self::IsReserved, Self::OfYourOwn, Self::OtherThan];
+}
+
+impl Display for Restriction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::IsReserved => "is reserved",
+            Self::OfYourOwn => "of your own",
+            Self::OtherThan => "other than",
+        })
+    }
 }
 
 /// The thing that a range counts.
@@ -61,11 +83,10 @@ impl RangeUnit {
 impl Expectation<'_> {
     /// Reads the description of a violation. Returns `None` for a rule that has no variant.
     pub fn parse(description: &str) -> Option<Expectation<'_>> {
-        match description.trim_start_matches("expected ").split(", got ").next()? {
-            rule if rule.contains("is reserved") => Some(Expectation::UnreservedName),
-            rule if rule.contains("of your own") => Some(Expectation::NonBusinessTrigger),
-            rule if rule.contains("other than") => Some(Expectation::DifferentValue),
-            rule => parse_range(rule.trim_start_matches("keys of ")),
+        let rule = description.trim_start_matches("expected ").split(", got ").next()?;
+        match Restriction::ALL.into_iter().find(|restriction| rule.contains(&restriction.to_string())) {
+            Some(restriction) => Some(Expectation::Restriction(restriction)),
+            None => parse_range(rule.trim_start_matches("keys of ")),
         }
     }
 }
@@ -81,7 +102,8 @@ fn parse_range(rule: &str) -> Option<Expectation<'_>> {
 
 #[cfg(test)]
 mod tests {
-    use super::Expectation::*;
+    use super::Expectation::Range;
+    use super::Restriction::*;
     use super::*;
 
     #[test]
@@ -96,14 +118,15 @@ mod tests {
 
     #[test]
     fn released_descriptions_are_read() {
+        let restricted = |restriction| Some(Expectation::Restriction(restriction));
         let range = |max, unit| Some(Range { min: "1", max, unit });
         for (description, expected) in [
             ("expected 1 to 1,000", range("1,000", RangeUnit::Number)),
             ("expected keys of 1 to 63 characters, got 64", range("63", RangeUnit::Chars)),
             ("expected 1 to 64 characters of [A-Za-z0-9._-], got ?", range("64", RangeUnit::TopicChars)),
-            ("expected a namespace other than bosingak, which is reserved", Some(UnreservedName)),
-            ("expected a trigger of your own; this one belongs to a gift", Some(NonBusinessTrigger)),
-            ("expected a number other than the recipient's current one", Some(DifferentValue)),
+            ("expected a namespace other than bosingak, which is reserved", restricted(IsReserved)),
+            ("expected a trigger of your own; this one belongs to a gift", restricted(OfYourOwn)),
+            ("expected a number other than the recipient's current one", restricted(OtherThan)),
             ("expected 1 to 64 topics, got 0", None),
             ("expected 1s to 1h, got 2h", None),
         ] {

@@ -12,7 +12,8 @@ use std::time::Duration;
 use domain::text::CODE_POINTS_PER_CHAR_MAX;
 use sha2::{Digest, Sha256};
 
-pub use expectation::{Expectation, RangeUnit};
+use expectation::Restriction::IsReserved;
+pub use expectation::{Expectation, RangeUnit, Restriction};
 
 use crate::error::{Error, Violation};
 
@@ -134,7 +135,7 @@ impl Violations {
     /// Rejects the server's own namespace. Triggers in it would be missing from the counts that users see.
     pub fn reject_reserved_namespace(&mut self, field: &str, namespace: &str) {
         self.require(namespace != SERVER_INTERNAL_NAMESPACE, field, || {
-            format!("expected a namespace other than {SERVER_INTERNAL_NAMESPACE}, which is reserved")
+            format!("expected a namespace other than {SERVER_INTERNAL_NAMESPACE}, which {IsReserved}")
         });
     }
 
@@ -142,7 +143,7 @@ impl Violations {
     pub fn reject_reserved_name(&mut self, field: &str, name: &str) {
         self.require(!name.starts_with(INTERNAL_NAME_PREFIX), field, || {
             format!(
-                "expected a name that does not begin with {INTERNAL_NAME_PREFIX}, which is reserved, got {}",
+                "expected a name that does not begin with {INTERNAL_NAME_PREFIX}, which {IsReserved}, got {}",
                 quote_value(name)
             )
         });

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use node::error::{Error, unexpected_reply};
 use node::leadership::dispatch::DispatchEvent;
 use node::partition::Partition;
+use node::validate::Restriction::OfYourOwn;
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
@@ -87,7 +88,10 @@ fn check_ids(leader: LeaderContext<'_>, id: &str, request_id: &str) -> Result<By
     if leader.replica.extension().owned_trigger(id).is_some() {
         v.push(
             "id",
-            "expected a trigger of your own; this one belongs to a gift, an order or a payment, so use the calls for that record",
+            format!(
+                "expected a trigger {OfYourOwn}; this one belongs to a gift, an order or a payment, so use the \
+                 calls for that record"
+            ),
         );
     } else {
         v.reject_internal_id("id", id);
