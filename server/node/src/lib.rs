@@ -16,7 +16,7 @@
 //! A module imports only modules that are above it in this list.
 //!
 //! - [`config`]: the options, their sources and their bounds.
-//! - [`error_limits`], [`error`], [`validate`]: the errors of a call, their size limits, and the checks of fields.
+//! - [`error`], [`validate`]: the errors of a call, their size limits, and the checks of fields.
 //! - [`deadline`]: ends reads when their time is up.
 //! - [`time`]: the clock and the time zone data.
 //! - [`alerts`], [`metrics`]: reports to operators.
@@ -42,7 +42,6 @@ pub mod cluster;
 pub mod config;
 pub mod deadline;
 pub mod error;
-pub mod error_limits;
 pub mod extension;
 pub mod health;
 pub mod leadership;

@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use node::error::{Error, describe_fields};
-use node::error_limits;
+use node::error::{Error, describe_fields, limits};
 use node::ports::meter::{BodyRejection, TOO_SLOW_MESSAGE, body_memory_full_error, too_large_message};
 use node::wire::status::{self, REASONS, Reason};
 use prost::Message;
@@ -119,7 +118,7 @@ impl Problem {
             let omitted = self.metadata_value(status::OMITTED_FIELD_COUNT_KEY).and_then(|count| count.parse().ok());
             self.detail = describe_fields(fields, omitted.unwrap_or(0));
         }
-        let instance = error_limits::truncate_middle(instance, error_limits::MESSAGE_BYTES_MAX).into();
+        let instance = limits::truncate_middle(instance, limits::MESSAGE_BYTES_MAX).into();
         Problem { instance, request_id: request_id.into(), ..self }
     }
 

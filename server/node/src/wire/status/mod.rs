@@ -18,8 +18,8 @@ use tonic_types::pb;
 
 pub use super::reasons::{REASONS, Reason};
 
-use crate::error::{Error, ExceededQuota, Violation, first_violations_and_omitted_count};
-use crate::{error_limits, wire};
+use crate::error::{Error, ExceededQuota, Violation, first_violations_and_omitted_count, limits};
+use crate::wire;
 
 /// The `ErrorInfo` domain of every reason.
 pub const ERROR_INFO_DOMAIN: &str = "bosingak";
@@ -46,13 +46,13 @@ pub fn from_status_proto(status: pb::Status) -> Status {
 }
 
 /// Converts an error into a status message, which is also the result of one item of a batch. It is shortened to the
-/// limits in [`error_limits`].
+/// limits in [`limits`].
 pub fn to_status_proto(error: Error) -> pb::Status {
     let message = match &error {
         Error::BusinessRefused { refusal, .. } => business_rejection_text(refusal),
         error => error.to_string(),
     };
-    let message = error_limits::truncate_middle(&message, error_limits::MESSAGE_BYTES_MAX).into_owned();
+    let message = limits::truncate_middle(&message, limits::MESSAGE_BYTES_MAX).into_owned();
     let mut details = ErrorDetails::default();
     // Only retryable errors have a delay. The horizon, for how long retries may be needed, is not sent.
     if let Some((_, delay)) = error.retry_horizon_and_delay() {
@@ -340,10 +340,7 @@ struct ErrorDetails {
 
 impl ErrorDetails {
     fn add_metadata(&mut self, key: &str, value: impl ToString) {
-        self.metadata.insert(
-            key.into(),
-            error_limits::truncate_middle(&value.to_string(), error_limits::DETAIL_BYTES_MAX).into(),
-        );
+        self.metadata.insert(key.into(), limits::truncate_middle(&value.to_string(), limits::DETAIL_BYTES_MAX).into());
     }
 
     fn add_bad_request(&mut self, violations: Vec<Violation>) {

@@ -1,10 +1,10 @@
 //! The errors of a call.
 
+pub mod limits;
+
 use std::time::Duration;
 
 use scheduler::reply::Refusal;
-
-use crate::error_limits;
 
 /// Converts a field error that a business found before anything was proposed.
 pub fn invalid_field_from_refusal(refusal: domain::Refusal) -> Error {
@@ -162,19 +162,19 @@ impl Error {
     }
 }
 
-/// Returns the first invalid fields, shortened to the [limits](crate::error_limits) of an error, and the number of the
+/// Returns the first invalid fields, shortened to the [`limits`] of an error, and the number of the
 /// others.
 pub fn first_violations_and_omitted_count(violations: &[Violation]) -> (Vec<Violation>, usize) {
     /// The encoding overhead of one invalid field.
     const OVERHEAD_BYTES: usize = 9;
     let shortened = violations.iter().map(|violation| Violation {
-        field: error_limits::truncate_middle(&violation.field, error_limits::PATH_BYTES_MAX).into(),
-        description: error_limits::truncate_middle(&violation.description, error_limits::DETAIL_BYTES_MAX).into(),
+        field: limits::truncate_middle(&violation.field, limits::PATH_BYTES_MAX).into(),
+        description: limits::truncate_middle(&violation.description, limits::DETAIL_BYTES_MAX).into(),
     });
     let mut bytes = 0;
     let fits = |violation: &Violation| {
         bytes += violation.field.len() + violation.description.len() + OVERHEAD_BYTES;
-        bytes <= error_limits::FIELDS_BYTES_MAX
+        bytes <= limits::FIELDS_BYTES_MAX
     };
     let first: Vec<Violation> = shortened.take_while(fits).collect();
     let omitted = violations.len() - first.len();
@@ -185,8 +185,7 @@ pub fn first_violations_and_omitted_count(violations: &[Violation]) -> (Vec<Viol
 pub fn describe_fields<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>, omitted: usize) -> String {
     let texts = fields.map(|(field, description)| format!("{field}: {description}"));
     let more = (omitted > 0).then(|| format!("and {omitted} more"));
-    error_limits::truncate_middle(&texts.chain(more).collect::<Vec<_>>().join("; "), error_limits::MESSAGE_BYTES_MAX)
-        .into()
+    limits::truncate_middle(&texts.chain(more).collect::<Vec<_>>().join("; "), limits::MESSAGE_BYTES_MAX).into()
 }
 
 fn describe(violations: &[Violation]) -> String {
