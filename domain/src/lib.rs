@@ -1,5 +1,6 @@
 //! *Businesses* are rules that keep their own rows in the replicated state machine, beside its triggers. This crate has
-//! their foundation, and the businesses of the scheduler itself. [`SchedulingBusinesses`] plugs those into the scheduler.
+//! their foundation, and the businesses of the scheduler itself. [`SchedulingBusinesses`] plugs those into the
+//! scheduler.
 //!
 //! # Invariants
 //!

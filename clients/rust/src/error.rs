@@ -83,7 +83,7 @@ pub enum Repeat {
     MaybeExecuted,
 }
 
-/// What is known about the cause of an [`Error::Disconnected`].
+/// The known causes of an [`Error::Disconnected`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DisconnectCause {

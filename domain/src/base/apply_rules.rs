@@ -1,4 +1,4 @@
-//! What each [feature level](scheduler::upgrade) has changed for series, debounce and the audit log.
+//! The changes that each [feature level](scheduler::upgrade) makes for series, debounce and the audit log.
 //!
 //! A whole new business needs no rule, because it has `Business::FEATURE_LEVEL`.
 

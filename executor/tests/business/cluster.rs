@@ -1,4 +1,4 @@
-//! A fake cluster that grants turns and returns links, by the rules of `domain/src/gift/sending/send.rs`.
+//! A fake cluster that grants turns and returns links, by the rules of `commerce/rules/src/gift/sending/send.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What each [feature level](crate::upgrade) has changed for triggers and topics.
+//! The changes that each [feature level](crate::upgrade) makes for triggers and topics.
 
 crate::define_apply_rules! {
     LEVEL_0_2 {

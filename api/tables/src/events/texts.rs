@@ -1,5 +1,5 @@
 //! Translates the texts that gifts, orders and payments store, such as their events, into the English and Korean that
-//! staff read. Keep a row when `domain` stops writing its text, because old records still have it.
+//! staff read. Keep a row when commerce stops writing its text, because old records still have it.
 
 /// The stored name of each channel, its English name and its Korean name.
 pub(super) const CHANNELS: &[[&str; 3]] = &[

@@ -1,4 +1,4 @@
-//! What each [feature level](scheduler::upgrade) has changed for commerce.
+//! The changes that each [feature level](scheduler::upgrade) makes for commerce.
 //!
 //! A whole new business needs no rule, because it has `Business::FEATURE_LEVEL`.
 

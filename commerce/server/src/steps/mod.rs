@@ -1,5 +1,5 @@
-//! Runs cross-partition steps (`commerce_rules::remote`). The leader sends each step to the leader of the target partition, and
-//! commits the reply.
+//! Runs cross-partition steps (`commerce_rules::remote`). The leader sends each step to the leader of the target
+//! partition, and commits the reply.
 //!
 //! A step is a trigger, which a *built-in executor* inside the leader's node runs. Steps have their own executor
 //! session, so a partition that does not respond delays no other internal trigger.

@@ -84,8 +84,8 @@ pub trait Extension: Sync {
         Ok(Vec::new())
     }
 
-    /// Scans `rows_max` records from the key `from`, and returns the commands that move their local times to the results
-    /// of `resolve_again`. The answer to each command is whether its record has moved.
+    /// Scans `rows_max` records from the key `from`, and returns the commands that move their local times to the
+    /// results of `resolve_again`. The answer to each command is whether its record has moved.
     fn local_time_moves(
         &self,
         rows: &dyn Read,
@@ -102,7 +102,8 @@ pub struct NoExtension;
 
 impl Extension for NoExtension {}
 
-/// The rules of triggers that belong to records. They go by a trigger's id, because one topic can have several purposes.
+/// The rules of triggers that belong to records. They go by a trigger's id, because one topic can have several
+/// purposes.
 pub trait OwnedTriggerRules {
     /// Checks that a success needs no result. The error is the reason why it needs one.
     fn check_success_without_result(&self, trigger_id: &str) -> Result<(), &'static str>;

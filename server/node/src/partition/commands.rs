@@ -17,7 +17,8 @@ impl Partition {
     }
 
     /// Proposes the encoded command of a business, and returns its encoded reply once a majority has stored it. Its log
-    /// entry reserves room for `extra_triggers`, beyond the few that every command may schedule. A rejection is an error.
+    /// entry reserves room for `extra_triggers`, beyond the few that every command may schedule. A rejection is an
+    /// error.
     pub async fn commit_encoded_command(
         &self,
         namespace: &str,

@@ -1,5 +1,5 @@
-//! Replaces the server's task for cross-partition steps ([`commerce_rules::remote`]). The leader of the sales sends each step
-//! to the leader of the wallet's partition, and completes the step's trigger with the reply.
+//! Replaces the server's task for cross-partition steps ([`commerce_rules::remote`]). The leader of the sales sends
+//! each step to the leader of the wallet's partition, and completes the step's trigger with the reply.
 //!
 //! Each partition's network has a gateway. A message crosses the sender's network to its gateway, and the receiver's
 //! network from its gateway, so the faults of both partitions affect it.

@@ -18,8 +18,8 @@ pub(super) fn validate_bound_shop(role: Role, shop: Option<String>) -> Result<St
 }
 
 impl ApiKeys {
-    /// Returns the shop of a key with the role `shop`, which is empty if the key is not bound. Returns `Ok(None)` for any
-    /// other role, and for an empty id, which stands for a call without a key.
+    /// Returns the shop of a key with the role `shop`, which is empty if the key is not bound. Returns `Ok(None)` for
+    /// any other role, and for an empty id, which stands for a call without a key.
     ///
     /// A forwarded call carries only the id, so the role and the shop come from this node's file. An id that is not in
     /// it is denied: it could be that of a shop key.

@@ -257,7 +257,7 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
-        /// Fails if `domain` accepts a recipient's address that the executor's channels reject. Neither crate depends
+        /// Fails if commerce accepts a recipient's address that the executor's channels reject. Neither crate depends
         /// on the other, so the test is here.
         #[test]
         fn the_channels_reach_every_kind_of_recipient(
