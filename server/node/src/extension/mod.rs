@@ -85,7 +85,8 @@ pub trait Extension: Sync {
     }
 
     /// Scans `rows_max` records from the key `from`, and returns the commands that move their local times to the
-    /// results of `resolve_again`. The answer to each command is whether its record has moved.
+    /// results of `resolve_again`. The answer to each command is whether its record has moved. The previous release
+    /// must know these commands.
     fn local_time_moves(
         &self,
         rows: &dyn Read,
