@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::{HeaderMap, header};
-use tower_http::cors::{AllowHeaders, AllowOrigin, Any, CorsLayer};
+use tower_http::cors::{AllowHeaders, AllowOrigin, Any, CorsLayer, Vary};
 
 /// Adds CORS for these sites. Credentials such as cookies are never allowed.
 pub fn allow_origins(router: Router, origins: &[String]) -> Router {
@@ -16,6 +16,7 @@ pub fn allow_origins(router: Router, origins: &[String]) -> Router {
         .allow_methods(Any)
         .allow_headers(AllowHeaders::mirror_request())
         .expose_headers(Any)
+        .vary(Vary::default())
         .max_age(Duration::from_secs(3_600));
     router.layer(cors)
 }
