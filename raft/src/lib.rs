@@ -67,7 +67,7 @@
 //!    The timeouts, the lease and the rules of elections are in the crate `raft_tuning`.
 //! 6. [`metrics`](mod@metrics), and [`machine`]: the interface of the state machine.
 //! 7. Storage: [`log`](mod@log) (the shared log), [`store`] (a group's rows) and `files` (small files).
-//! 8. Shared by all: `wire` (peer messages), `status`, [`error`](mod@error), [`types`] and `ticker` (aligned timers).
+//! 8. Shared by all: `wire` (peer messages), `status`, [`error`](mod@error), [`types`] and `runtime` (tasks, timers).
 //! 9. Test support: [`crash`] (crash points), `fuzzing` and `golden`.
 
 pub mod backup;
@@ -88,9 +88,9 @@ mod net;
 pub mod node;
 mod replica;
 pub mod restore;
+mod runtime;
 mod status;
 pub mod store;
-mod ticker;
 pub mod types;
 pub mod verify;
 mod wire;
@@ -106,6 +106,7 @@ pub use net::transport::{AcceptedConnection, Connection, PlainTcp, Transport};
 pub use node::{CallHandler, CheckpointConfig, Config, Node, Timing, scrub};
 pub use raft_tuning::fitness;
 pub use replica::copies::CopyStatus;
+pub use runtime::concurrent;
 pub use status::{GroupStatus, Health, Leadership, ReplicaStatus};
 pub use store::{Batch, CompactionFilter, InMemoryRows, ReadRows, Snapshot, Store, StoreConfig};
 pub use types::{Leader, Member};

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use node::Node;
+use node::concurrent::{join_all, try_join_all};
 use node::config::{Config, OptionValues, ValueOrigin};
 use node::security::vault::Vault;
 use node::time::clock::{Clock, system_time};
@@ -85,7 +86,7 @@ impl Cluster {
             // All nodes share the clock, so that advancing it on one node advances it on all.
             Server::start(config, listeners, clock.clone())
         });
-        let servers = futures::future::try_join_all(startups).await?;
+        let servers = try_join_all(startups).await?;
         let nodes: Vec<Node> = servers.iter().map(|server| server.node().clone()).collect();
         Node::register_nodes_in_process(&nodes);
         Ok(Cluster { servers, operator_access_file })
@@ -120,7 +121,7 @@ impl Cluster {
 
     /// Stops all nodes. Leadership is not transferred, because no node remains.
     pub async fn shutdown(self) {
-        futures::future::join_all(self.servers.into_iter().map(Server::stop_without_handover)).await;
+        join_all(self.servers.into_iter().map(Server::stop_without_handover)).await;
     }
 }
 

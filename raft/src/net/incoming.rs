@@ -17,6 +17,7 @@ use tonic::transport::server::Connected;
 
 use super::log_throttle::LogThrottle;
 use super::transport::{AcceptedConnection, Transport};
+use crate::runtime::concurrent::spawn;
 
 /// Most connections from one node. The limit also allows one more per partition, for snapshots.
 const BASE_CONNECTIONS_PER_NODE_MAX: usize = 8;
@@ -80,7 +81,7 @@ impl Acceptor {
             }
             let acceptor = self.clone();
             let connections = connections.clone();
-            handshakes.push_back(AbortOnDropHandle::new(tokio::spawn(async move {
+            handshakes.push_back(AbortOnDropHandle::new(spawn(async move {
                 match acceptor.handshake(stream).await {
                     Ok(incoming) => drop(connections.send(Ok(incoming)).await),
                     Err(error) => {

@@ -31,6 +31,7 @@ use crate::error::PeerCallError;
 use crate::identity::cluster_id::ClusterId;
 use crate::identity::counters::DirectoryCounters;
 use crate::net::addresses::AnnouncedAddresses;
+use crate::runtime::concurrent::spawn;
 use crate::types::{Member, TypeConfig};
 use crate::wire::frame::Body;
 use crate::wire::peer_client::PeerClient;
@@ -388,7 +389,7 @@ impl PeerLink {
         let in_flight = connection.in_flight.clone();
         let last_reply_at = self.last_reply_at.clone();
         let stop = self.stop.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let outcome = tokio::select! {
                 outcome = run_connection(node, &address, lane, &dialer, frames, (&in_flight, &last_reply_at)) => outcome,
                 () = stop.cancelled() => Err("shutting down".to_owned()),

@@ -28,6 +28,7 @@ use super::log_throttle::LogThrottle;
 use super::{LocalNode, MESSAGE_BYTES_MAX, PeerIdentity, check_replica_is_on_node, link};
 use crate::identity::counters::DirectoryCounters;
 use crate::replica::lag::ReplicaLag;
+use crate::runtime::concurrent::spawn;
 use crate::types::TypeConfig;
 use crate::wire::admin_request::Action;
 use crate::wire::frame::Body;
@@ -109,7 +110,7 @@ impl<H: LocalNode> Server<H> {
         F: Send + 'static,
     {
         let stop = self.stop.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             tokio::select! {
                 () = work => {}
                 () = stop.cancelled() => {}
@@ -281,7 +282,7 @@ fn start_session<H: LocalNode>(
     let (frames, mut unanswered) = mpsc::unbounded_channel::<Frame>();
     let out = out.clone();
     let stop = stop.clone();
-    tokio::spawn(async move {
+    spawn(async move {
         let _permit = permit;
         // Returns `true` if the session ended with a final reply or with its connection, and `false` if requests may be
         // left without a reply.
@@ -333,7 +334,7 @@ async fn serve_control_lane<H: LocalNode>(
         };
         let host = host.clone();
         let out = out.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let body = frame.body.take();
             let body = match handle_control_request(host, node, &frame, body, &mut permit).await {
                 Ok(body) => body,

@@ -29,9 +29,9 @@ use crate::node::{CallHandler, Config, supervisor};
 use crate::replica::adapter::ReplicaRows;
 use crate::replica::apply::TypeErasedStateMachine;
 use crate::replica::{RunningReplica, StartParameters};
+use crate::runtime::ticker::Ticker;
 use crate::status::Health;
 use crate::store::{CurrentFile, GroupDir, StoreResources};
-use crate::ticker::Ticker;
 use crate::types::{Member, log_group_id, node_of_replica};
 use crate::wire::frame::Body;
 use crate::wire::{self, AdminReply, Frame};
@@ -91,6 +91,11 @@ impl NodeInner {
     /// Returns this node's id.
     pub(crate) fn id(&self) -> u64 {
         self.config.member.node
+    }
+
+    /// Starts a task for which the shutdown waits.
+    pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        crate::runtime::concurrent::spawn(self.tasks.track_future(work));
     }
 
     /// Returns the group of a partition, or an error text if there is none.

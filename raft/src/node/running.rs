@@ -30,9 +30,10 @@ use crate::node::leaders::{balance, elections, hints};
 use crate::node::threads::Threads;
 use crate::node::{Config, admin, budgets, purge};
 use crate::replica::APPLY_TIMEOUT;
+use crate::runtime::concurrent::join_all;
+use crate::runtime::ticker::Ticker;
 use crate::status::Health;
 use crate::store::StoreResources;
-use crate::ticker::Ticker;
 use crate::types::{Leader, Member, log_group_id, partition_of_log_group};
 use crate::wire::AdminReply;
 use crate::wire::admin_request::Action;
@@ -128,7 +129,7 @@ impl NodeInner {
         let service = Server::service(node.clone(), node.directory_counters.clone(), node.shutdown_token.clone());
         let (connection_sender, incoming) = mpsc::channel(16);
         let acceptor = Acceptor::new(node.config.transport.clone(), node.config.partitions);
-        node.tasks.spawn(acceptor.run(listener, connection_sender, node.shutdown_token.clone()));
+        node.spawn(acceptor.run(listener, connection_sender, node.shutdown_token.clone()));
         let serve = tonic::transport::Server::builder()
             .initial_stream_window_size(8 << 20)
             .initial_connection_window_size(8 << 20)
@@ -141,13 +142,13 @@ impl NodeInner {
             .add_service(service)
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), node.shutdown_token.clone().cancelled_owned());
         let inner = node.clone();
-        node.tasks.spawn(async move {
+        node.spawn(async move {
             if let Err(error) = serve.await {
                 inner.report_fatal(format!("the peer server ended: {error}"));
             }
         });
         let inner = node.clone();
-        node.tasks.spawn(async move {
+        node.spawn(async move {
             let failed = tokio::select! {
                 failed = log_failed.wait_for(Option::is_some) => failed.ok().and_then(|failure| failure.clone()),
                 () = inner.shutdown_token.cancelled() => None,
@@ -156,23 +157,23 @@ impl NodeInner {
                 inner.report_fatal(format!("the log failed: {error}"));
             }
         });
-        node.tasks.spawn(old_copy_detector.run());
+        node.spawn(old_copy_detector.run());
         // Spreads the leaders across the nodes.
-        node.tasks.spawn(balance::run(node.clone()));
+        node.spawn(balance::run(node.clone()));
         // Sends the leaders' heartbeats, and decides when the other replicas may start an election.
-        node.tasks.spawn(elections::run(node.clone()));
+        node.spawn(elections::run(node.clone()));
         // Announces a new address of this node, and writes changed addresses into memberships.
-        node.tasks.spawn(addresses::run(node.clone()));
-        node.tasks.spawn(purge::run(node.clone()));
+        node.spawn(addresses::run(node.clone()));
+        node.spawn(purge::run(node.clone()));
         // Learns the leaders of the partitions that have no replica here.
-        node.tasks.spawn(hints::run(node.clone()));
+        node.spawn(hints::run(node.clone()));
         // Deletes replicas that are no longer members of their group.
-        node.tasks.spawn(stale::run(node.clone()));
+        node.spawn(stale::run(node.clone()));
         // Detects that this node was removed from the cluster.
-        node.tasks.spawn(removal::run(node.clone()));
+        node.spawn(removal::run(node.clone()));
         // Divides the write buffers and the open files among the replicas.
-        node.tasks.spawn(budgets::run(node.clone()));
-        node.tasks.spawn(cluster_id::agreement::run(node.clone()));
+        node.spawn(budgets::run(node.clone()));
+        node.spawn(cluster_id::agreement::run(node.clone()));
         Ok(())
     }
 
@@ -373,7 +374,7 @@ impl NodeInner {
             // Dropping the log writes the queued requests and blocks until they are durable.
             let _ = tokio::task::spawn_blocking(move || drop(log)).await;
             // Closing connections may still hold a store. Wait, so that the caller can reuse the directory.
-            if tokio::time::timeout(READERS_TIMEOUT, futures::future::join_all(closing)).await.is_err() {
+            if tokio::time::timeout(READERS_TIMEOUT, join_all(closing)).await.is_err() {
                 tracing::warn!("a store is still being read after shutdown");
             }
         }

@@ -10,6 +10,7 @@ use crate::group::GroupInner;
 use crate::group::placement::KnownLeaderAndMembers;
 use crate::node::admin;
 use crate::node::host::NodeInner;
+use crate::runtime::concurrent::join_all;
 use crate::status::Health;
 use crate::types::{Member, node_of_replica};
 use crate::wire::EntryName;
@@ -81,10 +82,9 @@ pub(crate) fn record_local_skip(node: &NodeInner, group: &GroupInner, entry: Ent
 pub(crate) fn reopen_when_skipped(node: &Arc<NodeInner>, group: &Arc<GroupInner>) {
     let Some(halting_entry) = group.skipped_entries.halting_entry() else { return };
     let entry = EntryName { index: halting_entry.index, digest: halting_entry.digest };
-    let tasks = &node.tasks;
     let node = node.clone();
     let group = group.clone();
-    tasks.spawn(async move {
+    node.clone().spawn(async move {
         while matches!(group.health(), Health::Halted(_)) {
             let check = async {
                 tokio::time::sleep(CHECK_INTERVAL).await;
@@ -146,7 +146,7 @@ async fn replica_nodes_and_voters(node: &Arc<NodeInner>, group: &GroupInner) -> 
         let all: Vec<Member> = members.values().cloned().collect();
         let requests =
             all.iter().map(|to| node.send_admin_request(to, group.partition, Action::Describe(true), REPLY_TIMEOUT));
-        let replies = futures::future::join_all(requests).await;
+        let replies = join_all(requests).await;
         let views = replies.into_iter().filter_map(|reply| KnownLeaderAndMembers::try_from(reply.ok()?.group?).ok());
         if let Some(newest) = views.map(|view| view.membership).max_by_key(|membership| *membership.log_id()) {
             members.retain(|id, _| newest.nodes().any(|(_, member)| member.node == *id));

@@ -24,7 +24,7 @@ const REBUILD_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Supervises a replica that was just put into its group.
 pub(crate) fn supervise(node: &Arc<NodeInner>, group: &Arc<GroupInner>, replica: Arc<RunningReplica>) {
-    node.tasks.spawn(run(node.clone(), group.clone(), replica));
+    node.spawn(run(node.clone(), group.clone(), replica));
 }
 
 async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<RunningReplica>) {

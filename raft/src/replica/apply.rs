@@ -16,6 +16,7 @@ use crate::log::skipped::{self, HaltingEntry, SkippedEntries};
 use crate::machine::{CommittedEntry, StateMachine};
 use crate::replica::pool::{ApplyPool, JobSize};
 use crate::replica::progress::ReplicaProgress;
+use crate::runtime::concurrent::spawn;
 use crate::store::{Batch, CompactionFilter, Snapshot, Store};
 use crate::types::{AnyReply, StoredMembership, TypeConfig};
 use crate::{crash, metrics};
@@ -138,7 +139,7 @@ impl Applier {
     pub(crate) fn notify_flushed(&self, durable: Snapshot) {
         let pool = self.pool.clone();
         let worker = self.worker.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let mut worker = worker.lock_owned().await;
             pool.run(JobSize::Large, move || {
                 worker.machine.on_flushed(&durable);

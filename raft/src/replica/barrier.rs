@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use crate::error::ReadError;
 use crate::replica::Lease;
 use crate::replica::gate::CoreShutdownGate;
+use crate::runtime::concurrent::spawn;
 
 type Waiter = oneshot::Sender<Result<u64, ReadError>>;
 
@@ -46,7 +47,7 @@ impl ReadBarrier {
         };
         if starts_check {
             // Spawn a task, because this caller may be cancelled while others still wait.
-            tokio::spawn(run_checks(partition, self.queue.clone(), leader_lease, gate, timeout));
+            spawn(run_checks(partition, self.queue.clone(), leader_lease, gate, timeout));
         }
         rx.await.unwrap_or(Err(ReadError::ShuttingDown))
     }

@@ -46,6 +46,7 @@ use crate::replica::copies::ReplicasFillingFromSnapshot;
 use crate::replica::gate::CoreShutdownGate;
 use crate::replica::lag::ReplicaLag;
 use crate::replica::pool::ApplyPool;
+use crate::runtime::concurrent::spawn;
 use crate::types::{
     BOOTSTRAP_REPLICA_SEQUENCE, LogId, StoredMembership, TypeConfig, Vote, is_elected_leader, log_group_id,
     node_of_replica, replica_id,
@@ -268,7 +269,7 @@ impl RunningReplica {
     /// because a stuck core must not delay the other groups.
     pub(crate) fn send_heartbeats(self: Arc<Self>) {
         let Ok(permit) = self.try_acquire_control_permit() else { return };
-        tokio::spawn(async move {
+        spawn(async move {
             let _permit = permit;
             let _token = self.core_shutdown_gate.enter()?;
             self.raft.trigger().heartbeat().await

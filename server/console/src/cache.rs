@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
+use node::concurrent::spawn;
 use node::error::Error;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
@@ -41,7 +42,7 @@ impl<T: Clone + Send + Sync + 'static> SingleFlightCache<T> {
             return std::future::ready(Err(full)).boxed().shared();
         }
         let start = || {
-            let result = tokio::spawn(work).map(|joined| joined.map_err(|error| Error::Internal(error.to_string()))?);
+            let result = spawn(work).map(|joined| joined.map_err(|error| Error::Internal(error.to_string()))?);
             (Instant::now(), result.boxed().shared())
         };
         tasks.entry(key).or_insert_with(start).1.clone()

@@ -58,3 +58,4 @@ pub mod validate;
 pub mod wire;
 
 pub use node::{Lifecycle, Node, WeakNode};
+pub use raft::concurrent;

@@ -8,6 +8,7 @@ use std::fmt::Debug;
 use node::Node;
 use node::call::CallContext;
 use node::cluster::queries::Query;
+use node::concurrent::join_all;
 use node::deadline::is_out_of_time;
 use node::error::Error;
 use node::partition::Replica;
@@ -137,7 +138,7 @@ pub async fn read_page<L: PagedList>(
             };
             queries.push(async move { node.query_partition(partition, &query, call).await });
         }
-        for part in futures::future::join_all(queries).await {
+        for part in join_all(queries).await {
             let part = part?;
             for (key, item) in part.keys.into_iter().zip(part.items) {
                 if !budget.try_add(&item) {

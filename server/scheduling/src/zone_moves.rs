@@ -18,8 +18,8 @@ use std::time::Duration;
 
 use domain::series::Series;
 use domain::{keys, stored};
-use futures::future::try_join_all;
 use node::Node;
+use node::concurrent::try_join_all;
 use node::error::Error;
 use node::partition::{Partition, Replica, commands};
 use node::time::zones::TimeZones;

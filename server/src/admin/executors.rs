@@ -6,6 +6,7 @@ use std::collections::hash_map::{Entry, HashMap};
 use node::Node;
 use node::call::CallContext;
 use node::cluster::queries::Query;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::health::report;
 use node::leadership::{canary, dispatch};
@@ -33,8 +34,7 @@ pub(crate) fn register_queries(node: &Node) {
 }
 
 pub(super) async fn collect_from_leaders(node: &Node) -> ExecutorList {
-    let responses =
-        futures::future::join_all(node.partitions().iter().map(|partition| query_leader(node, partition))).await;
+    let responses = join_all(node.partitions().iter().map(|partition| query_leader(node, partition))).await;
     let mut list = ExecutorList::default();
     let mut bytes = 0;
     for (number, response) in (0..).zip(responses) {

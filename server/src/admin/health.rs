@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::{FutureExt, future, stream};
 use node::Node;
+use node::concurrent::spawn;
 use node::error::Error;
 use node::health::forwarding::{self, NodeIdentity};
 use node::leadership::canary;
@@ -37,7 +38,7 @@ impl Health for AdminHandler {
 
     async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
         let (events, stream) = mpsc::channel(4);
-        tokio::spawn(send_status_changes(self.node.clone(), request.into_inner().service, events));
+        spawn(send_status_changes(self.node.clone(), request.into_inner().service, events));
         Ok(Response::new(Box::pin(ReceiverStream::new(stream))))
     }
 }

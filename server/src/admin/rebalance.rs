@@ -17,6 +17,7 @@ use futures::future::{BoxFuture, Shared};
 use node::Node;
 use node::call::CallContext;
 use node::cluster::{format_partition_list, wrong_state_error};
+use node::concurrent::spawn;
 use node::config::REPLICAS_MAX;
 use node::error::Error;
 use node::health::drain;
@@ -188,7 +189,7 @@ impl AdminHandler {
 
     /// Starts a move. It continues if the caller disconnects.
     fn start_move(&self, next_move: v1::ReplicaMove) -> MoveTask {
-        let task = tokio::spawn(move_replica(self.node.clone(), next_move));
+        let task = spawn(move_replica(self.node.clone(), next_move));
         task.map(|result| result.unwrap_or_else(|panic| Err(Error::Internal(panic.to_string())))).boxed().shared()
     }
 

@@ -13,6 +13,7 @@
 use std::time::{Duration, Instant};
 
 use leader::due_times::NextEntry;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::leadership::dispatch::DispatchStatus;
 use node::partition::{Replica, backlog};
@@ -135,8 +136,7 @@ impl AdminHandler {
         if leaders.len() != self.node.partitions().len() {
             return None;
         }
-        let dispatchers =
-            futures::future::join_all(leaders.iter().map(|replica| backlog::dispatch_status(replica))).await;
+        let dispatchers = join_all(leaders.iter().map(|replica| backlog::dispatch_status(replica))).await;
         let next_share_move =
             node::peers::shares::sync_and_get_rebalance_times(&self.node, &leaders).await?.into_iter().min();
         // Work in one partition can schedule work in another, so the statuses are valid only if no partition has

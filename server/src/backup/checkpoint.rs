@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use node::Node;
+use node::concurrent::spawn;
 use node::error::Error;
 use node::partition::Partition;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -44,7 +45,7 @@ impl CheckpointHandle {
             checkpoint_id: rand::random(),
         };
         let dropped = CancellationToken::new();
-        tokio::spawn(address.clone().renew_until(dropped.clone()));
+        spawn(address.clone().renew_until(dropped.clone()));
         let checkpoint = CheckpointHandle { address, _renewal_guard: dropped.drop_guard() };
         // During a backup, leaders pause the businesses' cross-partition steps, but only for
         // `BACKUP_STEP_BLOCK_TIMEOUT`. A later checkpoint would not be consistent with the others.

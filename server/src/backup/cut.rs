@@ -16,8 +16,8 @@
 
 use std::time::{Duration, Instant};
 
-use futures::future::{join_all, try_join_all};
 use node::call::CallContext;
+use node::concurrent::{join_all, try_join_all};
 use node::error::Error;
 use node::partition::Partition;
 use proto::admin::v1::FencePartitionRequest;

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node::cluster::queries::NodeQuery;
+use node::concurrent::spawn;
 use node::error::Error;
 use node::partition::Partition;
 use node::replica::machine::StoreReadAdapter;
@@ -123,7 +124,7 @@ impl CheckpointKeeper {
     fn keep_while_renewed(self: Arc<Self>, id: u64, local: LocalCheckpoint) {
         self.0.lock().insert(id, Arc::new(local));
         let keeper = Arc::downgrade(&self);
-        tokio::spawn(async move {
+        spawn(async move {
             loop {
                 tokio::time::sleep(CHECKPOINT_EXPIRY).await;
                 let Some(keeper) = keeper.upgrade() else { return };

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
+use node::concurrent::{spawn, try_join_all};
 use node::error::Error;
 use node::wire::timestamp_to_proto;
 use proto::admin::v1::backup_response::Part;
@@ -43,7 +43,7 @@ impl RecoveryService for AdminHandler {
         let (parts, stream) = mpsc::channel(2);
         // The backup pauses cross-partition steps. It runs in a separate task, so that it resumes them even if the
         // caller disconnects.
-        tokio::spawn(async move {
+        spawn(async move {
             let result = tokio::select! {
                 result = take_and_send_backup(&handler, &parts) => result,
                 () = handler.node.lifecycle().wait_until_stopping() => Err(Error::ShuttingDown),

@@ -12,6 +12,7 @@ use commerce_rules::sale::{
     self, Command, CommandKind, PlaceOrder, REJECTIONS_PER_EVENT_MAX, RejectedOrder, RejectionCount, SaleBusiness,
     TallyOfItem, UnloggedOrderTally,
 };
+use node::concurrent::spawn;
 use node::error::Error;
 use node::partition::Replica;
 use parking_lot::Mutex;
@@ -89,7 +90,7 @@ impl PendingTallies {
         drop(by_sale);
         if is_first {
             // The first count starts the task that commits it and all later counts.
-            tokio::spawn(commit_counts(self.clone(), leader.replica.clone(), key));
+            spawn(commit_counts(self.clone(), leader.replica.clone(), key));
         }
     }
 

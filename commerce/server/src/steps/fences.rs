@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use node::concurrent::spawn;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
@@ -43,7 +44,7 @@ impl StepFences {
         self.0.lock().entry(partition).or_default().backup_hold.take_if(|hold| hold.term < term);
         let guard = self.lock_of(partition).write_owned().await;
         self.0.lock().entry(partition).or_default().backup_hold = Some(BackupHold { id: hold_id, term, _guard: guard });
-        tokio::spawn(async move {
+        spawn(async move {
             tokio::time::sleep(BACKUP_STEP_BLOCK_TIMEOUT).await;
             self.release(partition, hold_id);
         });

@@ -16,6 +16,7 @@ use crate::error::GroupChangeError;
 use crate::group::{GroupInner, require_leading_replica_and_metrics};
 use crate::node::cluster::membership::{self, COMMIT_TIMEOUT};
 use crate::node::host::NodeInner;
+use crate::runtime::concurrent::join_all;
 use crate::types::{Member, TypeConfig};
 use crate::wire;
 use crate::wire::admin_request::Action;
@@ -67,10 +68,7 @@ impl NodeInner {
             }
             // A group that needs the member's vote has no leader until its replicas know the address.
             let members = self.members();
-            futures::future::join_all(
-                members.iter().map(|to| self.send_admin_request(to, 0, action.clone(), ANNOUNCE_TIMEOUT)),
-            )
-            .await;
+            join_all(members.iter().map(|to| self.send_admin_request(to, 0, action.clone(), ANNOUNCE_TIMEOUT))).await;
             self.send_to_all_leaders(action).await
         }
         .boxed()
@@ -108,7 +106,7 @@ impl NodeInner {
                 ANNOUNCE_TIMEOUT,
             )
         });
-        for ((_, address), reply) in others.iter().zip(futures::future::join_all(replies).await) {
+        for ((_, address), reply) in others.iter().zip(join_all(replies).await) {
             match reply {
                 // In this reply, `leader` holds the peer's own addresses.
                 Ok(Body::AdminReply(wire::AdminReply { leader: Some(peer), .. })) => {

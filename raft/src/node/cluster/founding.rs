@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::BoxFuture;
 use openraft::EntryPayload;
 use openraft::errors::{InitializeError, RaftError};
 use openraft::raft::AppendEntriesRequest;
@@ -19,6 +19,7 @@ use crate::node::cluster::cluster_id;
 use crate::node::host::NodeInner;
 use crate::node::leaders::spread;
 use crate::replica::RunningReplica;
+use crate::runtime::concurrent::{spawn, try_join_all};
 use crate::status::Health;
 use crate::types::{BOOTSTRAP_REPLICA_SEQUENCE, Entry, Member, Membership, TypeConfig, Vote, log_id, replica_id};
 use crate::wire::admin_reply::Result as AdminResult;
@@ -306,7 +307,7 @@ async fn initialize_group(node: &Arc<NodeInner>, group: &GroupInner, layout: &Bo
     let fatal = |e: &dyn std::fmt::Display| Error::Raft(e.to_string());
     // A signal cancels the bootstrap, and openraft logs an error if this call is cancelled. So it gets its own task.
     let task_replica = replica.clone();
-    let is_initialized = tokio::spawn(async move {
+    let is_initialized = spawn(async move {
         // Every call to openraft passes this gate, which closes before the replica stops.
         let _entered = task_replica.core_shutdown_gate.enter()?;
         task_replica.raft.is_initialized().await

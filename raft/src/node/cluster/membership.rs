@@ -218,7 +218,7 @@ pub(crate) async fn remove_node(
         // Best effort: the group rejects a removed replica even if it misses this request.
         let sender = node.clone();
         let partition = group.partition;
-        node.tasks.spawn(async move {
+        node.spawn(async move {
             let reply = sender.send_admin_request(&member, partition, Action::Destroy(id), COMMIT_TIMEOUT).await;
             if let Err(error) = reply {
                 tracing::warn!(partition, node = member.node, %error, "cannot notify a removed node");

@@ -20,6 +20,7 @@ use crate::node::admin;
 use crate::node::cluster::membership::{self, COMMIT_TIMEOUT};
 use crate::node::host::NodeInner;
 use crate::node::leaders::balance;
+use crate::runtime::concurrent::join_all;
 use crate::types::{Leader, Member, TypeConfig, has_caught_up, is_elected_leader, node_of_replica};
 use crate::wire::admin_reply::Result as AdminResult;
 use crate::wire::admin_request::Action;
@@ -322,10 +323,7 @@ async fn change_members_and_delete_removed(
     let after = replica.raft_metrics().membership_config;
     let removed = before.membership_config.nodes().filter(|(id, _)| after.get_node(id).is_none());
     let removed: Vec<(u64, Member)> = removed.map(|(id, member)| (*id, member.clone())).collect();
-    futures::future::join_all(
-        removed.into_iter().map(|(id, member)| delete_remote_replica(node, group.partition, id, member)),
-    )
-    .await;
+    join_all(removed.into_iter().map(|(id, member)| delete_remote_replica(node, group.partition, id, member))).await;
     Ok(())
 }
 

@@ -11,6 +11,7 @@ use crate::group::GroupInner;
 use crate::group::placement::{KnownLeaderAndMembers, Placement};
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
+use crate::runtime::concurrent::join_all;
 use crate::status::Health;
 use crate::types::{Member, node_of_replica};
 use crate::wire::MalformedField;
@@ -57,7 +58,7 @@ impl NodeInner {
 
     /// Asks the leader of each partition where its replicas are.
     pub(crate) fn fetch_placements(self: &Arc<Self>) -> BoxFuture<'_, Vec<Result<Placement, GroupChangeError>>> {
-        futures::future::join_all(self.groups.iter().map(|group| self.fetch_placement(group))).boxed()
+        join_all(self.groups.iter().map(|group| self.fetch_placement(group))).boxed()
     }
 
     async fn fetch_placement(self: &Arc<Self>, group: &GroupInner) -> Result<Placement, GroupChangeError> {

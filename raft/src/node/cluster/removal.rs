@@ -12,6 +12,7 @@ use futures::future::BoxFuture;
 
 use crate::group::placement::KnownLeaderAndMembers;
 use crate::node::host::NodeInner;
+use crate::runtime::concurrent::join_all;
 use crate::types::{Member, node_of_replica};
 use crate::wire::admin_request::Action;
 
@@ -49,7 +50,7 @@ impl NodeInner {
         let partition_zero = &self.groups[0];
         let members = self.members();
         let others = members.iter().filter(|member| member.node != self.id());
-        let views = futures::future::join_all(others.map(|member| self.fetch_partition_zero_view(member))).await;
+        let views = join_all(others.map(|member| self.fetch_partition_zero_view(member))).await;
         let theirs = views.into_iter().flatten().map(|view| view.membership);
         let Some(newest) = theirs.max_by_key(|membership| *membership.log_id()) else { return false };
         if partition_zero.best_known_membership().is_some_and(|own| own.log_id() > newest.log_id()) {

@@ -17,6 +17,7 @@ use crate::metrics;
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::node::leaders::spread;
+use crate::runtime::concurrent::join_all;
 use crate::store::CompactionBacklog;
 use crate::types::{Member, TypeConfig};
 use crate::wire::admin_reply::Result as AdminResult;
@@ -65,7 +66,7 @@ pub(crate) async fn transfer_all_leaderships(node: &Arc<NodeInner>) -> Vec<u32> 
     let mut still_led = Vec::new();
     for groups in node.groups.chunks(TRANSFERS_MAX) {
         let transfers = groups.iter().map(|group| transfer_to_best_voter(node, group));
-        still_led.extend(futures::future::join_all(transfers).await.into_iter().flatten());
+        still_led.extend(join_all(transfers).await.into_iter().flatten());
     }
     still_led
 }
@@ -88,8 +89,7 @@ pub(crate) fn drain_before_shutdown(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<
                 return still_led;
             }
             was_done = transferable.is_empty();
-            let successors =
-                futures::future::join_all(transferable.iter().map(|group| has_successor(node, group))).await;
+            let successors = join_all(transferable.iter().map(|group| has_successor(node, group))).await;
             if successors.contains(&true) {
                 successor_seen_at = Instant::now();
             } else if successor_seen_at.elapsed() >= timing.election_max * 2 {
@@ -114,7 +114,7 @@ async fn has_successor(node: &Arc<NodeInner>, group: &GroupInner) -> bool {
     let requests = others
         .iter()
         .map(|member| node.send_admin_request(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT));
-    let replies: Vec<_> = futures::future::join_all(requests).await.into_iter().flatten().collect();
+    let replies: Vec<_> = join_all(requests).await.into_iter().flatten().collect();
     (replies.len() + 1) * 2 > others.len() + 1 && replies.iter().any(|reply| reply.has_result(AdminResult::Ok))
 }
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use raft::HandshakeCheck;
+use raft::concurrent::join_all;
 use scheduler::upgrade::{PREVIOUS_RELEASE_LEVEL, RELEASE_PREVIOUS, level_to_write, max_supported_level};
 use tokio::time::Instant;
 
@@ -158,7 +159,7 @@ pub async fn poll_peers(
         // A removed member may return with a different build.
         levels.0.lock().retain(|id, _| other_members.contains(id));
         let requests = other_members.iter().map(|member| levels.refresh(&raft, *member));
-        futures::future::join_all(requests).await;
+        join_all(requests).await;
         let level_in_force = partitions.iter().map(Partition::local_replica_feature_level).max().unwrap_or(0);
         if let Some(reason) = levels.reason_to_stop(&other_members, level_in_force) {
             return raft.report_fatal(reason);

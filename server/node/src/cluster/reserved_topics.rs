@@ -10,6 +10,7 @@ use std::ops::BitOr;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use raft::concurrent::join_all;
 
 use super::queries::{Query, QueryRouter};
 use crate::error::Error;
@@ -87,7 +88,7 @@ impl ReservedTopics {
             .filter(|partition| partition.has_confirmed_leader() || partition.member_replica_with_data().is_some());
         let requests: Vec<_> =
             available.map(|partition| queries.query_partition(partition, &query, QUERY_TIMEOUT)).collect();
-        let answers = futures::future::join_all(requests).await;
+        let answers = join_all(requests).await;
         self.store_in_cache(namespace, answers.into_iter().flatten().fold(0, BitOr::bitor))
     }
 

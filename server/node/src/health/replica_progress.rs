@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use raft::concurrent::join_all;
 use tokio::time::Instant;
 
 use super::report::{self, SHORT_SURVEY_TIMEOUT};
@@ -84,5 +85,5 @@ async fn fetch_applied_indexes(node: &Node, node_ids: &[u64]) -> BTreeMap<u64, V
         };
         Some((*id, indexes))
     });
-    futures::future::join_all(requests).await.into_iter().flatten().collect()
+    join_all(requests).await.into_iter().flatten().collect()
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use raft::concurrent::join_all;
 use raft::fitness::{UnfitCause, WillingnessToLead};
 
 use super::alarms;
@@ -182,7 +183,7 @@ pub async fn survey_all_nodes(node: &Node, timeout: Duration) -> Survey {
             false => (member.node, fetch_report(node, member, timeout).await),
         }
     });
-    let mut survey: Survey = futures::future::join_all(requests).await.into_iter().collect();
+    let mut survey: Survey = join_all(requests).await.into_iter().collect();
     survey.insert(own_id, Ok(HealthReport::collect(node)));
     for (member, report) in &survey {
         if let Ok(report) = report {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use prost::Message;
+use raft::concurrent::try_join_all;
 use scheduler::upgrade::PREVIOUS_RELEASE_LEVEL;
 
 use super::Node;
@@ -73,7 +74,7 @@ impl Node {
     ) -> Result<Vec<Q::Response>, Error> {
         let responses: Vec<_> =
             self.partitions().iter().map(|partition| self.query_partition(partition, query, call)).collect();
-        futures::future::try_join_all(responses).await
+        try_join_all(responses).await
     }
 
     /// Fails if a node may run a build below this feature level. Such a node would silently ignore the newer fields of

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft::concurrent::spawn;
 use scheduler::lane::TopicId;
 use scheduler::record::Topic;
 use scheduler::store::{Read, StoreError};
@@ -81,7 +82,7 @@ impl Replica {
     fn halt_after_read_error(&self, error: &StoreError) -> Error {
         let group = self.raft_group().clone();
         let reason = error.to_string();
-        tokio::spawn(async move { group.halt(&reason).await });
+        spawn(async move { group.halt(&reason).await });
         Error::Internal(error.to_string())
     }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raft::concurrent::spawn;
 use scheduler::dispatcher::WorkResult;
 use scheduler::read;
 use scheduler::time::Timestamp;
@@ -68,7 +69,7 @@ impl Partition {
                 self.0.is_leader_ready.send_replace(false);
                 self.0.leadership.send_replace(raft::Leadership::default());
                 if let Some(dispatcher_thread) = dispatcher_thread {
-                    tokio::spawn(self.clone().close_executor_sessions(dispatcher_thread));
+                    spawn(self.clone().close_executor_sessions(dispatcher_thread));
                 }
                 tracing::info!(partition = self.0.number, term = current.term, "no longer leader");
             } else {

@@ -22,6 +22,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use leader::time_rules::ClockSample;
+use raft::concurrent::spawn;
 use scheduler::time::Delay;
 use scheduler::upgrade::max_supported_level;
 
@@ -124,7 +125,7 @@ fn propose_settings<C>(
     let pending = change(command).propose(partition).map_err(|error| error.to_string())?;
     // The sender waits to see the change in its own replica, so send the commit to the followers at once.
     let raft = node.raft().clone();
-    tokio::spawn(async move { pending.wait().await.map(|_| raft.send_commits_now()) });
+    spawn(async move { pending.wait().await.map(|_| raft.send_commits_now()) });
     Ok(())
 }
 
@@ -143,7 +144,7 @@ pub async fn poll_clocks(node: Node) {
         let responding: Vec<u64> = members.iter().map(|member| member.node).filter(|id| !silent.contains(id)).collect();
         node.partitions().iter().for_each(|partition| partition.set_responding_members(&responding));
         for member in members.into_iter().filter(|member| member.node != own_id) {
-            tokio::spawn(poll_clock(node.clone(), member));
+            spawn(poll_clock(node.clone(), member));
         }
     }
 }

@@ -10,7 +10,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
+use raft::concurrent::join_all;
 use scheduler::command::{CommandKind, SetPause, SetTopic};
 use scheduler::read;
 use scheduler::record::default_topic_settings;

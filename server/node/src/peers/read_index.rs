@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures::future::join_all;
+use raft::concurrent::join_all;
 
 use crate::call::CallContext;
 use crate::cluster::protocol::{self, AppliedIndexes};

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
+use raft::concurrent::join_all;
 use scheduler::command::{CommandKind, DeleteTopic, SetNamespace, SetTopic};
 use scheduler::read;
 use scheduler::record::{Namespace, Topic};
@@ -68,10 +69,7 @@ impl SettingsChange {
 
     /// Sends the change to every partition except 0, and waits until all have applied it.
     pub async fn copy_to_all_partitions(&self, node: &Node) {
-        futures::future::join_all(
-            node.partitions().iter().skip(1).map(|partition| self.send_until_applied(node, partition)),
-        )
-        .await;
+        join_all(node.partitions().iter().skip(1).map(|partition| self.send_until_applied(node, partition))).await;
     }
 
     /// Asks a partition's leader to propose the change, until it has been applied. That is checked on this node's
@@ -276,7 +274,7 @@ pub(crate) async fn reconcile_periodically(node: Node) {
                 }
             });
         }
-        futures::future::join_all(updates).await;
+        join_all(updates).await;
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
+use raft::concurrent::spawn;
 use scheduler::shares::{ShareAssignment, ShareReport};
 use scheduler::time::{Timestamp, Uptime};
 use tokio::time::Instant;
@@ -167,9 +168,7 @@ fn send_assignments(node: &Node, resend_unconfirmed: bool) -> Option<Coordinator
             let raft = node.raft().clone();
             let batch = ShareAssignmentBatch { assignments: assignments.to_vec() };
             // Only a report confirms an assignment, so the response does not matter.
-            tokio::spawn(
-                async move { protocol::SEND_SHARE_ASSIGNMENTS.ask(&raft, leader, &batch, REQUEST_TIMEOUT).await },
-            );
+            spawn(async move { protocol::SEND_SHARE_ASSIGNMENTS.ask(&raft, leader, &batch, REQUEST_TIMEOUT).await });
         }
     }
     Some(status)

@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use proto::v1::ScheduleRequest;
+use raft::concurrent::join_all;
 use scheduler::read;
 use scheduler::record::{Topic, is_built_in_topic};
 use tokio::time::Instant;

@@ -25,6 +25,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use node::Node;
 use node::call::CallContext;
+use node::concurrent::spawn;
 use node::error::Error;
 use parking_lot::Mutex;
 use prost::Name;
@@ -116,7 +117,7 @@ impl AuditLog {
         let retry_queue = Arc::new(RetryQueue { pending, entry_added: Notify::new(), next_time_ms: AtomicU64::new(0) });
         let log = AuditLog { node, retry_queue };
         let sender = log.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             tokio::select! {
                 () = sender.send_pending() => {}
                 () = sender.node.lifecycle().wait_until_stopping() => {}

@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use leader::entry::EncodedCommands;
 use node::call::CallContext;
+use node::concurrent::try_join_all;
 use node::error::Error;
 use node::leadership::dispatch::DispatchEvent;
 use node::partition::Replica;
@@ -253,7 +254,7 @@ async fn propose(
     views: Vec<TriggerView>,
 ) -> Result<Vec<Reply>, Error> {
     if plan.action == BulkAction::Abort && pass != BulkPass::First {
-        return futures::future::try_join_all(views.into_iter().map(|view| abort(partition, view))).await;
+        return try_join_all(views.into_iter().map(|view| abort(partition, view))).await;
     }
     if pass != BulkPass::Only && !views.is_empty() {
         // An entry unblocks triggers only after all its commands, so none of these triggers can fire because another

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::{FutureExt, TryFutureExt};
 use node::call::CallContext;
 use node::cluster::forward;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::leadership::dispatch::DispatchEvent;
 use node::security::api_keys::namespace_or_default;
@@ -55,7 +56,7 @@ impl ExecutorHandler {
         let parts = by_partition.into_iter().map(|(partition, outcomes)| {
             self.report_outcomes_to_partition(partition, &executor, outcomes, omit_receipts, call)
         });
-        for (index, result) in futures::future::join_all(parts).await.into_iter().flatten() {
+        for (index, result) in join_all(parts).await.into_iter().flatten() {
             results[index] = Some(result);
         }
         let results = results.into_iter().zip(sequences).map(|(result, sequence)| {

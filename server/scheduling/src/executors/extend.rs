@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::{FutureExt, TryFutureExt};
 use node::call::CallContext;
 use node::cluster::forward;
+use node::concurrent::{join_all, spawn};
 use node::error::Error;
 use node::leadership::dispatch::{DispatchEvent, PollerActivity, PollerName};
 use node::validate::Violations;
@@ -87,7 +88,7 @@ impl ExecutorHandler {
             )
             .map(move |part| (partition, part))
         });
-        for (partition, part) in futures::future::join_all(parts).await {
+        for (partition, part) in join_all(parts).await {
             if let Ok(Some(part)) = part {
                 response.extended.extend(part.extended);
                 response.lost.extend(part.lost);
@@ -105,7 +106,7 @@ impl ExecutorHandler {
         let name = name.clone();
         let lease = lease.clone();
         // In the background, because the topic may have to come from another node.
-        tokio::spawn(async move {
+        spawn(async move {
             let dispatchers: Vec<_> =
                 handler.node.led_replicas().iter().filter_map(|replica| replica.dispatcher()).collect();
             if !dispatchers.is_empty() {
@@ -144,7 +145,7 @@ impl ExecutorHandler {
                 leases: vec![lease.clone()],
                 not_started,
             });
-            tokio::spawn(tokio::time::timeout(PRESENCE_TIMEOUT, async move {
+            spawn(tokio::time::timeout(PRESENCE_TIMEOUT, async move {
                 drop(ExecutorServiceClient::new(channel).extend_leases(request).await);
             }));
         }

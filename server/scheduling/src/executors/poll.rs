@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::join_all;
+use node::concurrent::{join_all, spawn};
 use node::error::Error;
 use node::leadership::dispatch::{PolledWorkGuard, Wakeup};
 use node::validate::Violations;
@@ -86,7 +86,7 @@ impl ExecutorHandler {
         };
         let open_poll = self.polling_workers.begin_poll(&hello);
         if open_poll.is_first_of_node {
-            tokio::spawn(subscription::run(self.node.clone(), self.polling_workers.clone()));
+            spawn(subscription::run(self.node.clone(), self.polling_workers.clone()));
         }
         let mut poll = LongPoll {
             poller: Poller { handler: self.clone(), hello, failures: PollFailures::default() },

@@ -9,6 +9,7 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use node::call::CallContext;
 use node::cluster::forward;
+use node::concurrent::spawn;
 use proto::v1;
 use proto::v1::work_response::Message;
 use tokio::time::timeout;
@@ -55,7 +56,7 @@ impl RemotePoll {
         });
         let on_abandon = move |responses| {
             record_failure(PollFailure::StreamInterrupted);
-            tokio::spawn(release_late_deliveries(handler, executor, responses));
+            spawn(release_late_deliveries(handler, executor, responses));
         };
         RemotePoll { responses: responses.fuse().boxed(), on_abandon: Some(Box::new(on_abandon)) }
     }

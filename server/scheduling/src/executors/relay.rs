@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use futures::{FutureExt, TryFutureExt};
 use node::cluster::forward;
+use node::concurrent::spawn;
 use node::error::Error;
 use node::partition::Partition;
 use prost::Message as _;
@@ -54,7 +55,7 @@ impl ExecutorHandler {
         };
         let (sender, stream) = mpsc::channel(BUFFERED_RESPONSES);
         let node = self.node.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let relay = async {
                 while let Some(response) = leader_responses.message().await.map_err(forward::error_from_status)? {
                     if sender.send(Ok(response.encode_to_vec().into())).await.is_err() {

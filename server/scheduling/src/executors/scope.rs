@@ -3,9 +3,9 @@
 //! An outcome does not name its topic, so the trigger is looked up. Unrestricted keys need no lookup.
 
 use bytes::Bytes;
-use futures::future::join_all;
 use futures::{StreamExt, stream};
 use node::call::CallContext;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::extension::BuiltInTopics;
 use node::security::api_keys::namespace_or_default;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use node::cluster::forward;
+use node::concurrent::spawn;
 use node::error::Error;
 use node::leadership::dispatch::{
     self, DispatchEvent, DispatcherHandle, OutboxReceiver, PolledWorkGuard, SessionMessage,
@@ -199,7 +200,7 @@ impl ExecutorHandler {
             epoch: self.cluster_epoch(),
         }));
         let (sender, stream) = mpsc::channel(BUFFERED_RESPONSES);
-        tokio::spawn(self.clone().run_session(session, executor, inbound, outbox, welcome_message, sender));
+        spawn(self.clone().run_session(session, executor, inbound, outbox, welcome_message, sender));
         Ok(Box::pin(ReceiverStream::new(stream)))
     }
 

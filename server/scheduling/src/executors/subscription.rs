@@ -5,10 +5,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{join, join_all};
+use futures::future::join;
 use futures::stream::{FuturesUnordered, StreamExt};
 use node::Node;
 use node::call::CallContext;
+use node::concurrent::join_all;
 use node::leadership::dispatch::DispatchEvent;
 use node::partition::Partition;
 use node::time::clock::sleep_until_process_wide_tick;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use node::concurrent::spawn;
 use node::leadership::dispatch::{TopicReadiness, WaitingPolls};
 use parking_lot::Mutex;
 use scheduler::dispatcher::{Readiness, TopicName};
@@ -80,7 +81,7 @@ impl TopicWatches {
         let start = |name: &TopicName| {
             let hint = |topics| TopicHint { readiness: readiness_in(topics, name), version: 0 };
             let (hints, receiver) = watch::channel(ready_topics.iter().map(hint).collect());
-            tokio::spawn(wake_polls_repeatedly(name.clone(), receiver, self.waiting_polls.clone()));
+            spawn(wake_polls_repeatedly(name.clone(), receiver, self.waiting_polls.clone()));
             Arc::new(TopicWatch { name: name.clone(), hints })
         };
         // Start at a random partition, or a worker that polls rarely would always begin with the same one.

@@ -3,6 +3,7 @@
 
 use domain::series::{self, Command, CommandKind, ManualRunResult, RunNow, SeriesBusiness};
 use node::admission::NamespaceAdmission;
+use node::concurrent::join_all;
 use node::error::{Error, invalid_field_from_refusal};
 use node::validate::Violations;
 use proto::series::v1;
@@ -70,7 +71,7 @@ pub(super) async fn abort_unfinished_triggers(leader: LeaderContext<'_>, id: &st
             let command = Abort { namespace: leader.namespace.to_owned(), id: id.clone(), ..Abort::default() };
             abort_and_retry::abort_through_dispatcher(leader.replica, command, *generation)
         });
-        for result in futures::future::join_all(aborts).await {
+        for result in join_all(aborts).await {
             match result {
                 Ok((_, was_stopped_by_this_abort)) => aborted += u32::from(was_stopped_by_this_abort),
                 Err(Error::Refused { refusal: Refusal::AlreadyEnded(_) | Refusal::NotFound, .. }) => {}

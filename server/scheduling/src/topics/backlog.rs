@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use node::call::CallContext;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::leadership::dispatch::DispatchStatus;
 use node::partition::{Partition, Replica, backlog};
@@ -40,7 +41,7 @@ impl AnyNodeHandler<v1::ListBacklogRequest> for TopicHandler {
         let timeout = LEADER_TIMEOUT.min(call.time_left() / 2);
         let query_leader =
             |partition| tokio::time::timeout(timeout, self.backlog_at_leader(partition, namespace, &message.topic));
-        let responses = futures::future::join_all(self.node.partitions().iter().map(query_leader)).await;
+        let responses = join_all(self.node.partitions().iter().map(query_leader)).await;
         let mut topics = BTreeMap::new();
         // The partitions whose leaders did not respond, or are so new that they may not know all leases yet.
         let mut unconfirmed_partitions = Vec::new();

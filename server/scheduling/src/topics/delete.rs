@@ -5,9 +5,9 @@
 //! is the same as if it had arrived after the deletion.
 
 use domain::{Detail, series};
-use futures::future::join_all;
 use node::cluster::format_partition_list;
 use node::cluster::queries::Query;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::partition::Replica;
 use node::peers::settings_sync::{DeleteTopicQuery, SettingsChange};

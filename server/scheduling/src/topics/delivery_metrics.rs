@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use node::concurrent::join_all;
 use node::metrics::gauges::MetricsPage;
 use node::partition::Partition;
 use node::{Node, metrics as m};
@@ -41,8 +42,7 @@ type Combine = fn(u64, u64) -> u64;
 
 pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
     let now = node.clock().wall_time();
-    let responses =
-        futures::future::join_all(node.partitions().iter().map(|partition| read_delivery_counts(partition, now))).await;
+    let responses = join_all(node.partitions().iter().map(|partition| read_delivery_counts(partition, now))).await;
     let deliveries: Vec<(u32, PartitionDeliveryCounts)> = responses.into_iter().flatten().collect();
 
     let mut gauge = |name: &'static str, help: &str, value: fn(&PartitionDeliveryCounts) -> f64| {

@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use node::Node;
+use node::concurrent::join_all;
 use node::metrics::gauges::MetricsPage;
 use node::partition::{Partition, Replica};
 use scheduler::record::Topic;
@@ -33,7 +34,7 @@ pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
         .map(|replica| tokio::time::timeout(REPLICA_TIMEOUT, counts::topics_with_trigger_counts(replica, |_| true)))
         .collect();
     let mut counted_topics = Vec::new();
-    for (response, replica) in futures::future::join_all(queries).await.into_iter().zip(&replicas) {
+    for (response, replica) in join_all(queries).await.into_iter().zip(&replicas) {
         counted_topics.extend(response.into_iter().flatten().flatten().map(|(topic, counts)| (replica, topic, counts)));
     }
     let named = largest_topics(&counted_topics);

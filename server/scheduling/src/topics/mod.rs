@@ -24,6 +24,7 @@ use std::time::Duration;
 use node::Node;
 use node::call::CallContext;
 use node::cluster::queries::Query;
+use node::concurrent::join_all;
 use node::error::Error;
 
 /// Lets the other nodes send the queries of this module.
@@ -64,7 +65,7 @@ impl TopicHandler {
                 if is_unresponsive { CallContext::with_timeout(Duration::ZERO) } else { call },
             ));
         }
-        futures::future::join_all(queries).await
+        join_all(queries).await
     }
 }
 

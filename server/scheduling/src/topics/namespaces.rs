@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use node::call::CallContext;
 use node::cluster::queries::Query;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::peers::settings_sync::SettingsChange;
@@ -54,7 +55,7 @@ impl LeaderHandler<v1::UpdateNamespaceRequest> for TopicHandler {
         };
         let change = self.change_namespace_in_partition_0(leader, update).await?;
         let confirm = |partition| self.await_applied_on_leader(partition, leader.namespace, &change);
-        futures::future::join_all(self.node.partitions().iter().map(confirm)).await;
+        join_all(self.node.partitions().iter().map(confirm)).await;
         Ok(v1::UpdateNamespaceResponse { namespace: Some(self.read_namespace_with_usage(leader).await?) })
     }
 }

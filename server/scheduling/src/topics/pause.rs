@@ -17,10 +17,10 @@
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
 
-use futures::future::join_all;
 use node::Node;
 use node::call::CallContext;
 use node::cluster::format_partition_list;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::partition::Partition;
 use node::peers::pause_sync;

@@ -5,10 +5,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::join_all;
 use node::Node;
 use node::call::CallContext;
 use node::cluster::queries::Query;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::partition::Replica;
 use node::peers::topic_allowance::{ACTIVE_TOPICS_MAX, TOTAL_TOPICS_MAX, TopicUsage};

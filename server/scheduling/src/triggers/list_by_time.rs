@@ -6,9 +6,9 @@
 
 use std::collections::VecDeque;
 
-use futures::future::try_join_all;
 use node::call::CallContext;
 use node::cluster::queries::Query;
+use node::concurrent::try_join_all;
 use node::error::Error;
 use node::partition::Replica;
 use node::validate::Violations;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use futures::future::join_all;
 use node::admission::NamespaceAdmission;
 use node::call::CallContext;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::peers::topic_allowance::DeniedTopics;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use node::admission::NamespaceAdmission;
 use node::call::CallContext;
+use node::concurrent::spawn;
 use node::error::Error;
 use node::ports::{BodyMemoryMeter, MessageBudgetCharge};
 use node::wire::status;
@@ -76,7 +77,7 @@ impl TriggerHandler {
         let mut items = request.into_inner();
         let handler = self.clone();
         let (responses, stream) = mpsc::channel(ITEMS_IN_FLIGHT_MAX);
-        tokio::spawn(async move {
+        spawn(async move {
             let mut is_open = true;
             let mut failure = None;
             let single_calls_lock = Arc::default();
@@ -123,7 +124,7 @@ impl TriggerHandler {
                 }
                 for queued in arrivals.bulk.propose() {
                     let timeout = tokio::time::sleep(call.time_left()).map(|()| timeout_error());
-                    tokio::spawn(queued.await_results(timeout, ReservedResponse::send_with_item_path));
+                    spawn(queued.await_results(timeout, ReservedResponse::send_with_item_path));
                 }
                 if !arrivals.ordered.is_empty() {
                     let _earlier_calls = single_calls_lock.write().await;
@@ -199,7 +200,7 @@ impl TriggerHandler {
         }
         let handler = self.clone();
         let in_flight = arrivals.single_calls_lock.clone().try_read_owned();
-        tokio::spawn(async move {
+        spawn(async move {
             let result =
                 tokio::time::timeout(call.time_left(), handler.handle_or_forward_to_leader(message, call)).await;
             drop(in_flight);

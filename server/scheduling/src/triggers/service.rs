@@ -1,9 +1,9 @@
 //! SchedulerService: schedule, cancel, reschedule, run now, get, and their batches. `CloseChildren` declares that a
 //! parent trigger has all its children.
 
-use futures::future::join_all;
 use node::admission::NamespaceAdmission;
 use node::call::CallContext;
+use node::concurrent::join_all;
 use node::error::{Error, unexpected_reply};
 use node::partition::{Partition, Replica};
 use node::peers::topic_allowance::DeniedTopics;

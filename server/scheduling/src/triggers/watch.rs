@@ -10,10 +10,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::{join_all, try_join_all};
 use node::Node;
 use node::call::CallContext;
 use node::cluster::queries::Query;
+use node::concurrent::{join_all, spawn, try_join_all};
 use node::error::Error;
 use node::partition::Partition;
 use node::replica::change_buffer::ChangePin;
@@ -128,7 +128,7 @@ impl PreparedWatch {
         let (events, stream) = mpsc::channel(EVENT_BUFFER);
         let progress = Mutex::new(WatchProgress { positions, retention_guards: BTreeMap::new() });
         let watch = RunningWatch { node, selection, partitions, progress, events };
-        tokio::spawn(async move {
+        spawn(async move {
             let result = tokio::select! {
                 result = watch.run(is_resumed) => result,
                 () = watch.retain_remote_changes(), if watch.selection.id.is_none() => Ok(()),

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use node::cluster::queries::{Query, RESPONSE_BYTES_MAX};
+use node::concurrent::spawn;
 use node::error::Error;
 use node::partition::Replica;
 use node::partition::triggers::trigger_to_proto;
@@ -91,7 +92,7 @@ impl Query for CheckAndRetainChangesQuery {
         let index = self.after_index.unwrap_or(position.index);
         if self.should_retain {
             let changes_pin = replica.published_state().pin_changes_after(index);
-            tokio::spawn(async move {
+            spawn(async move {
                 tokio::time::sleep(RETAIN_CHANGES_FOR).await;
                 drop(changes_pin);
             });

@@ -40,6 +40,7 @@ use std::time::Duration;
 
 use node::Node;
 use node::call::CallContext;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::health::report::{provider_errors, survey_all_nodes};
 use proto::v1;
@@ -102,8 +103,7 @@ async fn calculate_verdict(node: &Node, namespace: &str, call: CallContext) -> R
     let now = node.current_time().as_millis();
     let queries: Vec<_> =
         node.partitions().iter().map(|partition| node.query_partition(partition, &query, call)).collect();
-    let (parts, recent_activity) =
-        tokio::join!(futures::future::join_all(queries), activity::recent_by_topic(node, namespace, call));
+    let (parts, recent_activity) = tokio::join!(join_all(queries), activity::recent_by_topic(node, namespace, call));
     // A leader counts as new during a grace period in which executors reconnect. A virtual clock, which replaces the
     // wall clock in tests, may stand still. That period would then never end, so ignore it.
     let end_virtual_grace = |part: PartitionEvidence| PartitionEvidence {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use node::call::CallContext;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::leadership::targets;
 use node::validate::Violations;
@@ -45,7 +46,7 @@ impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
             (member.node, result.unwrap_or_else(timed_out))
         });
         let mut response = v1::ListLateResponse::default();
-        for (node, result) in futures::future::join_all(remote_calls).await {
+        for (node, result) in join_all(remote_calls).await {
             match result {
                 Ok(remote) => response.triggers.extend(remote.triggers),
                 Err(error) => {

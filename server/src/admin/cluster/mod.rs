@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use node::call::CallContext;
 use node::cluster::wrong_state_error;
+use node::concurrent::spawn;
 use node::error::Error;
 use node::health::drain;
 use node::health::report::{self, Survey};
@@ -136,7 +137,7 @@ impl AdminHandler {
     where
         F: Future<Output = Result<(), raft::GroupChangeError>> + Send + 'static,
     {
-        let change = tokio::spawn(change(self.node.clone()));
+        let change = spawn(change(self.node.clone()));
         match tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, change).await {
             Ok(Ok(result)) => result.map_err(|error| membership_change_error(0, error)),
             Ok(Err(panic)) => Err(Error::Internal(panic.to_string())),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use node::Node;
 use node::call::CallContext;
+use node::concurrent::join_all;
 use node::health::report::{self, Survey};
 use proto::admin::v1::{PartitionStatus, ReplicaHealth, StatusRequest};
 
@@ -29,7 +30,7 @@ pub(super) async fn fetch_from_leaders(node: &Node, call: CallContext) -> Vec<Pa
         partitions.retain(|partition| partition.leader == *leader && partition.health() == ReplicaHealth::Running);
         Some(partitions)
     });
-    futures::future::join_all(leader_calls).await.into_iter().flatten().flatten().collect()
+    join_all(leader_calls).await.into_iter().flatten().flatten().collect()
 }
 
 /// Replaces the status of each partition that has no local replica with the status from its leader. If the leader sent

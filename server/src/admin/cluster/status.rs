@@ -6,6 +6,7 @@
 use commerce::health::manual_review;
 use node::call::CallContext;
 use node::cluster::fitness::UnfitCause;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::health::alarms;
 use node::health::report::{self, Survey};
@@ -171,7 +172,7 @@ impl AdminHandler {
         let queries = self.node.partitions().iter().map(|partition| {
             futures::future::join(backlog::dispatch_status(partition), counts::count_triggers(partition))
         });
-        let results = futures::future::join_all(queries).await;
+        let results = join_all(queries).await;
         for (partition, (dispatcher_state, counts)) in self.node.partitions().iter().zip(results) {
             let mut status =
                 partition_status(partition, dispatcher_state.as_ref(), counts, self.node.clock().wall_time());

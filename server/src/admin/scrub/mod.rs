@@ -13,9 +13,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 use node::call::CallContext;
 use node::cluster::queries::NodeQuery;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::health::report::{LONG_SURVEY_TIMEOUT, SHORT_SURVEY_TIMEOUT};
 use node::metrics::gauges::MetricsPage;

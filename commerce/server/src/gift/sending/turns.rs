@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use commerce_rules::gift::prepared::{self, BeginFirstTurn, PreparedGiftBusiness};
 use commerce_rules::gift::{self, Gift, GiftSecrets, SendProgress};
-use futures::future::join_all;
 use node::call::CallContext;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::partition::Replica;
 use node::wire::status;

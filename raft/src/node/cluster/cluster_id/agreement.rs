@@ -18,6 +18,7 @@ use openraft::RaftMetrics;
 use crate::group::require_leading_replica_and_metrics;
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
+use crate::runtime::concurrent::join_all;
 use crate::types::{Member, TypeConfig};
 use crate::wire::AdminReply;
 use crate::wire::admin_reply::Result as AdminResult;
@@ -54,8 +55,7 @@ async fn find_or_choose_id(node: &Arc<NodeInner>, raft_metrics: &RaftMetrics<Typ
     let all = raft_metrics.committed_membership_config.nodes().chain(raft_metrics.membership_config.nodes());
     let others: BTreeMap<u64, &Member> =
         all.map(|(_, member)| (member.node, member)).filter(|(id, _)| *id != node.id()).collect();
-    let replies =
-        futures::future::join_all(others.values().map(|member| request_partition_zero_view(node, member))).await;
+    let replies = join_all(others.values().map(|member| request_partition_zero_view(node, member))).await;
     // A member without partition 0 may be an initial member that is about to choose the id. It counts as `None`
     // (unknown), like a member that does not reply.
     let ids = replies.into_iter().map(|reply| reply.filter(|reply| reply.group.is_some())?.cluster_id);

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use commerce_rules::gifticon::{self, CodeError};
-use futures::future::try_join_all;
+use node::concurrent::try_join_all;
 use node::error::Error;
 use proto::calls::Request;
 use proto::gift::v1::{FindGiftsRequest, GetGiftRequest, Gift, SearchGiftsRequest};

@@ -4,6 +4,7 @@
 use futures::future::{OptionFuture, join};
 use input::number::format_with_commas;
 use node::call::CallContext;
+use node::concurrent::try_join_all;
 use node::error::Error;
 use node::health::open_parents;
 use proto::gift::v1::{Gift, ListAttentionRequest};
@@ -93,7 +94,7 @@ async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
         open_parents::find_long_unclosed(node, &cx.namespace, CallContext::with_timeout(node.config().call_timeout))
             .await?;
     let lookups: Vec<_> = ids.iter().map(|id| trigger_links::find_trigger(cx, id)).collect();
-    let parents = futures::future::try_join_all(lookups).await?;
+    let parents = try_join_all(lookups).await?;
     let row = |parent: &Trigger| {
         let counts = parent.child_counts?;
         let close = trigger_links::close_parent_link(cx, parent)?;

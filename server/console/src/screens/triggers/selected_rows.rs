@@ -3,7 +3,7 @@
 //! The value of a row's checkbox, its *key*, includes the trigger's generation. So an action never changes a trigger
 //! that was moved or replaced after the person saw it.
 
-use futures::future::join_all;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::wire::RetryHorizon;
 use proto::v1::Trigger;

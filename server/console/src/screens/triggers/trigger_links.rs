@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use input::number::format_with_commas;
+use node::concurrent::try_join_all;
 use node::error::Error;
 use proto::v1::{GetRequest, ListDeadLettersRequest, Trigger, TriggerState};
 
@@ -120,7 +121,7 @@ async fn follow_obstacles(cx: &Cx, trigger: &Trigger) -> Result<(Vec<Trigger>, b
     while next < chain.len() && chain.len() < OBSTACLES_FOLLOWED_MAX {
         let ids: Vec<&String> = obstacles(&chain[next]).filter(|id| seen.insert((*id).clone())).collect();
         let lookups: Vec<_> = ids.into_iter().map(|id| find_trigger(cx, id)).collect();
-        let more = futures::future::try_join_all(lookups).await?;
+        let more = try_join_all(lookups).await?;
         chain.extend(more.into_iter().flatten());
         next += 1;
     }

@@ -11,6 +11,7 @@ use futures::{FutureExt, stream};
 use http::uri::PathAndQuery;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
+use raft::concurrent::spawn;
 use tokio::sync::{Notify, oneshot};
 use tonic::Status;
 
@@ -70,7 +71,7 @@ impl CallStream {
     pub(super) fn open(channel: PeerChannel) -> Arc<CallStream> {
         let stream: Arc<CallStream> = Arc::default();
         let running: Arc<CallStream> = stream.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let failure: Option<Status> = running.clone().run(channel).await.err();
             running.end(failure.as_ref().map_or("the stream has ended", Status::message));
         });

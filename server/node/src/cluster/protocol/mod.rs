@@ -9,6 +9,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raft::concurrent::join_all;
 use raft::{Member, PeerCallError, fitness};
 use scheduler::command::{SetNamespace, SetTopic};
 
@@ -48,7 +49,7 @@ const fn opcode<Q, R>(byte: u8) -> Opcode<Q, R> {
     Opcode(byte, PhantomData)
 }
 
-impl<Q: WireFormat, R: WireFormat> Opcode<Q, R> {
+impl<Q: WireFormat + Sync, R: WireFormat + Send + 'static> Opcode<Q, R> {
     /// Sends the query to another member.
     pub(crate) async fn ask(&self, raft: &Raft, node: u64, body: &Q, timeout: Duration) -> Result<R, PeerCallError> {
         R::from_bytes(&raft.call(node, self.encode(body), timeout).await?).map_err(PeerCallError::Refused)
@@ -70,7 +71,7 @@ impl<Q: WireFormat, R: WireFormat> Opcode<Q, R> {
         let others = raft.members().into_iter().map(|member| member.node).filter(|id| *id != raft.id());
         let requests: Vec<_> =
             others.map(|id| async move { Some((id, self.ask(raft, id, body, timeout).await.ok()?)) }).collect();
-        futures::future::join_all(requests).await.into_iter().flatten().collect()
+        join_all(requests).await.into_iter().flatten().collect()
     }
 
     /// Answers an encoded request with `handler`. Returns `None` if it has another opcode.

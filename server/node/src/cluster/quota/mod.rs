@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use raft::concurrent::spawn;
 use scheduler::command::NamespaceSettings;
 use scheduler::store::{Read, StoreError};
 use tokio::sync::Notify;
@@ -302,7 +303,7 @@ pub async fn send_reports(quotas: Quotas, raft: raft::Node<PartitionMachine>) {
         }
         let raft = raft.clone();
         // A node that misses a report exceeds the quota once, by the amount in that report.
-        tokio::spawn(async move {
+        spawn(async move {
             protocol::REPORT_QUOTA_USE.query_all_other_nodes(&raft, &report, USAGE_REPORT_INTERVAL * 2).await
         });
     }

@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft::concurrent::{join_all, try_join_all};
 use tokio::time::{Instant, timeout};
 
 use super::{QuotaCheck, Quotas};
@@ -158,7 +159,7 @@ impl PendingCounts {
                 Ok::<_, Error>(PartitionCount { pending, is_from_local_replica })
             });
         }
-        let by_partition = futures::future::try_join_all(by_partition).await?;
+        let by_partition = try_join_all(by_partition).await?;
         Ok(PendingCounts {
             started_at,
             by_partition,
@@ -219,5 +220,5 @@ async fn ask_leaders(check: &QuotaCheck<'_>) -> Vec<(u64, LeaderUsage)> {
         let answer = timeout(QUERY_TIMEOUT, check.queries.query_node(leader, check.replica, query));
         answers.push(async move { Some((leader, answer.await.ok()?.ok()?)) });
     }
-    futures::future::join_all(answers).await.into_iter().flatten().collect()
+    join_all(answers).await.into_iter().flatten().collect()
 }

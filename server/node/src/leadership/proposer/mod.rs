@@ -5,6 +5,7 @@
 //! lock, the timers and the calls to Raft.
 
 use parking_lot::Mutex;
+use raft::concurrent::spawn;
 
 #[cfg(test)]
 mod tests;
@@ -392,7 +393,7 @@ impl Proposer {
         match term.group.submit(term.term, payload).await {
             Ok(pending) => {
                 self.0.state.lock().last_timestamp = time;
-                tokio::spawn(async move {
+                spawn(async move {
                     let outcome = pending.outcome().await;
                     rounds.record_entry_decided(proposed_at);
                     drop(in_flight_entry);

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use node::call::CallContext;
 use node::cluster::queries::NodeQuery;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::leadership::activity::{self, NodeActivitySummary, RecentActivity};
 use node::leadership::dispatch::{self, ActivityRequest};

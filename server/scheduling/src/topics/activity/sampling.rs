@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::future::join_all;
 use node::Node;
+use node::concurrent::join_all;
 use node::leadership::activity::BACKLOG_SAMPLE_INTERVAL_MS;
 use node::leadership::dispatch::{ActivityRequest, DispatchEvent};
 use node::partition::Partition;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::future::join_all;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::wire::RetryHorizon;
 use prost::Message as _;

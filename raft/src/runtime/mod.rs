@@ -1,0 +1,4 @@
+//! Helpers for async code: tasks, joins and aligned timers.
+
+pub mod concurrent;
+pub(crate) mod ticker;
