@@ -105,15 +105,8 @@ impl Node {
         if partition.proposer().is_leading() {
             return Ok(None);
         }
-        let error = partition.not_leader_error();
-        let Some(leader) = call.forwarding_address_after_error(&error) else { return Err(error) };
-        let response = self.forward_encoded(&leader, R::CALL.path, message.encode_to_vec().into(), call);
-        self.await_encoded(partition, response).await.and_then(decode::<R>).map(Some).map_err(|error| match error {
-            Error::Remote(status) if status.code() == tonic::Code::Unimplemented => {
-                Error::UpgradeUnfinished { partition: partition.number() }
-            }
-            error => error,
-        })
+        let response = self.forward_to_leader(partition, R::CALL.path, message.encode_to_vec().into(), call).await?;
+        decode::<R>(response).map(Some)
     }
 
     /// Forwards a request to the client port of another node, and returns the response.
@@ -126,9 +119,25 @@ impl Node {
         decode::<R>(self.forward_encoded(endpoint, R::CALL.path, message.encode_to_vec().into(), call).await?)
     }
 
-    /// Boxes `Fitness::await_unless_leader_lost`, which would otherwise be compiled into every call.
-    fn await_encoded<'a>(&'a self, partition: &'a Partition, response: EncodedResponse<'a>) -> EncodedResponse<'a> {
-        self.fitness().await_unless_leader_lost(partition, response).boxed()
+    /// The part of [`Self::forward_unless_leader`] that is compiled only once.
+    fn forward_to_leader<'a>(
+        &'a self,
+        partition: &'a Partition,
+        path: &'static str,
+        request: Bytes,
+        call: CallContext,
+    ) -> EncodedResponse<'a> {
+        Box::pin(async move {
+            let error = partition.not_leader_error();
+            let Some(leader) = call.forwarding_address_after_error(&error) else { return Err(error) };
+            let response = self.forward_encoded(&leader, path, request, call);
+            self.fitness().await_unless_leader_lost(partition, response).await.map_err(|error| match error {
+                Error::Remote(status) if status.code() == tonic::Code::Unimplemented => {
+                    Error::UpgradeUnfinished { partition: partition.number() }
+                }
+                error => error,
+            })
+        })
     }
 
     /// Forwards an encoded request on the stream to a node, or else as a unary call.

@@ -87,7 +87,7 @@ impl CallHandler {
         CallHandler::new::<R, H>(handler, true, |handler, message, call| {
             Box::pin(async move {
                 let mut message = decode_request::<R>(message)?;
-                let namespace = validated_namespace(&mut message)?;
+                let namespace = validated_namespace(R::CALL, message.namespace())?;
                 Ok(handler.handle_on_any_node(&namespace, message, call).await?.encode_to_vec().into())
             })
         })

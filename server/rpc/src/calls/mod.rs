@@ -16,7 +16,7 @@ use node::call::CallContext;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::validate::Violations;
-use proto::calls::{Place, Request};
+use proto::calls::{Call, Place, Request};
 
 pub use call_handler::{CallHandler, ResponseFuture};
 pub use unary::{MessageStream, answer_unary_grpc, answer_within_deadline};
@@ -55,39 +55,23 @@ pub trait LeaderHandler<R: Request>: Handler {
     }
 
     /// Makes the call: locally if this node leads the partition, and otherwise by forwarding it to the leader.
+    ///
+    /// This is compiled once for each call, so its steps are functions that do not depend on `R`.
     fn handle_or_forward_to_leader(
         &self,
         mut message: R,
         call: CallContext,
     ) -> impl Future<Output = Result<R::Response, Error>> + Send {
         async move {
-            let namespace = validated_namespace(&mut message)?;
-            // If the caller left the id of a new record empty, generate it now, because the partition depends on the
-            // id.
-            if let Some(id) = message.drawn_id().filter(|id| id.is_empty()) {
-                *id = uuid::Uuid::now_v7().to_string();
-            }
-            // The call is routed by a record's id, a redemption code, or the token in a gift's secret URL. Settings
-            // belong to partition 0.
-            let partition = match message.place() {
-                Place::Record(id) => self.node().partition_of(&namespace, id),
-                Place::Code(code) => self.partition_of_code(code)?,
-                Place::Link(token) => self.partition_of_link(&namespace, token)?,
-                Place::Settings => self.node().partition(0)?,
-                Place::Anywhere => return Err(Error::Internal(format!("{} has no partition", R::CALL.path))),
-            };
-            self.node().check_all_nodes_support_level(partition, Self::feature_level_needed(&message))?;
+            let namespace = validated_namespace(R::CALL, message.namespace())?;
+            generate_id_if_empty(message.drawn_id());
+            let level = Self::feature_level_needed(&message);
+            let partition = route(self, R::CALL, &namespace, message.place(), level)?;
             if let Some(answer) = self.node().forward_unless_leader(partition, &message, call).await? {
                 return Ok(answer);
             }
-            // A new leader does not know the partition's time yet. Wait for it, but keep a tenth of the timeout to
-            // return an error.
-            partition.wait_until_leader_ready_within(call.time_left() * 9 / 10).await?;
-            self.handle_on_leader(
-                LeaderContext { replica: &partition.require_local_replica()?, namespace: &namespace, call },
-                message,
-            )
-            .await
+            let replica = ready_replica(partition, call).await?;
+            self.handle_on_leader(LeaderContext { replica: &replica, namespace: &namespace, call }, message).await
         }
     }
 }
@@ -119,12 +103,44 @@ pub fn decode_request<R: Request>(message: Bytes) -> Result<R, Error> {
 }
 
 /// Returns the validated namespace of a request. The request is not changed.
-fn validated_namespace<R: Request>(message: &mut R) -> Result<String, Error> {
-    let given = message.namespace().cloned().unwrap_or_default();
-    if given == scheduler::record::EVERY_NAMESPACE && R::CALL.service == "bosingak.v1.NamespaceService" {
+fn validated_namespace(declaration: &Call, field: Option<&mut String>) -> Result<String, Error> {
+    let given = field.cloned().unwrap_or_default();
+    if given == scheduler::record::EVERY_NAMESPACE && declaration.service == "bosingak.v1.NamespaceService" {
         return Ok(given);
     }
     Violations::run_checks(|v| v.check_namespace_or_default("namespace", given))
+}
+
+/// Generates the id of a new record before the call is routed, because the partition depends on the id.
+fn generate_id_if_empty(id: Option<&mut String>) {
+    if let Some(id) = id.filter(|id| id.is_empty()) {
+        *id = uuid::Uuid::now_v7().to_string();
+    }
+}
+
+/// Returns the partition of a call, if all nodes support the feature level that the call needs.
+fn route<'a>(
+    handler: &'a impl Handler,
+    declaration: &Call,
+    namespace: &str,
+    place: Place<'_>,
+    level: u32,
+) -> Result<&'a Partition, Error> {
+    let partition = match place {
+        Place::Record(id) => handler.node().partition_of(namespace, id),
+        Place::Code(code) => handler.partition_of_code(code)?,
+        Place::Link(token) => handler.partition_of_link(namespace, token)?,
+        Place::Settings => handler.node().partition(0)?,
+        Place::Anywhere => return Err(Error::Internal(format!("{} has no partition", declaration.path))),
+    };
+    handler.node().check_all_nodes_support_level(partition, level)?;
+    Ok(partition)
+}
+
+/// Waits until a new leader knows the partition's time, but keeps a tenth of the timeout to return an error.
+async fn ready_replica(partition: &Partition, call: CallContext) -> Result<Replica, Error> {
+    partition.wait_until_leader_ready_within(call.time_left() * 9 / 10).await?;
+    partition.require_local_replica()
 }
 
 /// Returns the descriptor of the method `/package.Service/Method`, which must exist.
