@@ -22,7 +22,7 @@ pub enum Restriction {
     IsReserved,
     /// The trigger must not belong to a business.
     OfYourOwn,
-    /// Any value but one is valid.
+    /// Any value but one is valid. Apply writes this phrase itself, in replies whose bytes cannot change.
     OtherThan,
 }
 
