@@ -162,8 +162,7 @@ impl Error {
     }
 }
 
-/// Returns the first invalid fields, shortened to the [`limits`] of an error, and the number of the
-/// others.
+/// Returns the first invalid fields, shortened to the [`limits`] of an error, and the number of the others.
 pub fn first_violations_and_omitted_count(violations: &[Violation]) -> (Vec<Violation>, usize) {
     /// The encoding overhead of one invalid field.
     const OVERHEAD_BYTES: usize = 9;

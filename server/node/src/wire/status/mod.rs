@@ -46,7 +46,7 @@ pub fn from_status_proto(status: pb::Status) -> Status {
 }
 
 /// Converts an error into a status message, which is also the result of one item of a batch. It is shortened to the
-/// limits in [`limits`].
+/// [`limits`].
 pub fn to_status_proto(error: Error) -> pb::Status {
     let message = match &error {
         Error::BusinessRefused { refusal, .. } => business_rejection_text(refusal),
