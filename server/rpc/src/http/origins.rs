@@ -16,6 +16,7 @@ pub fn allow_origins(router: Router, origins: &[String]) -> Router {
         .allow_methods(Any)
         .allow_headers(AllowHeaders::mirror_request())
         .expose_headers(Any)
+        // Without this, the layer would derive a shorter `Vary` header than earlier releases sent.
         .vary(Vary::default())
         .max_age(Duration::from_secs(3_600));
     router.layer(cors)
