@@ -1,6 +1,6 @@
 //! Runs futures concurrently, as tokio and `futures` do, but boxes them first.
 //!
-//! Those libraries compile hundreds of functions for each type of future. Boxed futures share one copy.
+//! Both libraries compile hundreds of functions for each type of future. Boxed futures share one copy.
 
 use std::any::Any;
 

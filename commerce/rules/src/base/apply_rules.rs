@@ -90,7 +90,7 @@ scheduler::define_apply_rules! {
         TrackLinkArrival,
         /// The phone number of a gift can be corrected.
         CorrectPhone,
-        /// A cancellation by the seller's staff is told apart from one by the sender.
+        /// A cancellation by the seller's staff is distinguished from one by the sender.
         CancelBySeller,
         /// The index of gifts by phone number also has Kakao addresses and the recipient's id.
         MoreGiftSearchTerms,

@@ -71,14 +71,14 @@ struct RetryQueue {
 
 crate::handler!(AuditLog: AuditService);
 
-/// Decides whose calls of a method are audited. Those of staff always are, with a few exceptions.
+/// Decides whose calls of a method are audited. Marketers and support have a separate rule.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum AuditClass {
-    /// Not even those of operators, because they would flood the log.
+    /// Even operators' calls are not audited, because they would flood the log.
     Frequent,
-    /// Those of operators.
+    /// Operators' calls are audited.
     Ordinary,
-    /// Those of all callers.
+    /// Every caller's calls are audited.
     SensitiveChange,
 }
 
