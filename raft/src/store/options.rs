@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompressionType, Env, LogLevel, MergeOperands, Options, WriteBufferManager,
-    WriteOptions, compaction_filter::Decision,
+    BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, Env, LogLevel, MergeOperands, Options,
+    WriteBufferManager, WriteOptions, compaction_filter::Decision,
 };
 
 use super::budget::StoreBudget;
@@ -145,8 +145,12 @@ impl StoreResources {
         table.set_block_cache(&self.cache);
         // A scan of due rows reads some 75 rows per block; a smaller block would double the index.
         table.set_block_size(16 << 10);
-        // 10 bits per key. `false` selects one filter for the whole file, not one for each block.
+        // 10 bits per key. `false` selects a filter for the file, not one for each block.
         table.set_bloom_filter(10.0, false);
+        // A file's filter and index are read in parts of 4 KiB. Otherwise one cache miss reads hundreds of kilobytes.
+        table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+        table.set_partition_filters(true);
+        table.set_pin_top_level_index_and_filter(true);
         table.set_cache_index_and_filter_blocks(true);
         table.set_cache_index_and_filter_blocks_with_high_priority(true);
         table.set_pin_l0_filter_and_index_blocks_in_cache(true);
@@ -240,6 +244,25 @@ fn add_counters(_key: &[u8], existing: Option<&[u8]>, operands: &MergeOperands) 
 mod tests {
     use super::super::{Batch, ReadRows, Store};
     use super::*;
+
+    #[test]
+    fn a_lookup_reads_only_a_part_of_the_filter_and_the_index() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open_standalone(dir.path(), &StoreConfig::default(), None).unwrap();
+        let mut batch = Batch::default();
+        (0..200_000).for_each(|number| batch.put(format!("row-{number:06}").as_bytes(), b""));
+        store.write(batch).unwrap();
+        store.flush().unwrap();
+        // The filters of level 0 are always in memory.
+        store.compact();
+        drop(store);
+        let store_resources = StoreResources::new(&StoreConfig::default(), 1).unwrap();
+        let store = Store::open(dir.path(), &store_resources, None).unwrap();
+        let before = store_resources.cache_used_bytes();
+        assert!(store.get(b"row-123456").unwrap().is_some());
+        let read = store_resources.cache_used_bytes() - before;
+        assert!(read < 50_000, "{read} bytes were read; the whole filter has 250,000");
+    }
 
     #[test]
     fn compaction_frees_the_cached_blocks_of_replaced_files() {
