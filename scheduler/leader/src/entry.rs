@@ -19,6 +19,9 @@ fn generations_needed(kind: &CommandKind) -> usize {
             BUSINESS_GENERATIONS
         }
         CommandKind::Complete(command) if !command.business_command.is_empty() => BUSINESS_GENERATIONS,
+        CommandKind::CompleteRun(run) => {
+            1 + BUSINESS_GENERATIONS * run.business_commands.iter().filter(|command| !command.is_empty()).count()
+        }
         CommandKind::Transact(command) => command.operations.len().max(1),
         _ => 1,
     }

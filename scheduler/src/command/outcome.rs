@@ -47,7 +47,7 @@ pub struct Complete {
     pub output: Bytes,
 }
 
-/// Completes many first attempts in one lane, in order of position. None of them has a business command or an output.
+/// Completes many first attempts in one lane, in order of position. None of them has an output.
 ///
 /// [`run_codec`](crate::command::run_codec) encodes and decodes it.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -76,6 +76,10 @@ pub struct CompleteRun {
     /// rows. Empty and ignored below feature level 3.
     #[prost(bytes = "bytes", tag = "8")]
     pub ids: Bytes,
+    /// The business command of each position, which may be empty. The list is empty if no position has one. If one of
+    /// them is rejected, so is the whole run. Empty and ignored below feature level 6.
+    #[prost(bytes = "bytes", repeated, tag = "9")]
+    pub business_commands: Vec<Bytes>,
 }
 
 /// Records a failed attempt. It counts only if it is the trigger's current attempt.

@@ -1,6 +1,6 @@
-//! Turns reported outcomes into commands. Successes of first attempts without a business command or an output are
-//! merged into runs, and every other outcome gets its own command. When the command has been applied, the executor
-//! receives a *verdict*, which here means the response that states whether its outcome counted.
+//! Turns reported outcomes into commands. Successes of first attempts are merged into runs, unless they have an output
+//! or a business command that is not mergeable. Every other outcome gets its own command. When the command has been
+//! applied, the executor receives a *verdict*, which here means the response that states whether its outcome counted.
 
 use std::sync::Arc;
 
@@ -30,6 +30,9 @@ const ERROR_CHARS_MAX: usize = 1_024;
 const RUN_BYTES_MAX: usize = 224 << 10;
 /// The usual size of a success in a run, without its id and its executor.
 const SUCCESS_BYTES: usize = 16;
+/// The largest business command in a run. Each counts as this large, so that the commands of a full run need fewer
+/// generations than an entry has.
+const MERGED_COMMAND_BYTES_MAX: usize = 1 << 10;
 
 impl Dispatcher {
     /// Processes the outcomes that an executor reports. Each gets one verdict in [`super::Action::SendVerdicts`] once
@@ -60,7 +63,10 @@ impl Dispatcher {
         outcomes: &[ReportedOutcome],
         source: &dyn RowSource,
     ) -> Result<bool, StoreError> {
-        let [ReportedOutcome { lease, result: WorkResult::Success { .. }, .. }] = outcomes else { return Ok(false) };
+        let [ReportedOutcome { lease, result: WorkResult::Success { is_command_mergeable: false, .. }, .. }] = outcomes
+        else {
+            return Ok(false);
+        };
         let Some(held) = self.leases.find_in_flight(lease, &self.topics) else { return Ok(false) };
         let Some(topic) = self.topics.get(&held.lane.topic()) else { return Ok(false) };
         let is_executor_full =
@@ -100,8 +106,10 @@ impl Dispatcher {
         };
 
         let Lease { lane, attempt, started_at, .. } = *held;
-        if self.may_join_run(held, &result) {
-            let success = pending_success(held, executor, from, sequence);
+        if self.may_join_run(held, &result)
+            && let WorkResult::Success { business_command, .. } = result
+        {
+            let success = pending_success(held, business_command, executor, from, sequence);
             self.mark_outcome_known(now, lease.generation);
             self.record_attempt_run_time(now, lane, lease.token, started_at);
             return self.queue_for_run(lane, success);
@@ -147,10 +155,13 @@ impl Dispatcher {
 
     #[inline]
     fn may_join_run(&self, held: &Lease, result: &WorkResult) -> bool {
-        let WorkResult::Success { business_command, output } = result else { return false };
+        let WorkResult::Success { business_command, output, is_command_mergeable } = result else { return false };
+        let is_mergeable = *is_command_mergeable
+            && business_command.len() <= MERGED_COMMAND_BYTES_MAX
+            && ApplyRule::RunsCarryBusinessCommands.applies_at(self.feature_level);
         let is_first_attempt = held.attempt == 1 && !held.lane.class().is_retry();
         let is_from_this_term = held.token.term == self.term.term && held.token.epoch == self.term.epoch;
-        business_command.is_empty() && output.is_empty() && is_first_attempt && is_from_this_term
+        (business_command.is_empty() || is_mergeable) && output.is_empty() && is_first_attempt && is_from_this_term
     }
 
     #[inline]
@@ -253,7 +264,7 @@ impl Dispatcher {
         self.proposals.count_decided_outcomes(successes.len());
         self.floors.record_ended_rows(lane_id);
         let Reply::RunDecided { rejected } = reply else {
-            return self.fail_run(now, lane_id, successes, reply);
+            return self.propose_individually(lane_id, successes);
         };
         if let Some(topic) = self.topics.get_mut(&lane_id.topic()) {
             topic.activity_minute_mut(now.time).completed += successes.len().saturating_sub(rejected.len()) as u64;
@@ -305,21 +316,26 @@ impl Dispatcher {
         }
     }
 
-    /// Handles a run that was rejected as a whole, which should never happen. Its rows that have not ended are
-    /// delivered again.
-    fn fail_run(&mut self, now: Now, lane_id: LaneId, successes: Vec<PendingSuccess>, reply: &Reply) {
+    /// Handles a run that was rejected as a whole, as happens if one of its business commands is. Each success gets a
+    /// command and a verdict of its own.
+    fn propose_individually(&mut self, lane_id: LaneId, successes: Vec<PendingSuccess>) {
         if let Some(lane) = self.topics.lane_mut(lane_id) {
             lane.runs_in_flight -= 1;
         }
-        let refusal = match reply {
-            Reply::Refused(refusal) => refusal.clone(),
-            _ => Refusal::Invalid { field: "run", expected: "an answer to a run" },
-        };
-        for PendingSuccess { success, reply_to: to, sequence, .. } in successes {
-            if self.leases.get_by_position(lane_id, success.position).is_some() {
-                self.take_back_for_redelivery(now, success.position.generation, DeliverySideEffect::PossibleEffect);
-            }
-            self.sessions.queue_verdict(to, sequence, OutcomeVerdict::Refused(refusal.clone()), None);
+        let namespace = self.topics.namespace_of(lane_id).map(ToString::to_string).unwrap_or_default();
+        for PendingSuccess { success, business_command, id, reply_to, sequence, .. } in successes {
+            let token = FencingToken { epoch: self.term.epoch, term: self.term.term, counter: success.token_counter };
+            let delivery = DeliveryRef {
+                namespace: namespace.clone(),
+                id: id.to_string(),
+                generation: success.position.generation.number(),
+                fencing_token: Some(token),
+                attempt: 1,
+                executor: success.executor.to_string(),
+            };
+            let command = Complete { delivery: Some(delivery), business_command, output: Bytes::new() };
+            let lease = self.leases.get_by_position(lane_id, success.position);
+            self.proposals.propose_single_command(CommandKind::Complete(command), lease, Some((reply_to, sequence)));
         }
     }
 
@@ -373,6 +389,9 @@ impl Dispatcher {
                 if ApplyRule::RunsCarryIds.applies_at(self.feature_level) {
                     run.ids = run_codec::encode_ids(successes.iter().map(|pending| &*pending.id));
                 }
+                if successes.iter().any(|pending| !pending.business_command.is_empty()) {
+                    run.business_commands = successes.iter().map(|pending| pending.business_command.clone()).collect();
+                }
                 self.proposals.propose(CommandKind::CompleteRun(run), Proposal::Run { lane: id, successes });
             }
         }
@@ -391,16 +410,33 @@ fn count_fitting(successes: &[PendingSuccess], rows_max: usize) -> usize {
     let mut bytes = 0;
     let fits = |pending: &&PendingSuccess| {
         bytes += pending.id.len() + pending.success.executor.len() + SUCCESS_BYTES;
+        if !pending.business_command.is_empty() {
+            bytes += MERGED_COMMAND_BYTES_MAX;
+        }
         bytes <= RUN_BYTES_MAX
     };
     successes.iter().take(rows_max).take_while(fits).count()
 }
 
 #[inline]
-fn pending_success(held: &Lease, executor: &Arc<str>, reply_to: OutcomeReporterId, sequence: u64) -> PendingSuccess {
+fn pending_success(
+    held: &Lease,
+    business_command: Bytes,
+    executor: &Arc<str>,
+    reply_to: OutcomeReporterId,
+    sequence: u64,
+) -> PendingSuccess {
     let Lease { position, firing_entry, was_counted_as_late, .. } = *held;
     let success = Success { position, executor: executor.clone(), token_counter: held.token.counter };
-    PendingSuccess { success, firing_entry, id: held.id.clone(), was_counted_as_late, reply_to, sequence }
+    PendingSuccess {
+        success,
+        business_command,
+        firing_entry,
+        id: held.id.clone(),
+        was_counted_as_late,
+        reply_to,
+        sequence,
+    }
 }
 
 #[inline]
@@ -420,7 +456,7 @@ fn command_for(result: WorkResult, delivery: Option<DeliveryRef>, is_from_lease_
     // Only the executor with the current lease can know that no other executor has done the work.
     let verified_hints = |hints: RetryHints| RetryHints { no_effect: hints.no_effect && is_from_lease_holder, ..hints };
     match result {
-        WorkResult::Success { business_command: business, output } => {
+        WorkResult::Success { business_command: business, output, .. } => {
             CommandKind::Complete(Complete { delivery, business_command: business, output })
         }
         WorkResult::EndedWithoutEffect { business_command: business } => {

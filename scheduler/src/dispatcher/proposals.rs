@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::Topics;
 use super::activity::delivery_ref_of;
 use super::floors::RowRemoval;
@@ -19,6 +21,8 @@ use crate::time::Uptime;
 #[derive(Debug)]
 pub(super) struct PendingSuccess {
     pub success: Success,
+    /// Empty if the success has none.
+    pub business_command: Bytes,
     pub firing_entry: FiringEntry,
     /// The trigger's id. It is kept here because the lease is gone when the run is decided.
     pub id: Arc<str>,

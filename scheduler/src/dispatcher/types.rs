@@ -384,6 +384,9 @@ pub enum WorkResult {
         business_command: Bytes,
         /// The trigger's output as it is stored, or empty.
         output: Bytes,
+        /// Whether the business command may be part of a run, which is cheaper in a burst. The trigger's row then keeps
+        /// its payload until the floor rises.
+        is_command_mergeable: bool,
     },
     /// The work ended, and certainly had no effect. This counts only if it comes from the current lease holder, because
     /// otherwise another executor may be doing the work.
@@ -415,7 +418,7 @@ pub enum WorkResult {
 impl WorkResult {
     /// Returns a success without an output. `business_command` may be empty.
     pub fn success(business_command: Bytes) -> Self {
-        WorkResult::Success { business_command, output: Bytes::new() }
+        WorkResult::Success { business_command, output: Bytes::new(), is_command_mergeable: false }
     }
 
     /// Returns a failure that is retried after the policy's backoff.

@@ -90,6 +90,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
                 first_fencing_token: token(),
                 token_counter_deltas: vec![1, -9],
                 ids: Bytes::new(),
+                business_commands: Vec::new(),
             }),
         ),
         ("release", CommandKind::Release(Release { lane: 58, due: 5_000, generation: 4_097 })),

@@ -15,6 +15,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use crate::command::run_codec::{self, DecodedSuccess};
 use crate::command::{Complete, CompleteRun, DeliveryRef};
 use crate::injected_bugs;
@@ -28,9 +30,10 @@ use crate::store::StoreError;
 use crate::time::Timestamp;
 use crate::upgrade::ApplyRule;
 
+use super::domain::{Domain, DomainContext};
 use super::lanes::require_lane;
 use super::links::links_at;
-use super::{ApplyContext, CommandError, PartitionWriter, check, invalid};
+use super::{ApplyContext, CommandError, PartitionWriter, check, from_domain_error, invalid};
 
 /// Maximum number of positions that one command may complete.
 const POSITIONS_MAX: usize = 65_536;
@@ -105,7 +108,7 @@ impl RunBuilder {
 impl ApplyContext<'_, '_> {
     /// Completes first attempts. Positions that have not fired, no longer exist or are already completed are returned
     /// as rejected.
-    pub(super) fn complete_run(&mut self, command: &CompleteRun) -> Result<Reply, CommandError> {
+    pub(super) fn complete_run(&mut self, domain: &dyn Domain, command: &CompleteRun) -> Result<Reply, CommandError> {
         let (lane, marks) = require_lane(self.partition, command.lane)?;
         if !(1..=POSITIONS_MAX).contains(&command.due_deltas.len()) {
             return Err(invalid("due_deltas", "1..65,536 positions"));
@@ -140,7 +143,37 @@ impl ApplyContext<'_, '_> {
                 merged_positions.into_iter(),
             )?;
         }
+        if self.partition.has(ApplyRule::RunsCarryBusinessCommands) && !command.business_commands.is_empty() {
+            self.apply_business_commands(domain, lane, &items, &command.business_commands, &rejected)?;
+        }
         Ok(Reply::RunDecided { rejected })
+    }
+
+    /// Applies the business command of each success that has counted. Each gets a generation of its own.
+    fn apply_business_commands(
+        &mut self,
+        domain: &dyn Domain,
+        lane: LaneId,
+        successes: &[DecodedSuccess<'_>],
+        commands: &[Bytes],
+        rejected: &[Position],
+    ) -> Result<(), CommandError> {
+        if commands.len() != successes.len() {
+            return Err(invalid("business_commands", "none, or one for each position"));
+        }
+        let namespace = self.partition.topic_of(lane)?.namespace.clone();
+        for (success, command) in successes.iter().zip(commands) {
+            if command.is_empty() || rejected.binary_search(&success.position).is_ok() {
+                continue;
+            }
+            if !self.partition.try_advance_generation() {
+                return Err(invalid("entry", "fewer business commands"));
+            }
+            domain
+                .apply_without_reply(&mut DomainContext::new(self), &namespace, command)
+                .map_err(from_domain_error)?;
+        }
+        Ok(())
     }
 
     /// Writes the runs of fired positions, and returns the positions that they have gained. A position that has no id,
@@ -191,7 +224,11 @@ impl ApplyContext<'_, '_> {
                     }
                     self.linker().record_end_in_run(lane, &id, *links)?;
                 }
-                let fired = fire_records.entry_that_fired(self.partition.buffered_store, position)?;
+                let fired = fire_records.entry_that_fired_using(
+                    Some(self.partition.cache),
+                    self.partition.buffered_store,
+                    position,
+                )?;
                 builder.push(success, &id, fired, successes.len());
                 merged_positions.push(position);
             }

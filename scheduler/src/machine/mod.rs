@@ -29,7 +29,7 @@ use prost::Message;
 use crate::command::{Cancel, Command, CommandKind, DeliveryRef, Reschedule, RunNow};
 use crate::injected_bugs;
 use crate::keys::{self, IdHash};
-use crate::lane::Generation;
+use crate::lane::{Generation, LaneId};
 use crate::overlay::Overlay;
 use crate::read::erasure;
 use crate::record::{Meta, encode_erasure_time, encode_fire_record};
@@ -231,7 +231,7 @@ impl<D: Domain> Machine<D> {
         let now = self.validate_entry(index, &entry)?;
         self.advance_to_entry(index, now, entry.feature_level, overlay).map_err(halt_reason)?;
         self.cache.used_id_filter.continue_rebuild(commands.len(), &*overlay).map_err(halt_reason)?;
-        let id_hashes = prefetch(&self.domain, &self.cache, &commands, overlay).map_err(halt_reason)?;
+        let id_hashes = prefetch(&self.domain, &self.topics, &self.cache, &commands, overlay).map_err(halt_reason)?;
 
         let level = self.feature_level();
         let mut effects = Vec::new();
@@ -375,6 +375,7 @@ fn apply_test_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
 /// prefetches, in one batch, the rows of ids that may exist and the rows that the domain will read.
 fn prefetch(
     domain: &dyn Domain,
+    topics: &Topics,
     cache: &ApplyCache,
     commands: &[DecodedCommand<'_>],
     overlay: &mut Overlay<'_>,
@@ -384,7 +385,7 @@ fn prefetch(
     for command in commands {
         let hash = match command {
             DecodedCommand::Fast(schedule) => Some(schedule.id_hash),
-            DecodedCommand::General(command) => collect_expected_reads(domain, command, &mut keys),
+            DecodedCommand::General(command) => collect_expected_reads(domain, topics, command, &mut keys),
         };
         if let Some(hash) = hash
             && !cache.used_id_filter.is_certainly_unused(hash)
@@ -398,7 +399,12 @@ fn prefetch(
 }
 
 /// Appends the domain keys that a command will read, and returns the hash of its id if it is of a common kind.
-fn collect_expected_reads(domain: &dyn Domain, command: &Command, keys: &mut Vec<Vec<u8>>) -> Option<IdHash> {
+fn collect_expected_reads(
+    domain: &dyn Domain,
+    topics: &Topics,
+    command: &Command,
+    keys: &mut Vec<Vec<u8>>,
+) -> Option<IdHash> {
     Some(match command.kind.as_ref()? {
         CommandKind::Schedule(schedule) => IdHash::of(&schedule.namespace, &schedule.id),
         CommandKind::Cancel(Cancel { namespace, id, .. })
@@ -410,6 +416,13 @@ fn collect_expected_reads(domain: &dyn Domain, command: &Command, keys: &mut Vec
                 domain.visit_keys_to_prefetch(&report.namespace, &complete.business_command, &mut |key| keys.push(key));
             }
             IdHash::of(&report.namespace, &report.id)
+        }
+        CommandKind::CompleteRun(run) => {
+            let topic = topics.topic(LaneId::from_number(run.lane)?.topic())?;
+            for body in &run.business_commands {
+                domain.visit_keys_to_prefetch(&topic.namespace, body, &mut |key| keys.push(key));
+            }
+            return None;
         }
         CommandKind::Business(business) => {
             domain.visit_keys_to_prefetch(&business.namespace, &business.body, &mut |key| keys.push(key));
@@ -460,7 +473,7 @@ fn apply_command(
             let reply = context.fail(command)?;
             notify_if_dead_lettered(domain, context, namespace_and_id, reply)
         }
-        CommandKind::CompleteRun(command) => context.complete_run(&command),
+        CommandKind::CompleteRun(command) => context.complete_run(domain, &command),
         CommandKind::Release(command) => advance_released_mark(context.partition, command),
         // Dead-letters a trigger that is later than its policy allows.
         CommandKind::SkipLate(command) => {

@@ -153,7 +153,7 @@ fn unfinished_rows<T>(
 /// Decodes the row of a trigger that has fired and not ended. Call it in order of position within a lane.
 pub(super) fn decode_due_row(
     store: &dyn Read,
-    fire_records: &mut FiringEntryFinder<'_>,
+    fire_records: &mut FiringEntryFinder,
     lane: LaneId,
     position: Position,
     value: &Bytes,

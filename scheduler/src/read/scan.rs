@@ -351,7 +351,7 @@ impl<'a> LaneScan<'a> {
         store: &dyn Read,
         position: Position,
         source: TriggerSource,
-        fire_records: &mut FiringEntryFinder<'_>,
+        fire_records: &mut FiringEntryFinder,
     ) -> Result<Option<TriggerView>, StoreError> {
         let topic = self.topic;
         let lane = self.lane;

@@ -103,10 +103,8 @@ fn first_attempt_state(
     if position < partition.lane_marks.floor {
         return Ok(None);
     }
-    Ok(Some(TriggerState::Fired(
-        FiringEntryFinder { cache: partition.cache, ..FiringEntryFinder::new(lane) }
-            .entry_that_fired(store, position)?,
-    )))
+    let fired = FiringEntryFinder::new(lane).entry_that_fired_using(partition.cache, store, position)?;
+    Ok(Some(TriggerState::Fired(fired)))
 }
 
 /// Returns the run that contains this position, with the index of the entry that completed it.
@@ -252,9 +250,8 @@ pub(crate) fn require_attempt_history(trigger: &Trigger) -> Result<&AttemptHisto
 
 /// Finds the entries that fired the rows of a lane. It caches its last read, so lookups in ascending order rarely touch
 /// the store.
-pub(crate) struct FiringEntryFinder<'a> {
+pub(crate) struct FiringEntryFinder {
     lane: LaneId,
-    cache: Option<&'a ApplyCache>,
     /// The position of the last lookup, and the first release at or after it.
     last_release: Option<(Position, Option<ReleasedRange>)>,
     /// The time of the last lookup, and the first fire record at or after it.
@@ -269,19 +266,30 @@ struct ReleasedRange {
     fired: FiringEntry,
 }
 
-impl FiringEntryFinder<'_> {
+impl FiringEntryFinder {
     pub fn new(lane: LaneId) -> Self {
-        FiringEntryFinder { lane, cache: None, last_release: None, last_fire_record: None }
+        FiringEntryFinder { lane, last_release: None, last_fire_record: None }
     }
 
     /// Returns the entry that fired the row at this position. The row must have fired.
     pub fn entry_that_fired(&mut self, store: &dyn Read, position: Position) -> Result<FiringEntry, StoreError> {
-        if let Some(release) = self.first_release_from(store, position)?
+        self.entry_that_fired_using(None, store, position)
+    }
+
+    /// Like [`entry_that_fired`](Self::entry_that_fired), for apply, whose cache saves most reads.
+    pub fn entry_that_fired_using(
+        &mut self,
+        cache: Option<&ApplyCache>,
+        store: &dyn Read,
+        position: Position,
+    ) -> Result<FiringEntry, StoreError> {
+        if cache.is_none_or(|cache| cache.may_have_released_ranges(self.lane))
+            && let Some(release) = self.first_release_from(store, position)?
             && release.lower < position
         {
             return Ok(release.fired);
         }
-        let fired = self.first_fire_record_from(store, position.due)?;
+        let fired = self.first_fire_record_from(cache, store, position.due)?;
         // Several entries can have the same time. A row created by a later one of them was fired by that entry.
         Ok(FiringEntry { time: fired.time, index: fired.index.max(position.generation.log_index()) })
     }
@@ -291,9 +299,6 @@ impl FiringEntryFinder<'_> {
         store: &dyn Read,
         position: Position,
     ) -> Result<Option<ReleasedRange>, StoreError> {
-        if self.cache.is_some_and(|cache| !cache.may_have_released_ranges(self.lane)) {
-            return Ok(None);
-        }
         if let Some((from, release)) = self.last_release
             && from <= position
             && release.is_none_or(|release| position <= release.upper)
@@ -311,14 +316,20 @@ impl FiringEntryFinder<'_> {
         Ok(release)
     }
 
-    fn first_fire_record_from(&mut self, store: &dyn Read, due: Timestamp) -> Result<FiringEntry, StoreError> {
-        if let Some(fired) = self.cache.and_then(|cache| cache.fire_record_for(due)) {
-            return Ok(fired);
-        }
+    fn first_fire_record_from(
+        &mut self,
+        cache: Option<&ApplyCache>,
+        store: &dyn Read,
+        due: Timestamp,
+    ) -> Result<FiringEntry, StoreError> {
         if let Some((from, fired)) = self.last_fire_record
             && from <= due
             && due <= fired.time
         {
+            return Ok(fired);
+        }
+        if let Some(fired) = cache.and_then(|cache| cache.fire_record_for(due)) {
+            self.last_fire_record = Some((due, fired));
             return Ok(fired);
         }
         let record = first_row(store, &keys::fire_record(due), &[keys::FIRE_RECORD + 1], |key, value| {

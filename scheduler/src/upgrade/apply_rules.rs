@@ -95,4 +95,11 @@ crate::define_apply_rules! {
         /// The maximum backoff of a topic does not shorten a trigger's own initial backoff.
         KeepOwnInitialBackoff,
     }
+
+    LEVEL_0_6 {
+        /// The successes in a `CompleteRun` may have business commands.
+        RunsCarryBusinessCommands,
+        /// A business can redact the row of a completed trigger whose retention ends before the floor passes it.
+        RedactPastRetention,
+    }
 }

@@ -8,6 +8,7 @@ mod deferral;
 mod floors;
 mod late;
 mod leases;
+mod merged_commands;
 mod offers;
 mod random;
 mod readiness;

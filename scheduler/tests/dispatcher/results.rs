@@ -31,7 +31,11 @@ fn only_successes_without_an_output_are_merged() {
     }
     w.advance(2_000);
     let delivered = of(&w.poll(), session);
-    w.report(session, &delivered[..1], WorkResult::Success { business_command: Bytes::new(), output: "42".into() });
+    w.report(
+        session,
+        &delivered[..1],
+        WorkResult::Success { business_command: Bytes::new(), output: "42".into(), is_command_mergeable: false },
+    );
     w.report(session, &delivered[1..], success());
     w.poll();
     let [(_, CommandKind::Complete(single)), (_, CommandKind::CompleteRun(run))] = &w.proposals[..] else {

@@ -173,6 +173,9 @@ impl Store {
             CommandKind::Retry(retry) if retry.error.as_bytes() == REFUSED => Reply::Superseded,
             CommandKind::Retry(retry) => self.failed(retry.delivery.as_ref().unwrap(), false, effects),
             CommandKind::Fail(fail) => self.failed(fail.delivery.as_ref().unwrap(), true, effects),
+            CommandKind::CompleteRun(run) if run.business_commands.iter().any(|command| command == REFUSED) => {
+                Reply::Refused(Refusal::Business(Bytes::new()))
+            }
             CommandKind::CompleteRun(run) => {
                 let items = run_codec::decode(run).expect("a run of ours");
                 let lane = items.lane();

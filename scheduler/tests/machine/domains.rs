@@ -8,8 +8,12 @@ use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
 use scheduler::reply::{Refusal, Reply, TriggerStatus};
 use scheduler::time::Timestamp;
+use scheduler::upgrade::{LEVEL_0_5, LEVEL_0_6};
 
-use crate::machine::harness::{NAMESPACE, Partition, complete, entry, receipt, report, retry};
+use crate::machine::harness::{
+    NAMESPACE, Partition, at, complete, entry, entry_at_level, receipt, report, retry, run, schedule,
+};
+use crate::machine::regressions::normal;
 use crate::machine::stock::{COUNTED, DEAD_LETTERED};
 
 fn business(body: String) -> CommandKind {
@@ -149,4 +153,35 @@ fn a_domain_counts_and_notifies_watchers() {
     let rows: Vec<_> = replica.store.rows().iter().filter(|(key, _)| key[0] == COUNTED).collect();
     assert_eq!(rows.len(), 1);
     assert_eq!(scheduler::overlay::decode_counter(rows[0].1), -1);
+}
+
+/// Applies a run of three triggers, of which the first has ended already. Returns the reply, the number of buyers, and
+/// the state of the last trigger.
+fn run_with(level: u32, stock: u32, commands: &[&'static str]) -> (Reply, usize, TriggerStatus) {
+    let mut replica = Partition::default();
+    let schedules = ["a", "b", "c"].map(|id| CommandKind::Schedule(schedule(id, 2_000)));
+    replica.apply_bytes(1, entry_at_level(level, 1_000, schedules.into())).unwrap();
+    let positions = [0, 1, 2].map(|place| at(2_000, Generation::new(1, place)));
+    let CommandKind::CompleteRun(mut all) = run(normal().number(), &positions) else { unreachable!() };
+    all.business_commands = commands.iter().copied().map(Bytes::from).collect();
+    let commands = vec![
+        business(format!("stock gift {stock}")),
+        run(normal().number(), &positions[..1]),
+        CommandKind::CompleteRun(all),
+    ];
+    let reply = replica.apply_bytes(2, entry_at_level(level, 2_000, commands)).unwrap().replies.remove(2);
+    let buyers = replica.store.rows().keys().filter(|key| key[0] == 0x81).count();
+    (reply, buyers, replica.get("c").unwrap().state)
+}
+
+#[test]
+fn a_run_applies_the_commands_of_its_new_successes_or_nothing() {
+    let commands = ["buy gift a", "buy gift b", "buy gift c"];
+    let decided = Reply::RunDecided { rejected: vec![at(2_000, Generation::new(1, 0))] };
+    assert_eq!(run_with(LEVEL_0_6, 9, &commands), (decided.clone(), 2, TriggerStatus::Completed));
+    assert_eq!(run_with(LEVEL_0_6, 9, &["", "", "buy gift c"]), (decided.clone(), 1, TriggerStatus::Completed));
+    assert_eq!(run_with(LEVEL_0_5, 9, &commands), (decided, 0, TriggerStatus::Completed));
+    let sold_out = Reply::Refused(Refusal::Business("sold-out".into()));
+    assert_eq!(run_with(LEVEL_0_6, 1, &commands), (sold_out, 0, TriggerStatus::Fired));
+    assert!(matches!(run_with(LEVEL_0_6, 9, &commands[1..]), (Reply::Refused(_), 0, TriggerStatus::Fired)));
 }

@@ -4,8 +4,9 @@ use bytes::Bytes;
 
 use crate::keys::{self, IdHash};
 use crate::machine::PartitionWriter;
-use crate::record::{Trigger, decode_id_and_trigger, encode_trigger};
+use crate::record::{IdRecord, Trigger, decode_id_and_trigger, encode_trigger};
 use crate::store::{Read, StoreError};
+use crate::upgrade::ApplyRule;
 
 /// Returns the payload of a trigger that still has a row. A trigger that was completed in a run (one row for many
 /// successes) keeps its own row until the floor rises.
@@ -43,8 +44,15 @@ fn stored_row(
     namespace: &str,
     id: &str,
 ) -> Result<Option<(Vec<u8>, Trigger)>, StoreError> {
-    let Some(lookup) = partition.look_up_id(IdHash::of(namespace, id))? else { return Ok(None) };
-    let key = keys::trigger(lookup.record.lane, lookup.record.position).to_vec();
+    let hash = IdHash::of(namespace, id);
+    let record = if partition.has(ApplyRule::RedactPastRetention) {
+        // Compaction drops only the id rows of triggers below the floor, so all replicas find the same trigger rows.
+        IdRecord::load(partition.buffered_store, hash)?
+    } else {
+        partition.look_up_id(hash)?.map(|lookup| lookup.record)
+    };
+    let Some(record) = record else { return Ok(None) };
+    let key = keys::trigger(record.lane, record.position).to_vec();
     let Some(value) = partition.buffered_store.get(&key)? else { return Ok(None) };
     Ok(Some((key, decode_id_and_trigger(&value)?.1)))
 }

@@ -167,7 +167,11 @@ fn check_outcome(
             let keeps_output = !success.output.is_empty() && owner.is_none();
             let output = if keeps_output { success.output } else { Bytes::new() };
             v.check_payload("success.output", &output);
-            business_result.unwrap_or(WorkResult::Success { business_command: Bytes::new(), output })
+            business_result.unwrap_or(WorkResult::Success {
+                business_command: Bytes::new(),
+                output,
+                is_command_mergeable: false,
+            })
         }
         Some(ProtoOutcome::Retry(failure)) => {
             let after = failure

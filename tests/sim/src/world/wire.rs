@@ -180,8 +180,8 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<ReportedOutcome, String> 
     use v1::delivery_outcome::Outcome as Given;
     let result = match outcome.outcome {
         Some(Given::Success(v1::Success { result, output })) => match done(&outcome.id, result)? {
-            WorkResult::Success { business_command: business, .. } => {
-                WorkResult::Success { business_command: business, output }
+            WorkResult::Success { business_command, is_command_mergeable, .. } => {
+                WorkResult::Success { business_command, output, is_command_mergeable }
             }
             other => other,
         },
