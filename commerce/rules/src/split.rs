@@ -127,7 +127,7 @@ fn child_of_row(split: &Split<'_>, id_location: IdLocation, key: &[u8], value: &
         IdLocation::UserInValue => child_of_user(&stored::decode::<String>("login", value)?),
         IdLocation::ErasedUser => child_of_user(&stored::decode::<PendingErasure>("erasure", value)?.user),
         IdLocation::UnsettledGift => {
-            let UnsettledGift { namespace, gift_id: gift } = &stored::decode("unsettled gift", value)?;
+            let UnsettledGift { namespace, gift_id: gift, .. } = &stored::decode("unsettled gift", value)?;
             split.child_of(RowOwner::Id { namespace, id: gift })
         }
     }
@@ -235,7 +235,8 @@ mod tests {
             keys::gift_link_index(NS, &hash),
             keys::gift_code_index(NS, &hash),
         ];
-        let unsettled = stored::encode(&UnsettledGift { namespace: NS.into(), gift_id: "gift".into() });
+        let unsettled =
+            stored::encode(&UnsettledGift { namespace: NS.into(), gift_id: "gift".into(), ..Default::default() });
         let sale = vec![
             keys::sale(NS, "sale"),
             keys::item_of_sale(NS, "sale", "item"),

@@ -111,7 +111,6 @@ impl Commerce {
                 node: node.clone(),
                 kakao_address_directory: directory,
                 products: ProductHandler { node: node.clone() },
-                settlement_pacer: Default::default(),
             },
             users: UserHandler { node: node.clone(), in_memory_state: memory, sales: sales.clone() },
             steps: StepHandler { node: node.clone(), fences: Arc::default() },
@@ -130,7 +129,7 @@ impl Commerce {
             // Stores links and codes in advance for the minutes in which many gifts are due.
             tasks.push(gift::prepare_bursts(self.node.clone(), partition.clone()).boxed());
             // Merges the second row of each prepared gift into the gift's row, after it was sent.
-            tasks.push(gift::settle_sent(self.gifts.settlement_pacer.clone(), partition.clone()).boxed());
+            tasks.push(gift::settle_sent(partition.clone()).boxed());
             // Adds the gifts that earlier releases stored to the indexes.
             tasks.push(gift::backfill_older_gifts(partition.clone()).boxed());
             // Replaces a failed partial refund from before feature level 4, and the refund that waits behind it, with

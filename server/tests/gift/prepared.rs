@@ -87,12 +87,16 @@ async fn prepared_gifts_are_sent_once_and_their_senders_are_notified() {
     world.work_on("gift.send").await;
     for id in &GIFTS[1..] {
         until(async || world.news(id).contains(&News::Sent).then_some(())).await;
-        assert_eq!((row(&world, id), world.script.lock().links[*id].len()), (None, 1), "{id}");
+        assert_eq!(world.script.lock().links[*id].len(), 1, "{id}");
         let open = gift::OpenGiftRequest { token: world.token(id), ..Default::default() };
         let opened = world.gifts().open_gift(open).await.unwrap().into_inner();
         assert_eq!(opened.gift.unwrap().state(), GiftState::Sent);
     }
     assert!(!world.script.lock().links.contains_key("g0"));
+
+    assert!(row(&world, "g5").is_some_and(|row| row.is_announced), "it was settled during the burst");
+    world.advance(120).await;
+    until(async || GIFTS.iter().all(|id| row(&world, id).is_none()).then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

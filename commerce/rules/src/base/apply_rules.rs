@@ -142,4 +142,11 @@ scheduler::define_apply_rules! {
         /// An order that enters manual review notifies the operators.
         NotifyOfOrderReview,
     }
+
+    LEVEL_0_6 {
+        /// A prepared row has a copy of its gift. The notification and the event follow the sending, not the settling.
+        AnnounceBeforeSettling,
+        /// A notification with a result may have ended in a run, which leaves its payload to be removed.
+        RedactReportedNotifications,
+    }
 }

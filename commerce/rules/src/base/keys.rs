@@ -104,10 +104,10 @@ pub const GIFT_OF_DAY: u8 = 0xba;
 /// () → the cursor of the scan that adds older gifts to [`GIFT_OF_DAY`] and [`GIFT_OF_PHONE`]. A second key, with the
 /// byte 1 after the tag, has the cursor of the scan that removes erased people from them.
 pub const GIFT_INDEXING_AND_ERASURE_CURSORS: u8 = 0xbb;
-/// (namespace, gift) → the second, small row of a prepared gift, until it is settled (merged into the gift's row). From
+/// (namespace, gift) → the second row of a prepared gift, until it is settled (merged into the gift's row). From
 /// feature level 3 on.
 pub const PREPARED_GIFT: u8 = 0xbc;
-/// (generation of the command that reported it as sent), for all namespaces → a prepared gift whose small row is still
+/// (generation of the command that reported it as sent), for all namespaces → a prepared gift whose second row is still
 /// to be merged into the gift's row.
 pub const UNSETTLED_GIFT: u8 = 0xbd;
 /// (namespace, digest of a phone number, gift) → nothing: gifts by sender and recipient. From feature level 3 on.
@@ -159,7 +159,7 @@ pub(crate) fn parse_gift_index_key(key: &[u8]) -> Option<(u32, &str)> {
     Some((u32::from_be_bytes(*number), std::str::from_utf8(id).ok()?))
 }
 
-/// Returns the key of the second, small row of a prepared gift.
+/// Returns the key of the second row of a prepared gift.
 pub fn prepared_gift(namespace: &str, id: &str) -> Vec<u8> {
     one_field_key(PREPARED_GIFT, namespace, id.as_bytes())
 }

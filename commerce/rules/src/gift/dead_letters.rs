@@ -5,9 +5,10 @@ use scheduler::domain::DomainError;
 
 use super::personal_data::redaction;
 use super::sending::{send, undelivered};
-use super::{GiftPaymentHooks, State, get, request_review};
+use super::{GiftPaymentHooks, State, get, prepared, request_review};
 use crate::base::triggers::{ParsedTriggerId, Purpose};
-use crate::{notification, payment};
+use crate::notification::{self, Notification, NotificationStatus};
+use crate::payment;
 
 /// Updates a gift after one of its triggers has become a dead letter. This cannot be rejected, so a further trigger
 /// that cannot be scheduled is skipped.
@@ -25,6 +26,11 @@ pub(crate) fn handle_dead_letter(
 /// manual review. A trigger that the gift no longer waits for changes nothing.
 fn update_gift(cx: &mut Context, trigger_id: &str, trigger: &ParsedTriggerId) -> Result<(), DomainError> {
     if trigger.purpose == Purpose::Notify {
+        let try_update =
+            |notification: &mut Notification, now| notification.try_set_status(NotificationStatus::Dead, now);
+        if prepared::try_update_notification(cx, &trigger.subject, trigger.number, try_update)? {
+            return Ok(());
+        }
         // The number in the trigger's id identifies the notification. A notification changes the gift only if it was to
         // deliver the gift's secret URL.
         return match notification::record_dead_letter(cx, &trigger.subject, trigger.number)? {

@@ -67,7 +67,8 @@ pub use lists::backfill::{FeatureLevel4MigrationBusiness, IndexBackfillBusiness,
 pub use lists::backfill_progress::{is_index_backfill_complete, is_level_4_cleanup_complete};
 pub use lists::phone_index::list_by_phone;
 pub use lists::read::{
-    get, get_by_code_hash, get_by_link_hash, get_with_prepared_secrets, list, list_by_sender, list_needing_review,
+    get, get_by_code_hash, get_by_link_hash, get_for_turn, get_with_prepared_secrets, list, list_by_sender,
+    list_needing_review, list_notifications,
 };
 pub use lists::time_index::list_in_period;
 pub(crate) use manage::{cancel, edit};

@@ -38,7 +38,14 @@ pub(super) fn schedule_with_adjusted_channels(
         copy.erase_recipient();
         copy
     });
-    let gift = erased_copy.as_deref().unwrap_or(gift);
+    notification::schedule(cx, &build_notice(erased_copy.as_deref().unwrap_or(gift), kind, adjust_channels))
+}
+
+pub(super) fn build_notice(
+    gift: &Gift,
+    kind: NotificationKind,
+    adjust_channels: impl FnOnce(&mut Vec<Channel>),
+) -> Notice {
     // `None` means that the notification goes to the operators.
     let addressee = match kind {
         // `Arrived` announces a gift that was transferred or sent again, and `Withdrawn` that the recipient's URL no
@@ -52,7 +59,7 @@ pub(super) fn schedule_with_adjusted_channels(
     let mut channels = addressee.as_ref().map_or(vec![Channel::Operator], Party::notification_channels);
     adjust_channels(&mut channels);
     let product = gift.product();
-    let notice = Notice {
+    Notice {
         gift: gift.id.clone(),
         news: kind.into(),
         to: addressee,
@@ -69,6 +76,5 @@ pub(super) fn schedule_with_adjusted_channels(
         // that number.
         holder: if kind.contains_gift_link() || kind == NotificationKind::Withdrawn { gift.holder_number } else { 0 },
         ..Notice::default()
-    };
-    notification::schedule(cx, &notice)
+    }
 }

@@ -50,6 +50,7 @@ pub(crate) fn schedule_delivery_check(
     gift: &Gift,
     channel: Channel,
     provider_id: &str,
+    sent_at: Timestamp,
 ) -> Result<(), DomainError> {
     if !cx.has(ApplyRule::CheckDelivery) || !matches!(channel, Channel::Kakao | Channel::Sms) || provider_id.is_empty()
     {
@@ -61,7 +62,7 @@ pub(crate) fn schedule_delivery_check(
         subject: &gift.id,
         purpose: Purpose::CheckSend,
         topic: triggers::GIFT_SEND_CHECK_TOPIC,
-        due: cx.now().after(DELIVERY_CHECK_DELAY),
+        due: sent_at.after(DELIVERY_CHECK_DELAY),
         local_time: None,
         payload: work.encode_to_vec(),
         class: Class::Low,
@@ -80,8 +81,17 @@ pub(super) fn schedule_reminder_or_expiry(
     gift: &mut Gift,
     first_index: u32,
 ) -> Result<(), DomainError> {
-    let now = cx.now().as_millis();
-    let upcoming = (0..).zip(&gift.remind_at).find(|(number, at)| *number >= first_index && **at > now);
+    schedule_reminder_or_expiry_after(cx, gift, first_index, cx.now())
+}
+
+/// Like [`schedule_reminder_or_expiry`], but skips only the reminders up to the time `after`.
+pub(super) fn schedule_reminder_or_expiry_after(
+    cx: &mut Context,
+    gift: &mut Gift,
+    first_index: u32,
+    after: Timestamp,
+) -> Result<(), DomainError> {
+    let upcoming = (0..).zip(&gift.remind_at).find(|(number, at)| *number >= first_index && **at > after.as_millis());
     let (purpose, due, command) = match upcoming {
         Some((number, at)) => (
             Purpose::Remind,

@@ -31,7 +31,7 @@ pub use record::{
     MaskedAddress, NOTIFICATIONS_PER_GIFT_MAX, Notification, NotificationReport, NotificationStatus, list,
 };
 pub(crate) use record::{
-    apply_report, delete_all, erase_addressees_before_level_4, mark_undelivered, may_have_delivered_link,
+    append, apply_report, delete_all, erase_addressees_before_level_4, mark_undelivered, may_have_delivered_link,
     record_dead_letter,
 };
 pub(crate) use redact::{CurrentPersonalData, redact};
@@ -40,6 +40,7 @@ use domain::Context;
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
+use scheduler::time::Timestamp;
 
 use crate::base::apply_rules::ApplyRule;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
@@ -115,7 +116,18 @@ impl Notice {
 /// channel, or if the trigger was skipped: while a dead letter is handled, a trigger that cannot be scheduled is
 /// skipped instead of failing the command.
 pub(crate) fn schedule(cx: &mut Context, notice: &Notice) -> Result<bool, DomainError> {
-    let Some(first_channel) = notice.channels().next() else { return Ok(false) };
+    let Some(notification) = schedule_and_return_record(cx, notice, cx.now())? else { return Ok(false) };
+    append(cx, &notice.gift, notification)?;
+    Ok(true)
+}
+
+/// Like [`schedule`], for the time `due`. The caller must store the record.
+pub(crate) fn schedule_and_return_record(
+    cx: &mut Context,
+    notice: &Notice,
+    due: Timestamp,
+) -> Result<Option<Notification>, DomainError> {
+    let Some(first_channel) = notice.channels().next() else { return Ok(None) };
     let empty_party = Party::default();
     let addressee = notice.to.as_ref().unwrap_or(&empty_party);
     let masked_address =
@@ -124,37 +136,33 @@ pub(crate) fn schedule(cx: &mut Context, notice: &Notice) -> Result<bool, Domain
     // The id of the trigger that is scheduled next contains this number, which ties the record to it.
     let number = cx.generation().number();
     let skipped_before = cx.skipped_trigger_count();
-    schedule_without_record(cx, notice, first_channel)?;
+    schedule_without_record(cx, notice, first_channel, due)?;
     if cx.skipped_trigger_count() > skipped_before {
-        return Ok(false);
+        return Ok(None);
     }
-    let masked_name = mask::name(&addressee.name);
-    let holder = if cx.has(ApplyRule::TrackUndeliveredLink) { notice.holder } else { 0 };
-    let news = notice.news;
-    let at = cx.now().as_millis();
-    record::append(
-        cx,
-        &notice.gift,
-        Notification {
-            trigger_number: number,
-            news,
-            created_at: at,
-            to: masked_name,
-            addresses,
-            holder_number: holder,
-            ..Notification::default()
-        },
-    )?;
-    Ok(true)
+    Ok(Some(Notification {
+        trigger_number: number,
+        news: notice.news,
+        created_at: cx.now().as_millis(),
+        to: mask::name(&addressee.name),
+        addresses,
+        holder_number: if cx.has(ApplyRule::TrackUndeliveredLink) { notice.holder } else { 0 },
+        ..Notification::default()
+    }))
 }
 
 /// Schedules the trigger of a notification in the topic of `channel`, without storing a record of it.
-pub(crate) fn schedule_without_record(cx: &mut Context, notice: &Notice, channel: Channel) -> Result<(), DomainError> {
+pub(crate) fn schedule_without_record(
+    cx: &mut Context,
+    notice: &Notice,
+    channel: Channel,
+    due: Timestamp,
+) -> Result<(), DomainError> {
     let plan = TriggerPlan {
         subject: &notice.gift,
         purpose: Purpose::Notify,
         topic: channel.notification_topic(),
-        due: cx.now(),
+        due,
         local_time: None,
         payload: notice.encode_for_executors(),
         class: Class::Low,

@@ -8,6 +8,7 @@ use domain::text::truncate;
 use domain::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
 
 use super::{Channel, NotificationKind};
 use crate::base::apply_rules::ApplyRule;
@@ -79,6 +80,29 @@ pub struct Notification {
     pub is_reported_undelivered: bool,
 }
 
+impl Notification {
+    /// Sets the result, and returns true, unless the notification has a final one.
+    pub(crate) fn try_set_status(&mut self, status: NotificationStatus, now: Timestamp) -> bool {
+        if matches!(self.status(), NotificationStatus::Sent | NotificationStatus::Obsolete) {
+            return false;
+        }
+        self.status = status.into();
+        self.ended_at = now.as_millis();
+        true
+    }
+
+    /// Like [`try_set_status`](Self::try_set_status), for an executor's result.
+    pub(crate) fn try_apply_report(&mut self, report: &NotificationReport, now: Timestamp) -> bool {
+        let status = if report.is_obsolete { NotificationStatus::Obsolete } else { NotificationStatus::Sent };
+        if !self.try_set_status(status, now) {
+            return false;
+        }
+        self.channel = report.channel().into();
+        self.provider_id = truncate(report.provider_id.clone(), 128);
+        true
+    }
+}
+
 /// The newest notifications of a gift, oldest first.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct NotificationsRow {
@@ -114,7 +138,7 @@ pub struct NotificationReport {
 }
 
 /// Stores a new notification.
-pub(super) fn append(cx: &mut Context, gift_id: &str, notification: Notification) -> Result<(), DomainError> {
+pub(crate) fn append(cx: &mut Context, gift_id: &str, notification: Notification) -> Result<(), DomainError> {
     let key = keys::notifications(cx.namespace(), gift_id);
     let mut row: NotificationsRow = cx.get("notifications", &key)?.unwrap_or_default();
     // A trigger's payload holds personal data, and an erasure finds triggers only through this row. So a notification
@@ -127,28 +151,22 @@ pub(super) fn append(cx: &mut Context, gift_id: &str, notification: Notification
 
 /// Stores the result of a notification, and returns the notification if it changed. A notification that is no longer
 /// stored, or whose gift was deleted, is ignored: notifications never block anything.
-fn set_status(
+fn store_result(
     cx: &mut Context,
     gift_id: &str,
     trigger_number: u64,
-    status: NotificationStatus,
-    update: impl FnOnce(&mut Notification),
+    try_update: impl FnOnce(&mut Notification, Timestamp) -> bool,
 ) -> Result<Option<Notification>, DomainError> {
     let key = keys::notifications(cx.namespace(), gift_id);
     let Some(mut row) = cx.get::<NotificationsRow>("notifications", &key)? else { return Ok(None) };
-    let now = cx.now().as_millis();
     let Some(notification) =
         row.notifications.iter_mut().find(|notification| notification.trigger_number == trigger_number)
     else {
         return Ok(None);
     };
-    // These results are final.
-    if matches!(notification.status(), NotificationStatus::Sent | NotificationStatus::Obsolete) {
+    if !try_update(notification, cx.now()) {
         return Ok(None);
     }
-    notification.status = status.into();
-    notification.ended_at = now;
-    update(notification);
     let updated = notification.clone();
     cx.put(&key, &row)?;
     Ok(Some(updated))
@@ -156,13 +174,16 @@ fn set_status(
 
 /// Stores an executor's result. Returns the notification, unless the result was known already.
 pub(crate) fn apply_report(cx: &mut Context, command: NotificationReport) -> Result<Option<Notification>, DomainError> {
-    let status = if command.is_obsolete { NotificationStatus::Obsolete } else { NotificationStatus::Sent };
-    let channel = command.channel();
-    let provider_id = truncate(command.provider_id, 128);
-    let updated = set_status(cx, &command.gift, command.trigger_number, status, |notification| {
-        notification.channel = channel.into();
-        notification.provider_id = provider_id;
+    let updated = store_result(cx, &command.gift, command.trigger_number, |notification, now| {
+        notification.try_apply_report(&command, now)
     })?;
+    // An erasure leaves the payloads of these two kinds, because they must still be sent.
+    let kind = updated.as_ref().map(Notification::news);
+    if matches!(kind, Some(NotificationKind::PassOn | NotificationKind::Withdrawn))
+        && cx.has(ApplyRule::RedactReportedNotifications)
+    {
+        cx.redact_trigger_payload(&triggers::id(&command.gift, Purpose::Notify, command.trigger_number), Bytes::new())?;
+    }
     // `PassOn` asks the sender to forward the link, and is sent even if the sender's data was erased. Its trigger's
     // payload was then the last copy of the address, so the files need a scrub now.
     let is_erased = |notification: &Notification| {
@@ -183,7 +204,9 @@ pub(crate) fn record_dead_letter(
     gift_id: &str,
     trigger_number: u64,
 ) -> Result<Option<Notification>, DomainError> {
-    set_status(cx, gift_id, trigger_number, NotificationStatus::Dead, |_| {})
+    store_result(cx, gift_id, trigger_number, |notification, now| {
+        notification.try_set_status(NotificationStatus::Dead, now)
+    })
 }
 
 /// Records a provider's report that a message was not delivered. Returns the kind of the notification, if it was to
@@ -249,8 +272,11 @@ pub(crate) fn erase_addressees_before_level_4(cx: &mut Context, gift_id: &str) -
 /// Deletes the notifications of a gift, and ends their triggers, whose payloads hold names and addresses.
 pub(crate) fn delete_all(cx: &mut Context, gift_id: &str) -> Result<(), DomainError> {
     for notification in list(cx, cx.namespace(), gift_id)? {
+        let trigger_id = triggers::id(gift_id, Purpose::Notify, notification.trigger_number);
         if matches!(notification.status(), NotificationStatus::Pending | NotificationStatus::Dead) {
-            end_and_redact_trigger(cx, &triggers::id(gift_id, Purpose::Notify, notification.trigger_number))?;
+            end_and_redact_trigger(cx, &trigger_id)?;
+        } else if cx.has(ApplyRule::RedactReportedNotifications) {
+            cx.redact_trigger_payload(&trigger_id, Bytes::new())?;
         }
     }
     cx.delete(&keys::notifications(cx.namespace(), gift_id))
@@ -268,7 +294,8 @@ pub(super) fn end_and_redact_trigger(cx: &mut Context, trigger_id: &str) -> Resu
     Ok(())
 }
 
-/// Returns the newest [`NOTIFICATIONS_PER_GIFT_MAX`] notifications of a gift, oldest first.
+/// Returns the newest [`NOTIFICATIONS_PER_GIFT_MAX`] notifications in a gift's row of notifications, oldest
+/// first. Queries use [`gift::list_notifications`](crate::gift::list_notifications).
 pub fn list(rows: &dyn Read, namespace: &str, gift_id: &str) -> Result<Vec<Notification>, StoreError> {
     let row: Option<NotificationsRow> = stored::read(rows, "notifications", &keys::notifications(namespace, gift_id))?;
     Ok(row.unwrap_or_default().notifications)

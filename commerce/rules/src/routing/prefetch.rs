@@ -31,10 +31,9 @@ pub(crate) fn for_each_key_to_read(kind: &CommandKind, namespace: &str, mut pref
                 prefetch_key(keys::gift_code_index(namespace, &code.hash));
             }
         }
-        // `Sent` reports that a gift was sent. Gifts that are sent in a burst were prepared in advance, so the report
-        // reads only their small second row.
+        // The gifts of a burst are prepared, so the reports on them do not read the gifts' own rows.
         CommandKind::Sent(command) => prefetch_key(keys::prepared_gift(namespace, &command.gift)),
-        CommandKind::ReportNotification(command) => prefetch_key(keys::notifications(namespace, &command.gift)),
+        CommandKind::ReportNotification(command) => prefetch_key(keys::unsettled_gift(command.trigger_number)),
         // The business lists its own keys, with `Business::prefetch_keys`.
         CommandKind::Business(command) => BUSINESSES.visit_keys_to_read(command, namespace, &mut prefetch_key),
         _ => {}

@@ -2,6 +2,7 @@
 //!
 //! The server and the simulation call this before they propose a completion.
 
+use bytes::Bytes;
 use domain::BusinessCommand;
 use scheduler::dispatcher::WorkResult;
 
@@ -50,11 +51,13 @@ pub fn to_work_result(trigger_id: &str, result: CommandKind) -> Result<WorkResul
     let kind = validate_for_trigger(trigger_id, result)?;
     let was_not_reached =
         matches!(&kind, CommandKind::SettlePayment(settle) if settle.outcome() == Outcome::NotReached);
+    // These are the results of a burst.
+    let is_command_mergeable = matches!(kind, CommandKind::Sent(_) | CommandKind::ReportNotification(_));
     let business_command = kind.into_log_command();
     Ok(if was_not_reached {
         WorkResult::EndedWithoutEffect { business_command }
     } else {
-        WorkResult::success(business_command)
+        WorkResult::Success { business_command, output: Bytes::new(), is_command_mergeable }
     })
 }
 

@@ -110,11 +110,20 @@ fn transitions(before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>, 
     }
 }
 
+/// Returns the gifts in the state of their last event. That is their own row, unless the prepared row has announced them.
+fn announced_gifts(store: &MemoryStore) -> BTreeMap<String, Gift> {
+    let mut gifts = records::<Gift>(store, keys::GIFT);
+    for (id, _) in records::<PreparedGift>(store, keys::PREPARED_GIFT).into_iter().filter(|(_, row)| row.is_announced) {
+        let gift = commerce_rules::gift::get(store, SHOP, &id).expect("read").expect("a gift");
+        gifts.insert(id, gift);
+    }
+    gifts
+}
+
 /// Checks that a command has scheduled an event exactly if it transferred a gift with a topic or gave it a reported
 /// state, and that the event has the gift's new state.
 fn events(earlier: &MemoryStore, store: &MemoryStore) {
-    // An event is scheduled when the gift's own row is written, which for a prepared gift is when it is settled.
-    let (before, after) = (&records::<Gift>(earlier, keys::GIFT), &records::<Gift>(store, keys::GIFT));
+    let (before, after) = (&announced_gifts(earlier), &announced_gifts(store));
     // Listing the triggers is slow, and most entries change no gift with a topic.
     if after.iter().all(|(id, gift)| gift.product().topic.is_empty() || before.get(id) == Some(gift)) {
         return;
@@ -195,6 +204,11 @@ fn preparations(store: &MemoryStore) -> BTreeMap<String, PreparedGift> {
         let gift: Gift = stored::read(store, "gift", &keys::gift(SHOP, id)).expect("read").expect("a gift");
         assert_eq!((gift.state(), gift.send_at), (State::Reserved, row.send_at), "{id}");
         assert_eq!(row.first_turn_start.is_none(), row.version == gift.version, "{id}");
+        if !row.gift_copy.is_empty() {
+            let copy: Gift = stored::decode("copy", &row.gift_copy).expect("a gift");
+            let Gift { events, recent_requests, send_trigger_id, send_at_local, .. } = gift.clone();
+            assert_eq!(Gift { events, recent_requests, send_trigger_id, send_at_local, ..copy }, gift, "a stale copy");
+        }
     }
     let waiting = commerce_rules::gift::prepared::list_unsettled(store, 0, usize::MAX).expect("read");
     let sent = prepared.iter().filter(|(_, row)| row.sent_entry.is_some()).map(|(id, row)| (row.version, id.clone()));
@@ -378,7 +392,7 @@ fn news(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
     for (id, _) in rows(store, keys::NOTIFICATIONS) {
         let id = String::from_utf8(id).expect("an id");
         assert!(gifts.contains_key(&id), "news about {id}, which is gone");
-        let kept = notification::list(store, SHOP, &id).expect("read");
+        let kept = commerce_rules::gift::list_notifications(store, SHOP, &id).expect("read");
         assert!(
             (1..=notification::NOTIFICATIONS_PER_GIFT_MAX).contains(&kept.len()),
             "{id}: {} pieces of news",
@@ -397,7 +411,7 @@ fn news(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
     for view in live(store) {
         let named = triggers::parse_id(&view.id).expect("a trigger of a gift");
         if named.purpose == Purpose::Notify && gifts.contains_key(&named.subject) {
-            let kept = notification::list(store, SHOP, &named.subject).expect("read");
+            let kept = commerce_rules::gift::list_notifications(store, SHOP, &named.subject).expect("read");
             let known = kept.iter().any(|one| one.trigger_number == named.number);
             assert!(
                 known || kept.len() == notification::NOTIFICATIONS_PER_GIFT_MAX,

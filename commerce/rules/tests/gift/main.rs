@@ -30,6 +30,7 @@ mod reserve;
 mod resolve;
 mod restored;
 mod returns;
+mod runs;
 mod send;
 mod shop;
 mod stalled;

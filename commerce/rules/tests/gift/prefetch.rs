@@ -8,7 +8,6 @@ use commerce_rules::gift::State;
 use commerce_rules::gift::prepared::{self, Prepare};
 use commerce_rules::notification::Channel;
 use commerce_rules::{AllBusinesses, CommandKind, keys, triggers};
-use scheduler::command::Complete;
 use scheduler::command::{Command, CommandKind as Asked, Entry};
 use scheduler::machine::{ApplyOutput, FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
@@ -94,14 +93,14 @@ fn sending_reads_no_row_alone() {
     let usual = vec![business(CommandKind::BeginSend(world.begin_send("unprepared", 1)))];
     assert_eq!(single(&mut world, usual), 0);
     let works: Vec<Work> = world.fired().into_iter().filter(|work| !work.id.contains("unprepared")).collect();
-    let report = |work: &Work| {
-        let id = triggers::parse_id(&work.id).expect("of a gift").subject;
-        let business = encoded(taken(&id, 1, Channel::Kakao.into()));
-        Asked::Complete(Complete { delivery: work.report(), business_command: business, output: Default::default() })
-    };
-    let done = works.iter().map(report).collect();
-    assert_eq!(single(&mut world, done), 0);
+    let report =
+        |work: &Work| taken(&triggers::parse_id(&work.id).expect("of a gift").subject, 1, Channel::Kakao.into());
+    let sent = world.run_command(&works, report);
+    assert_eq!(single(&mut world, vec![sent]), 0);
+    let news: Vec<Work> = world.all_fired().into_iter().filter(|work| work.id.contains(".notify.")).collect();
+    let notified = world.run_command(&news, |work| told(work, Channel::Push.into(), true));
+    assert_eq!(single(&mut world, vec![notified]), 0);
     let settle = gifts.map(str::to_owned).to_vec();
     assert_eq!(single(&mut world, prepared(prepared::Command { gift_ids_to_settle: settle, ..Default::default() })), 0);
-    assert_eq!((gifts.map(|id| world.state(id)), world.news().len()), ([State::Sent; 2], 2));
+    assert_eq!((gifts.map(|id| world.state(id)), news.len()), ([State::Sent; 2], 2));
 }

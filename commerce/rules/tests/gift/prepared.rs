@@ -1,4 +1,4 @@
-//! Prepared gifts must behave like all others, except that what follows their sending may come later.
+//! Prepared gifts must behave like all others, except that their timers are scheduled later.
 
 use bytes::Bytes;
 use commerce_rules::gift::prepared::{self, BeginFirstTurn, Command, Prepare, PreparedGift, PreparedGiftBusiness};
@@ -6,7 +6,7 @@ use commerce_rules::gift::{
     self, Accept, Cancel, Edit, Erase, Gift, GiftPrivacyBusiness, GiftVersion, PrivacyAction, PrivacyCommand, Redeem,
     SendLater, SendTurn, State,
 };
-use commerce_rules::notification::{Channel, NotificationKind};
+use commerce_rules::notification::{Channel, NotificationKind, NotificationStatus};
 use commerce_rules::triggers::Purpose;
 use commerce_rules::{CommandKind, keys, recovery};
 use domain::{BusinessCommand, Reason};
@@ -15,7 +15,7 @@ use prost::Message;
 use scheduler::lane::{Class, Position};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_5};
 
 use crate::world::*;
 
@@ -70,15 +70,19 @@ fn is_prepared(world: &World, id: &str) -> bool {
     PreparedGift::exists(&world.store, SHOP, id).expect("read")
 }
 
-fn with_events() -> World {
-    let mut world = World::default();
+fn with_events(level: u32) -> World {
+    let mut world = World::at_level(level);
     world.topic = "gift-events";
     world
 }
 
 /// Returns a partition with the prepared gift `g1`, and its send time.
 fn ready() -> (World, u64) {
-    let mut world = with_events();
+    ready_at(FEATURE_LEVEL)
+}
+
+fn ready_at(level: u32) -> (World, u64) {
+    let mut world = with_events(level);
     let send_at = world.paid("g1");
     world.told();
     prepare(&mut world, "g1", 1);
@@ -87,7 +91,11 @@ fn ready() -> (World, u64) {
 
 /// Returns a partition in which `g1` has its first turn, and the gift's trigger.
 fn in_turn() -> (World, Work) {
-    let (mut world, send_at) = ready();
+    in_turn_at(FEATURE_LEVEL)
+}
+
+fn in_turn_at(level: u32) -> (World, Work) {
+    let (mut world, send_at) = ready_at(level);
     world.pass_to(send_at);
     assert!(begin(&mut world, "g1").is_some());
     let work = world.work(Purpose::Send);
@@ -95,7 +103,11 @@ fn in_turn() -> (World, Work) {
 }
 
 pub fn sent_unsettled() -> World {
-    let (mut world, work) = in_turn();
+    sent_unsettled_at(FEATURE_LEVEL)
+}
+
+fn sent_unsettled_at(level: u32) -> World {
+    let (mut world, work) = in_turn_at(level);
     world.done(&work, Some(taken("g1", 1, Channel::Kakao.into())));
     world
 }
@@ -103,7 +115,7 @@ pub fn sent_unsettled() -> World {
 #[test]
 fn it_looks_like_an_unprepared_gift_at_every_step() {
     let (mut fast, send_at) = ready();
-    let mut usual = with_events();
+    let mut usual = with_events(FEATURE_LEVEL);
     usual.paid("g1");
     usual.told();
     usual.pass(0);
@@ -124,7 +136,10 @@ fn it_looks_like_an_unprepared_gift_at_every_step() {
         world.done(&work, Some(taken("g1", 1, Channel::Sms.into())));
     }
     assert_same(&fast, &usual);
-    assert_eq!((fast.news(), fast.money()), (vec![], [0, 0, PRICE_WON, 0]));
+    assert_eq!((fast.news(), fast.money()), (usual.news(), [0, 0, PRICE_WON, 0]));
+    assert_eq!((fast.events().len(), fast.notifications("g1").len()), (2, 2));
+    assert_eq!(prepared::list_unsettled(&fast.store, 0, 9).expect("read")[0].1.settle_at, send_at + 2 * MINUTE);
+    fast.pass(2 * MINUTE);
 
     let version = fast.gift("g1").version;
     settle_all(&mut fast);
@@ -133,6 +148,84 @@ fn it_looks_like_an_unprepared_gift_at_every_step() {
     let triggers = |world: &World| -> Vec<_> { world.live().into_iter().map(|view| (view.topic, view.due)).collect() };
     assert_eq!((triggers(&fast), fast.news()), (triggers(&usual), usual.news()));
     assert_eq!(prepared::list_unsettled(&fast.store, 0, 9), Ok(vec![]));
+}
+
+#[test]
+fn an_upgrade_at_any_step_announces_it_once() {
+    let steps: [fn(&mut World); 3] = [
+        |world| assert!(begin(world, "g1").is_some()),
+        |world| _ = world.done(&world.work(Purpose::Send), Some(taken("g1", 1, Channel::Kakao.into()))),
+        settle_all,
+    ];
+    for upgraded_from in 0..=steps.len() {
+        let (mut world, send_at) = ready_at(LEVEL_0_5);
+        world.pass_to(send_at);
+        for (index, step) in steps.iter().enumerate() {
+            world.level = if index < upgraded_from { LEVEL_0_5 } else { FEATURE_LEVEL };
+            step(&mut world);
+            assert!(
+                prepared::list_unsettled(&world.store, 0, 9).expect("read").iter().all(|(_, gift)| gift.settle_at == 0)
+            );
+        }
+        assert_eq!((world.told(), world.events().len()), (vec![NotificationKind::Sent], 2), "{upgraded_from}");
+        world.wait_for(Purpose::CheckSend);
+        assert_eq!(world.now, send_at + 5 * MINUTE);
+    }
+}
+
+#[test]
+fn the_result_of_its_notification_survives_the_settling() {
+    for expected in [NotificationStatus::Sent, NotificationStatus::Obsolete, NotificationStatus::Dead] {
+        for settles_first in [false, true] {
+            let mut world = sent_unsettled();
+            if settles_first {
+                settle_all(&mut world);
+            }
+            let work = world.notify();
+            match expected {
+                NotificationStatus::Dead => world.failed(&work),
+                _ => world.done(&work, Some(told(&work, Channel::Push.into(), expected == NotificationStatus::Sent))),
+            };
+            let shown = world.notifications("g1");
+            assert_eq!((shown.len(), shown[1].status(), is_prepared(&world, "g1")), (2, expected, !settles_first));
+            settle_all(&mut world);
+            assert_eq!(world.notifications("g1"), shown);
+        }
+    }
+}
+
+fn sent_late_by(lateness: u64) -> World {
+    let (mut world, work) = in_turn();
+    world.pass(lateness);
+    world.done(&work, Some(taken("g1", 1, Channel::Kakao.into())));
+    world
+}
+
+#[test]
+fn in_a_long_burst_the_notification_gives_way_and_the_event_does_not() {
+    for (lateness, delay) in [(2 * SECOND, SECOND), (HOUR, 20 * SECOND)] {
+        let mut world = sent_late_by(lateness);
+        assert_eq!(world.events().len(), 2, "reserved and sent");
+        world.pass(delay - 1);
+        assert_eq!(world.told(), []);
+        world.pass(1);
+        assert_eq!(world.told(), [NotificationKind::Sent]);
+    }
+}
+
+#[test]
+fn late_settling_skips_no_reminder() {
+    let mut world = sent_unsettled();
+    world.pass(28 * DAY);
+    settle_all(&mut world);
+    assert_eq!(world.gift("g1").next_reminder_index, 0);
+}
+
+#[test]
+fn without_a_channel_its_sender_gets_the_link_at_once() {
+    let (mut world, work) = in_turn();
+    world.done(&work, Some(sent("g1", 1, Channel::Unspecified.into())));
+    assert_eq!((world.told(), is_prepared(&world, "g1")), (vec![NotificationKind::PassOn], false));
 }
 
 #[test]
@@ -179,7 +272,7 @@ fn its_link_and_code_work_only_from_its_first_turn() {
 
 #[test]
 fn a_recipient_does_not_wait_for_settling() {
-    let mut world = sent_unsettled();
+    let mut world = sent_late_by(MINUTE);
     world.ask(CommandKind::Accept(Accept { link_hash: world.link("g1"), request_id: Bytes::new() })).expect("accepted");
     assert_eq!(prepared::list_unsettled(&world.store, 0, 9), Ok(vec![]));
     ask(&mut world, Command { gift_ids_to_settle: vec!["g1".into()], ..Command::default() });
@@ -327,19 +420,22 @@ fn a_first_turn_passes_over_channels_without_a_provider_from_level_4_on() {
 
 #[test]
 fn stored_bytes_are_unchanged() {
-    let world = sent_unsettled();
+    let world = sent_unsettled_at(LEVEL_0_5);
     let command = Command {
         gifts_to_prepare: vec![Prepare { gift_id: "g1".into(), secrets: Some(draw(1)) }],
         turns_to_begin: vec![begin_command(&world, "g2", 7)],
         gift_ids_to_settle: vec!["g3".into()],
     };
-    let rows = |tag| -> Vec<u8> {
+    let rows = |world: &World, tag| -> Vec<u8> {
         let rows = world.store.rows().iter().filter(|(key, _)| key[0] == tag);
         rows.flat_map(|(key, value)| [&key[..], &value[..]].concat()).collect()
     };
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/prepared"));
     golden.assert_matches_and_read("command", &BusinessCommand::wrap::<PreparedGiftBusiness>(&command).encode_to_vec());
-    golden.assert_matches_and_read("prepared", &rows(keys::PREPARED_GIFT));
-    golden.assert_matches_and_read("unsettled", &rows(keys::UNSETTLED_GIFT));
+    golden.assert_matches_and_read("prepared", &rows(&world, keys::PREPARED_GIFT));
+    golden.assert_matches_and_read("unsettled", &rows(&world, keys::UNSETTLED_GIFT));
+    golden.assert_matches_and_read("with-copy", &rows(&ready().0, keys::PREPARED_GIFT));
+    golden.assert_matches_and_read("announced", &rows(&sent_unsettled(), keys::PREPARED_GIFT));
+    golden.assert_matches_and_read("unsettled-with-time", &rows(&sent_unsettled(), keys::UNSETTLED_GIFT));
     golden.assert_all_files_used();
 }

@@ -166,7 +166,7 @@ impl World {
     }
 
     pub fn notifications(&self, id: &str) -> Vec<commerce_rules::notification::Notification> {
-        commerce_rules::notification::list(&self.store, SHOP, id).expect("read")
+        gift::list_notifications(&self.store, SHOP, id).expect("read")
     }
 
     /// Completes all waiting notifications, and returns their kinds in order.

@@ -63,8 +63,6 @@ pub(crate) struct GiftHandler {
     /// Resolves the ids of KakaoTalk users to their message addresses. It is empty without `gift.key_file`.
     pub(crate) kakao_address_directory: KakaoDirectory,
     pub(crate) products: ProductHandler,
-    /// Paces the task that *settles* prepared gifts: after they were sent, it updates their main rows.
-    pub(crate) settlement_pacer: sending::settle::SettlementPacer,
 }
 
 rpc::handler! {

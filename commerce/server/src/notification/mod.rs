@@ -4,7 +4,7 @@
 mod convert;
 
 use commerce_rules::gift;
-use commerce_rules::notification::{self, Notification};
+use commerce_rules::notification::Notification;
 use commerce_rules::triggers::{self, ParsedTriggerId, Purpose};
 use node::Node;
 use node::error::{Error, not_found, unexpected_reply};
@@ -71,7 +71,7 @@ impl LeaderHandler<v1::ListNotificationsRequest> for NotificationHandler {
             if gift.is_none_or(|gift| !sender_id.is_empty() && gift.sender().id != *sender_id) {
                 return Ok(None);
             }
-            let all = notification::list(rows, leader.namespace, id)?.into_iter();
+            let all = gift::list_notifications(rows, leader.namespace, id)?.into_iter();
             let add_trigger = |notification| with_trigger(rows, leader.namespace, id, notification);
             all.map(add_trigger).collect::<Result<Vec<NotificationWithTrigger>, StoreError>>().map(Some)
         });
@@ -133,7 +133,7 @@ async fn read_notification(leader: LeaderContext<'_>, parsed_id: &ParsedTriggerI
     let stored = leader
         .replica
         .read_linearizable(|rows| {
-            let all = notification::list(rows, leader.namespace, &parsed_id.subject)?.into_iter();
+            let all = gift::list_notifications(rows, leader.namespace, &parsed_id.subject)?.into_iter();
             let candidate = all.into_iter().find(|candidate| candidate.trigger_number == parsed_id.number);
             candidate.map(|candidate| with_trigger(rows, leader.namespace, &parsed_id.subject, candidate)).transpose()
         })

@@ -7,6 +7,7 @@ use scheduler::store::{Read, StoreError};
 use crate::base::keys;
 use crate::gift::prepared::PreparedGift;
 use crate::gift::{Gift, GiftSecrets, State};
+use crate::notification::{self, NOTIFICATIONS_PER_GIFT_MAX, Notification};
 
 /// Returns the gift with this id.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Gift>, StoreError> {
@@ -23,6 +24,31 @@ pub fn get_with_prepared_secrets(
     let Some(mut gift) = stored::read(rows, "gift", &keys::gift(namespace, id))? else { return Ok(None) };
     let secrets = merge_prepared_row(rows, namespace, &mut gift)?;
     Ok(Some((gift, secrets)))
+}
+
+/// Like [`get_with_prepared_secrets`], but a gift that is prepared for its first turn may lack its history. That saves
+/// the read of its own row.
+pub fn get_for_turn(
+    rows: &dyn Read,
+    namespace: &str,
+    id: &str,
+) -> Result<Option<(Gift, Option<GiftSecrets>)>, StoreError> {
+    if let Some(mut row) = PreparedGift::get(rows, namespace, id)?
+        && row.first_turn_start.is_none()
+        && let Some(gift) = row.take_gift_copy()?
+    {
+        return Ok(Some((gift, row.secrets)));
+    }
+    get_with_prepared_secrets(rows, namespace, id)
+}
+
+/// Returns the newest [`NOTIFICATIONS_PER_GIFT_MAX`] notifications of a gift, oldest first.
+pub fn list_notifications(rows: &dyn Read, namespace: &str, id: &str) -> Result<Vec<Notification>, StoreError> {
+    let mut notifications = notification::list(rows, namespace, id)?;
+    if let Some(row) = PreparedGift::get(rows, namespace, id)? {
+        notifications.extend(row.sender_notification(rows)?);
+    }
+    Ok(notifications.split_off(notifications.len().saturating_sub(NOTIFICATIONS_PER_GIFT_MAX)))
 }
 
 /// Updates `gift` with the progress of sending that only its prepared row records. If sending has not begun, returns

@@ -1,9 +1,10 @@
 //! Prepared gifts: a cheaper way to send the gifts of a burst (docs/adr/0042). Needs feature level 3.
 //!
-//! Before it is due, a gift gets its link (the recipient's secret URL), its redemption code and a small row,
-//! [`PreparedGift`]. Its first *turn* (an executor's permission to send) and the report that it was sent then change
-//! only that row and the ledger. Afterwards the gift is *settled*: its own row is rewritten, and its reminder, delivery
-//! check, notification and event are scheduled.
+//! Before it is due, a gift gets its link (the recipient's secret URL), its redemption code and a second row,
+//! [`PreparedGift`]. Its first *turn* (an executor's permission to send) and the report that it was sent then read only
+//! that row. The report also *announces* the gift to its sender and its seller. After the burst the gift is *settled*:
+//! its own row is rewritten, and its reminder and delivery check are scheduled. Below feature level 6, it is announced
+//! only then.
 //!
 //! # Invariants
 //!
@@ -12,13 +13,14 @@
 //! - A turn is in the log before it is granted, as for any other gift.
 //!
 //! ```text
-//! step          the gift's row   the prepared row          queries show
-//! prepare       RESERVED         link and code             RESERVED
-//! begin         RESERVED         + start of the turn       SENDING
-//! record_sent   RESERVED         + provider's message id   SENT
-//! settle        SENT             deleted                   SENT
+//! step          the gift's row   the prepared row               queries show
+//! prepare       RESERVED         link, code, copy of the gift   RESERVED
+//! begin         RESERVED         + start of the turn            SENDING
+//! record_sent   RESERVED         + message id, - the copy       SENT
+//! settle        SENT             deleted                        SENT
 //! ```
 
+mod announcement;
 mod command;
 mod record;
 mod search;
@@ -27,9 +29,10 @@ mod transitions;
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_3;
 
+pub(super) use announcement::try_update_notification;
 pub use command::{BeginFirstTurn, Command, Prepare};
-pub use record::PreparedGift;
-pub use search::{UnsettledGift, gifts_to_prepare, list_prepared, list_unsettled, upcoming_burst_minutes};
+pub use record::{PreparedGift, UnsettledGift};
+pub use search::{gifts_to_prepare, list_prepared, list_unsettled, upcoming_burst_minutes};
 pub(super) use transitions::merge_into_gift_row;
 pub(crate) use transitions::try_record_first_send;
 

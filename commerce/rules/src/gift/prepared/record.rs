@@ -1,5 +1,6 @@
-//! The stored row of a prepared gift. It exists until the gift is *settled*, which merges it into the gift's own row.
+//! The stored rows of a prepared gift. They exist until it is *settled*, which merges them into the gift's own rows.
 
+use bytes::Bytes;
 use domain::stored;
 use scheduler::store::{Read, StoreError};
 
@@ -7,9 +8,9 @@ use crate::base::keys;
 use crate::gift::record::{SENDING_STARTED_EVENT, sent_event_text};
 use crate::gift::sending::channels::skipped_channel_rejection;
 use crate::gift::{Event, Gift, GiftSecrets, SendAttempt, SendProgress, State};
-use crate::notification::Channel;
+use crate::notification::{Channel, Notification};
 
-/// The data for sending a gift, and the progress of sending. It holds no personal data.
+/// The data for sending a gift, and the progress of sending. It holds personal data, so an erasure settles it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct PreparedGift {
     /// The gift's version, including the changes that only this row has.
@@ -47,6 +48,13 @@ pub struct PreparedGift {
     /// feature level 4.
     #[prost(fixed64, tag = "12")]
     pub first_turn_nonce: u64,
+    /// The encoded gift without its history, until it is sent. With it, a burst need not read the gifts' own rows,
+    /// which are scattered among those of other days. Empty below feature level 6, and if a party is erased.
+    #[prost(bytes = "bytes", tag = "13")]
+    pub gift_copy: Bytes,
+    /// True once the sender's notification and the seller's event are scheduled. False below feature level 6.
+    #[prost(bool, tag = "14")]
+    pub is_announced: bool,
 }
 
 /// The time and index of the log entry that made a change.
@@ -67,6 +75,18 @@ impl PreparedGift {
     /// Returns whether a gift is prepared and not settled.
     pub fn exists(rows: &dyn Read, namespace: &str, id: &str) -> Result<bool, StoreError> {
         Ok(rows.get(&keys::prepared_gift(namespace, id))?.is_some())
+    }
+
+    /// Returns the sender's notification that the gift was sent, if it has one yet.
+    pub(in crate::gift) fn sender_notification(&self, rows: &dyn Read) -> Result<Option<Notification>, StoreError> {
+        let unsettled = if self.is_announced { UnsettledGift::get(rows, self.version)? } else { None };
+        Ok(unsettled.and_then(|unsettled| unsettled.notification))
+    }
+
+    /// Removes the copy of the gift from this row, and returns it.
+    pub(in crate::gift) fn take_gift_copy(&mut self) -> Result<Option<Gift>, StoreError> {
+        let copy = std::mem::take(&mut self.gift_copy);
+        (!copy.is_empty()).then(|| stored::decode("prepared gift", &copy)).transpose()
     }
 
     /// Updates the stored gift to what it would be if it had been sent without preparation, except for its triggers.
@@ -97,5 +117,27 @@ impl PreparedGift {
         gift.holder_number = 1;
         gift.expires_at = self.expires_at;
         gift.remind_at = self.remind_at;
+    }
+}
+
+/// A sent gift that waits to be settled.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct UnsettledGift {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub gift_id: String,
+    /// The time from which the leader settles it. 0 below feature level 6, where its notification waits for that.
+    #[prost(uint64, tag = "3")]
+    pub settle_at: u64,
+    /// The sender's notification, if the gift is announced and a channel reaches the sender. The number of its trigger
+    /// is the version in this row's key.
+    #[prost(message, optional, tag = "4")]
+    pub notification: Option<Notification>,
+}
+
+impl UnsettledGift {
+    pub(in crate::gift) fn get(rows: &dyn Read, version: u64) -> Result<Option<UnsettledGift>, StoreError> {
+        stored::read(rows, "unsettled gift", &keys::unsettled_gift(version))
     }
 }

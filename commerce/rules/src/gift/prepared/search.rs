@@ -1,5 +1,5 @@
 //! Searches for gifts to prepare, for prepared gifts, and for those to settle. To *settle* a prepared gift is to merge
-//! its second, small row into its main row.
+//! its second row into its main row.
 
 use domain::stored;
 use scheduler::lane::{LaneId, Position};
@@ -7,20 +7,11 @@ use scheduler::read;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
-use super::PreparedGift;
+use super::{PreparedGift, UnsettledGift};
 use crate::base::{keys, triggers};
 use crate::gift::{EDIT_CUTOFF_BEFORE_SEND, Gift, State};
 
 const MINUTE: Delay = Delay::from_secs(60);
-
-/// A sent gift that waits to be settled.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct UnsettledGift {
-    #[prost(string, tag = "1")]
-    pub namespace: String,
-    #[prost(string, tag = "2")]
-    pub gift_id: String,
-}
 
 impl Gift {
     /// Returns whether the gift is paid and waits for its send time, needs no review, and cannot have been sent by the

@@ -1,15 +1,16 @@
 //! The transitions of a prepared gift: prepare, begin its first turn, record as sent, and settle.
 //!
-//! A prepared gift has two rows: the usual `Gift`, and a small `PreparedGift`. To *settle* it is to merge the small row
-//! into the usual one.
+//! A prepared gift has two rows: its own `Gift`, and a `PreparedGift`. To *settle* it is to merge the prepared row into
+//! its own.
 
-use domain::Context;
 use domain::text::truncate;
+use domain::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
+use scheduler::time::{Delay, Timestamp};
 
 use super::record::{LogEntryRef, PreparedGift};
-use super::{BeginFirstTurn, Prepare, UnsettledGift};
+use super::{BeginFirstTurn, Prepare, UnsettledGift, announcement};
 use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::gift::sending::outcomes;
@@ -18,11 +19,15 @@ use crate::gift::{Gift, GiftSecrets, ReportSent, State, store, validate, watch_i
 use crate::ledger::{self, Account};
 use crate::notification::Channel;
 
+/// The time from sending a gift to settling it. A burst has usually ended by then, and a backlog has three more minutes
+/// until the delivery checks are due.
+const SETTLE_DELAY: Delay = Delay::from_secs(120);
+
 fn load_prepared_row(cx: &Context, id: &str) -> Result<Option<PreparedGift>, DomainError> {
     Ok(if cx.has(ApplyRule::PreparedGifts) { PreparedGift::get(cx, cx.namespace(), id)? } else { None })
 }
 
-/// Stores the small row with the gift's link and code. Does nothing if the gift cannot be prepared.
+/// Stores the prepared row with the gift's link and code. Does nothing if the gift cannot be prepared.
 pub(super) fn prepare(cx: &mut Context, Prepare { gift_id: gift, secrets }: Prepare) -> Result<(), DomainError> {
     let Some(gift) = cx.get::<Gift>("gift", &keys::gift(cx.namespace(), &gift))? else { return Ok(()) };
     let Some(secrets) = secrets.filter(|_| gift.can_be_prepared(cx.now())) else { return Ok(()) };
@@ -30,7 +35,7 @@ pub(super) fn prepare(cx: &mut Context, Prepare { gift_id: gift, secrets }: Prep
         return Ok(());
     }
     let channel = gift.recipient().gift_delivery_channels().first().copied().unwrap_or(Channel::Unspecified);
-    let row = PreparedGift {
+    let mut row = PreparedGift {
         version: gift.version,
         send_at: gift.send_at,
         price_won: gift.price_won(),
@@ -38,10 +43,21 @@ pub(super) fn prepare(cx: &mut Context, Prepare { gift_id: gift, secrets }: Prep
         secrets: Some(secrets),
         ..PreparedGift::default()
     };
-    cx.put(&keys::prepared_gift(cx.namespace(), &gift.id), &row)
+    let key = keys::prepared_gift(cx.namespace(), &gift.id);
+    if cx.has(ApplyRule::AnnounceBeforeSettling) && !gift.has_erased_party() {
+        let copy = Gift {
+            events: Vec::new(),
+            recent_requests: Vec::new(),
+            send_trigger_id: String::new(),
+            send_at_local: None,
+            ..gift
+        };
+        row.gift_copy = stored::encode(&copy).into();
+    }
+    cx.put(&key, &row)
 }
 
-/// Begins the first turn, and returns the changed small row. Returns `None` if the gift is not prepared, has changed,
+/// Begins the first turn, and returns the changed prepared row. Returns `None` if the gift is not prepared, has changed,
 /// is not due, has had a turn already, or if the command's times are invalid.
 pub(super) fn begin_first_turn(cx: &mut Context, command: BeginFirstTurn) -> Result<Option<PreparedGift>, DomainError> {
     let Some(mut row) = load_prepared_row(cx, &command.gift_id)? else { return Ok(None) };
@@ -68,25 +84,40 @@ pub(super) fn begin_first_turn(cx: &mut Context, command: BeginFirstTurn) -> Res
     row.remind_at = command.remind_at;
     // The gift's money moves through three ledger accounts: paid but not sent, being sent, and delivered.
     ledger::post_movement(cx, &command.gift_id, Account::Held, Account::InTransit, row.price_won)?;
-    save(cx, &command.gift_id, &mut row)?;
+    row.version = cx.generation().number();
+    save(cx, &command.gift_id, &row)?;
     Ok(Some(row))
 }
 
-/// Records that the first turn of a prepared gift has sent it. Returns false if the report is about anything else, such
-/// as a retry round after the first.
+/// Records that the first turn of a prepared gift has sent it. Returns false if the report needs the gift's own row,
+/// for example because it is about a later retry round.
 pub(crate) fn try_record_first_send(cx: &mut Context, report: &ReportSent) -> Result<bool, DomainError> {
     let is_in_turn =
         |row: &PreparedGift| row.first_turn_start.is_some() && row.sent_entry.is_none() && report.round == 1;
     let Some(mut row) = load_prepared_row(cx, &report.gift)?.filter(is_in_turn) else { return Ok(false) };
+    let gift_copy = row.take_gift_copy()?;
+    // Without a channel, the sender's notification carries the link, and its result changes the gift.
+    if cx.has(ApplyRule::AnnounceBeforeSettling) && (gift_copy.is_none() || report.channel() == Channel::Unspecified) {
+        return Ok(false);
+    }
+    row.version = cx.generation().number();
     row.sent_entry = Some(current_entry(cx));
     row.channel = report.channel().into();
     // `provider_id` is the provider's id of the message.
     row.provider_id = truncate(report.provider_id.clone(), 128);
     outcomes::count_send_outcome(cx, State::Sent)?;
     ledger::post_movement(cx, &report.gift, Account::InTransit, Account::Delivered, row.price_won)?;
-    save(cx, &report.gift, &mut row)?;
-    // Add the gift to the index of those that wait to be settled.
-    let unsettled = UnsettledGift { namespace: cx.namespace().to_owned(), gift_id: report.gift.clone() };
+    let mut unsettled = UnsettledGift {
+        namespace: cx.namespace().to_owned(),
+        gift_id: report.gift.clone(),
+        ..UnsettledGift::default()
+    };
+    if let Some(gift) = gift_copy {
+        unsettled.notification = announcement::announce(cx, gift, &row)?;
+        unsettled.settle_at = cx.now().after(SETTLE_DELAY).as_millis();
+        row.is_announced = true;
+    }
+    save(cx, &report.gift, &row)?;
     cx.put(&keys::unsettled_gift(row.version), &unsettled)?;
     Ok(true)
 }
@@ -95,8 +126,7 @@ fn current_entry(cx: &Context) -> LogEntryRef {
     LogEntryRef { at: cx.now().as_millis(), log_index: cx.log_index() }
 }
 
-fn save(cx: &mut Context, id: &str, row: &mut PreparedGift) -> Result<(), DomainError> {
-    row.version = cx.generation().number();
+fn save(cx: &mut Context, id: &str, row: &PreparedGift) -> Result<(), DomainError> {
     cx.notify_watchers(&watch_id(id));
     cx.put(&keys::prepared_gift(cx.namespace(), id), row)
 }
@@ -122,9 +152,16 @@ fn merge_into_gift(cx: &mut Context, gift: &mut Gift, row: PreparedGift) -> Resu
     if row.first_turn_start.is_none() {
         return secrets::remove_from_indexes(cx, row.secrets.as_ref().unwrap_or(&GiftSecrets::default()));
     }
+    announcement::settle_notification(cx, &gift.id, &row)?;
+    let announcing_entry = row.sent_entry.filter(|_| row.is_announced);
     row.merge_into(gift);
     if gift.state() == State::Sent {
         cx.delete(&keys::unsettled_gift(gift.version))?;
+        if let Some(LogEntryRef { at, .. }) = announcing_entry {
+            outcomes::schedule_timers_after_sending(cx, gift, Timestamp::from_millis(at))?;
+            // Saving it in the usual way would schedule its event again.
+            return cx.put(&keys::gift(cx.namespace(), &gift.id), gift);
+        }
         outcomes::schedule_after_sending(cx, gift)?;
     }
     // Queries have already shown the merged gift with this version, so it must not get a new one.

@@ -15,7 +15,9 @@ use super::send::PROVIDER_OUTAGE_WAIT_MAX;
 use super::{arrival, undelivered};
 use crate::base::apply_rules::ApplyRule;
 use crate::gift::timers::schedule_delivery_check;
-use crate::gift::{Gift, ResolveSend, SendCheckResult, State, add_history_event, load_for_update, notify, save};
+use crate::gift::{
+    Gift, ResolveSend, SendCheckResult, State, add_history_event, load_for_update, notify, prepared, save,
+};
 use crate::notification::{self, Channel, Notification, NotificationKind, NotificationReport, NotificationStatus};
 
 /// The error stored for a channel that accepted the message and did not deliver it.
@@ -26,6 +28,10 @@ pub(crate) fn apply_notification_result(
     cx: &mut Context,
     command: NotificationReport,
 ) -> Result<CommandOutcome<()>, DomainError> {
+    let try_update = |notification: &mut Notification, now| notification.try_apply_report(&command, now);
+    if prepared::try_update_notification(cx, &command.gift, command.trigger_number, try_update)? {
+        return Ok(CommandOutcome::applied(()));
+    }
     let gift_id = command.gift.clone();
     let notification = notification::apply_report(cx, command)?;
     let replayed = notification.is_none();
@@ -53,7 +59,7 @@ fn after_link_notification(cx: &mut Context, id: &str, notification: &Notificati
         save(cx, &mut gift)?;
     }
     if delivers_gift {
-        schedule_delivery_check(cx, &gift, notification.channel(), &notification.provider_id)
+        schedule_delivery_check(cx, &gift, notification.channel(), &notification.provider_id, cx.now())
     } else {
         Ok(())
     }

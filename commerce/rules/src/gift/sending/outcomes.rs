@@ -7,7 +7,7 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::overlay::decode_counter;
 use scheduler::store::{Read, StoreError};
-use scheduler::time::Delay;
+use scheduler::time::{Delay, Timestamp};
 
 use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
@@ -53,16 +53,26 @@ pub(super) fn mark_sent(
 pub(crate) fn schedule_after_sending(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     // A gift whose link was lost in a restore from a backup needs manual review even after it is sent.
     end_review_unless_link_lost(cx, gift)?;
-    // 0 is the index of the first reminder.
-    timers::schedule_reminder_or_expiry(cx, gift, 0)?;
+    schedule_timers_after_sending(cx, gift, cx.now())?;
     let Some(sent) = gift.send_progress.as_ref().and_then(|sending| sending.attempt_accepted_by_provider.as_ref())
     else {
         return Ok(());
     };
-    timers::schedule_delivery_check(cx, gift, sent.channel(), &sent.provider_id)?;
     // Without a channel, the recipient has no address, so the sender gets the gift's URL to forward.
     let kind = if sent.channel() == Channel::Unspecified { NotificationKind::PassOn } else { NotificationKind::Sent };
     notify::schedule(cx, gift, kind).map(drop)
+}
+
+/// Schedules the first reminder or the expiry, and the delivery check, of a gift that was sent at `sent_at`.
+pub(crate) fn schedule_timers_after_sending(
+    cx: &mut Context,
+    gift: &mut Gift,
+    sent_at: Timestamp,
+) -> Result<(), DomainError> {
+    // 0 is the index of the first reminder.
+    timers::schedule_reminder_or_expiry_after(cx, gift, 0, sent_at)?;
+    let sent = gift.send_progress.as_ref().and_then(|sending| sending.attempt_accepted_by_provider.as_ref());
+    sent.map_or(Ok(()), |sent| timers::schedule_delivery_check(cx, gift, sent.channel(), &sent.provider_id, sent_at))
 }
 
 /// Moves the gift to SEND_UNKNOWN and schedules a check with the provider. If that finds nothing, an operator decides.

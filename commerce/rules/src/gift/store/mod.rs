@@ -5,4 +5,4 @@ pub(crate) mod load;
 pub(crate) mod review;
 pub(crate) mod save;
 pub(crate) mod secrets;
-mod seller_events;
+pub(super) mod seller_events;

@@ -8,6 +8,8 @@ use crate::base::keys;
 use crate::base::triggers::Purpose;
 use crate::gift::{Gift, State};
 
+pub(crate) const SENT_EVENT: &str = "gift.sent";
+
 /// The payload of an event. It must hold no name, address, secret URL or code, because an erasure of personal data does
 /// not reach it. Do not reorder the fields: all replicas must write the same bytes.
 #[derive(Debug, serde::Serialize)]
@@ -30,12 +32,19 @@ struct GiftJson<'a> {
 /// Schedules an event if `gift`, which is about to be written, has changed its state or was transferred.
 pub(super) fn schedule_change_event(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
     // Only a gift that was reserved at feature level 3 or later can have a topic.
+    if gift.product().topic.is_empty() {
+        return Ok(());
+    }
+    let before: Gift = cx.get("gift", &keys::gift(cx.namespace(), &gift.id))?.unwrap_or_default();
+    event_name(&before, gift).map_or(Ok(()), |name| schedule_event(cx, gift, name))
+}
+
+/// Schedules an event with the present state of `gift`, if its product has a topic.
+pub(crate) fn schedule_event(cx: &mut Context, gift: &Gift, name: &'static str) -> Result<(), DomainError> {
     let topic = &gift.product().topic;
     if topic.is_empty() {
         return Ok(());
     }
-    let before: Gift = cx.get("gift", &keys::gift(cx.namespace(), &gift.id))?.unwrap_or_default();
-    let Some(name) = event_name(&before, gift) else { return Ok(()) };
     let payload = event::encode_json(&GiftJson {
         event: name,
         id: &gift.id,
@@ -58,7 +67,7 @@ fn event_name(before: &Gift, after: &Gift) -> Option<&'static str> {
     Some(match after.state() {
         State::Unspecified | State::PendingPayment | State::Sending => return None,
         State::Reserved => "gift.reserved",
-        State::Sent => "gift.sent",
+        State::Sent => SENT_EVENT,
         // The shop has undone the use.
         State::Accepted if before.state() == State::Used => "gift.returned",
         State::Accepted => "gift.accepted",

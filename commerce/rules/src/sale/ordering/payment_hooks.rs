@@ -124,7 +124,7 @@ impl payment::PaymentHooks for OrderPaymentHooks {
                 reason: reason.to_owned(),
                 ..Notice::default()
             };
-            notification::schedule_without_record(cx, &notice, Channel::Operator)?;
+            notification::schedule_without_record(cx, &notice, Channel::Operator, cx.now())?;
         }
         order.attention = true;
         cx.put_raw(&keys::order_needing_review(cx.namespace(), &order.sale, &order.id), &[])?;

@@ -131,6 +131,11 @@ impl Run {
     pub fn complete(&mut self, work: &Work, result: Option<CommandKind>) {
         self.note(format!("{} reports {result:?}", work.id));
         self.reached.extend(result.as_ref().map(catalog::name));
+        // A report to a later leader is not merged, so both forms occur.
+        let is_same_leader = !self.world.log.len().is_multiple_of(4);
+        if let Some(result) = result.as_ref().filter(|result| is_same_leader && self.world.may_join_run(work, result)) {
+            return self.world.done_in_run(std::slice::from_ref(work), |_| result.clone());
+        }
         let answer = self.world.done(work, result);
         assert!(matches!(answer, Answer::OutcomeDecided(_)), "{answer:?}");
     }

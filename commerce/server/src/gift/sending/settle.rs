@@ -1,90 +1,47 @@
-//! The task that settles prepared gifts after they were sent. To be fast, sending a prepared gift changes only a small
-//! extra row. **Settling** does the rest later: it rewrites the gift's own row, and schedules its reminder and
-//! notifications. The task gives way to gifts that still have to be sent.
+//! The task that settles prepared gifts after a burst. To be fast, sending changes only a gift's prepared row.
+//! **Settling** does the rest: it rewrites the gift's own row, and schedules its reminder and its delivery check. Each
+//! gift is settled a fixed time after it was sent, so the work is spread as the sending was.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use commerce_rules::gift::prepared::{self, PreparedGiftBusiness, UnsettledGift};
+use commerce_rules::gift::prepared::{self, BATCH_GIFTS_MAX, PreparedGiftBusiness, UnsettledGift};
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::time::clock::sleep_until_process_wide_tick;
-use parking_lot::Mutex;
-use tokio::time::Instant;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const GIFTS_PER_BATCH: usize = 50;
-/// The longest wait for the batches of other partitions. One of those may have lost its majority.
-const BATCH_WAIT_MAX: Duration = Duration::from_secs(1);
-/// A burst, in which many gifts are sent, counts as running for this long after a send attempt.
-const BURST_GAP: Duration = Duration::from_millis(500);
-/// During a burst, the pause after each batch is this multiple of the time that it took. A batch is fast if the
-/// partition has time to spare, so settling keeps up with a slow provider, and falls behind a fast one.
-const PAUSE_FACTOR: u32 = 7;
-/// The interval at which a pause checks whether the burst has ended.
-const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Limits how much of a node's time goes into settling. Its partitions share it through clones.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct SettlementPacer {
-    /// The time at which this node last began send attempts of prepared gifts.
-    last_send_attempt: Arc<Mutex<Option<Instant>>>,
-    running_batch: Arc<tokio::sync::Mutex<()>>,
-}
-
-impl SettlementPacer {
-    pub(crate) fn record_send_attempt(&self) {
-        *self.last_send_attempt.lock() = Some(Instant::now());
-    }
-
-    fn is_in_burst(&self) -> bool {
-        self.last_send_attempt.lock().is_some_and(|at| at.elapsed() < BURST_GAP)
-    }
-
-    /// Runs a batch, and then pauses while a burst lasts. The batches of this node's partitions run one at a time,
-    /// because a customer's call would otherwise wait behind all of them.
-    async fn run_batch<T>(&self, batch: impl Future<Output = T>) -> T {
-        let guard = tokio::time::timeout(BATCH_WAIT_MAX, self.running_batch.lock()).await;
-        let began = Instant::now();
-        let result = batch.await;
-        drop(guard);
-        let pause_end = Instant::now() + began.elapsed() * PAUSE_FACTOR;
-        while self.is_in_burst() && Instant::now() < pause_end {
-            tokio::time::sleep(PAUSE_CHECK_INTERVAL.min(pause_end.saturating_duration_since(Instant::now()))).await;
-        }
-        result
-    }
-}
 
 /// Settles gifts whenever this node leads the partition.
-pub(crate) async fn run(pacer: SettlementPacer, partition: Partition) {
+pub(crate) async fn run(partition: Partition) {
     // A position in the queue of unsettled gifts. Starting there avoids a scan over the deleted rows before it.
     let mut settled_below = 0;
     loop {
         sleep_until_process_wide_tick(CHECK_INTERVAL).await;
         let Some(replica) = partition.replica_if_leader() else { continue };
-        if let Err(error) = settle_waiting_gifts(&replica, &pacer, &mut settled_below).await {
+        if let Err(error) = settle_waiting_gifts(&replica, &mut settled_below).await {
             tracing::debug!(partition = replica.number(), %error, "settling gifts was interrupted");
         }
     }
 }
 
-/// Settles the waiting gifts, oldest first. A rejected gift does not hold up others, and is retried in the next pass.
-async fn settle_waiting_gifts(
-    replica: &Replica,
-    pacer: &SettlementPacer,
-    settled_below: &mut u64,
-) -> Result<(), Error> {
+/// Settles the due gifts, oldest first. A rejected gift does not hold up others, and is retried in the next pass.
+async fn settle_waiting_gifts(replica: &Replica, settled_below: &mut u64) -> Result<(), Error> {
     let mut from = *settled_below;
     let mut last_rejection = None;
     loop {
-        let waiting = replica.read_few_rows_local(|rows| prepared::list_unsettled(rows, from, GIFTS_PER_BATCH))?;
+        let mut waiting = replica.read_few_rows_local(|rows| prepared::list_unsettled(rows, from, BATCH_GIFTS_MAX))?;
+        let now = replica.current_time().as_millis();
+        waiting.truncate(waiting.partition_point(|(_, gift)| gift.settle_at <= now));
+        let has_more = waiting.len() == BATCH_GIFTS_MAX;
         let Some((last, _)) = waiting.last() else { break };
         from = last + 1;
         let gifts = waiting.into_iter().map(|(_, gift)| gift).collect();
-        last_rejection = pacer.run_batch(settle_batch(replica, gifts)).await?.or(last_rejection);
+        last_rejection = settle_batch(replica, gifts).await?.or(last_rejection);
         if last_rejection.is_none() {
             *settled_below = from;
+        }
+        if !has_more {
+            break;
         }
     }
     if let Some(error) = last_rejection {
@@ -118,23 +75,5 @@ async fn settle(replica: &Replica, gifts: &[UnsettledGift]) -> Result<Result<(),
     match replica.commit_even_if_disk_low::<PreparedGiftBusiness>(&gifts[0].namespace, command).await {
         Err(error @ Error::BusinessRefused { .. }) => Ok(Err(error)),
         answer => answer.map(|_| Ok(())),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use futures::FutureExt;
-
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_batch_waits_for_that_of_another_partition_unless_it_is_stuck() {
-        let pacer = SettlementPacer::default();
-        let mut stuck = pacer.run_batch(std::future::pending::<()>()).boxed();
-        assert!((&mut stuck).now_or_never().is_none());
-        let began = Instant::now();
-        assert!(pacer.run_batch(async { began.elapsed() }).await >= BATCH_WAIT_MAX);
-        drop(stuck);
-        assert!(pacer.run_batch(async {}).now_or_never().is_some());
     }
 }

@@ -164,9 +164,6 @@ impl GiftHandler {
         if turns_to_begin.is_empty() {
             return results;
         }
-        // A background task settles sent prepared gifts: it merges their two rows and schedules their next triggers. It
-        // gives way while gifts are being sent, so report this activity to it.
-        self.settlement_pacer.record_send_attempt();
         let command = prepared::Command { turns_to_begin, ..Default::default() };
         // An error is ignored: each item then goes to `begin_turn`, which resumes any turn that has begun after all.
         let outcome = group.replica.commit_business_command::<PreparedGiftBusiness>(&group.namespace, command).await;
@@ -193,7 +190,7 @@ fn read_gifts(group: &LocalItems) -> Vec<Option<GiftWithSecrets>> {
             // `round` is the retry round, counted from 1. `turn` and `rejected` report the channels that rejected the
             // gift in an earlier turn.
             let is_first_turn = item.round == 1 && item.turn == 0 && item.rejected.is_empty();
-            let stored = gift::get_with_prepared_secrets(rows, &group.namespace, &item.gift_id)?;
+            let stored = gift::get_for_turn(rows, &group.namespace, &item.gift_id)?;
             Ok(stored.map(|(gift, secrets)| (Box::new(gift), secrets.filter(|_| is_first_turn))))
         };
         group.items.iter().map(read_one).collect()

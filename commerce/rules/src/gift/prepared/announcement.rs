@@ -1,0 +1,76 @@
+//! Announces a prepared gift that was sent: schedules its sender's notification and its seller's event. Until the gift
+//! is settled, the record of that notification is in its [`UnsettledGift`] row. Needs feature level 6.
+
+use domain::Context;
+use scheduler::command::{Reschedule, When};
+use scheduler::domain::DomainError;
+use scheduler::time::{Delay, Timestamp};
+
+use super::{PreparedGift, UnsettledGift};
+use crate::base::keys;
+use crate::base::triggers::{self, Purpose};
+use crate::gift::store::seller_events;
+use crate::gift::{Gift, notify};
+use crate::notification::{self, Notification, NotificationKind};
+
+/// Senders must hear within 30 seconds, which includes the sending of the notification.
+const NOTIFICATION_DELAY_MAX: Delay = Delay::from_secs(20);
+
+/// Returns when the sender's notification is due. It competes with the remaining gifts for the nodes and the provider,
+/// so it waits for half as long as the burst has lasted.
+fn notification_due(row: &PreparedGift) -> Timestamp {
+    let sent_at = row.sent_entry.unwrap_or_default().at;
+    let delay = Delay::from_millis(sent_at.saturating_sub(row.send_at) / 2);
+    Timestamp::from_millis(sent_at).after(delay.min(NOTIFICATION_DELAY_MAX))
+}
+
+/// Schedules the notification and the event, and returns the record of the notification. `gift` is the row's copy.
+pub(super) fn announce(
+    cx: &mut Context,
+    mut gift: Gift,
+    row: &PreparedGift,
+) -> Result<Option<Notification>, DomainError> {
+    row.clone().merge_into(&mut gift);
+    let notice = notify::build_notice(&gift, NotificationKind::Sent, |_| {});
+    // This trigger comes first, so that its number is the row's version.
+    let notification = notification::schedule_and_return_record(cx, &notice, notification_due(row))?;
+    seller_events::schedule_event(cx, &gift, seller_events::SENT_EVENT)?;
+    Ok(notification)
+}
+
+/// Changes the notification with this trigger number. Returns false if it does not belong to an unsettled gift, or if
+/// `try_update` returns false.
+pub(in crate::gift) fn try_update_notification(
+    cx: &mut Context,
+    gift_id: &str,
+    trigger_number: u64,
+    try_update: impl FnOnce(&mut Notification, Timestamp) -> bool,
+) -> Result<bool, DomainError> {
+    let is_of_gift = |row: &UnsettledGift| row.namespace == cx.namespace() && row.gift_id == gift_id;
+    let Some(mut row) = UnsettledGift::get(cx, trigger_number)?.filter(is_of_gift) else { return Ok(false) };
+    let has_changed = row.notification.as_mut().is_some_and(|notification| try_update(notification, cx.now()));
+    if has_changed {
+        cx.put(&keys::unsettled_gift(trigger_number), &row)?;
+    }
+    Ok(has_changed)
+}
+
+/// Adds the notification to the gift's others. If it is not due yet, it becomes due now, so that no later notification
+/// overtakes it.
+pub(super) fn settle_notification(cx: &mut Context, gift_id: &str, row: &PreparedGift) -> Result<(), DomainError> {
+    let Some(notification) = row.sender_notification(cx)? else { return Ok(()) };
+    if notification_due(row) > cx.now() {
+        let id = triggers::id(gift_id, Purpose::Notify, notification.trigger_number);
+        // An operator may have run or cancelled the trigger.
+        if cx.has_trigger_ended_or_is_dead(&id)? == Some(false) {
+            let namespace = cx.namespace().to_owned();
+            let _ = cx.reschedule_trigger(Reschedule {
+                namespace,
+                id,
+                when: Some(When::After(0)),
+                ..Reschedule::default()
+            })?;
+        }
+    }
+    notification::append(cx, gift_id, notification)
+}
