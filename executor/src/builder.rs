@@ -18,6 +18,9 @@ const TOPICS_MAX: usize = 64;
 const NAME_CHARS_MAX: usize = 128;
 /// The maximum number of deliveries that one stream may hold.
 const IN_FLIGHT_MAX: u32 = 65_536;
+/// A built-in pool asks for no more deliveries than this, unless it has more handlers. Its handlers wait for providers,
+/// so further deliveries would be released and delivered again, many times in a burst.
+const BUILT_IN_POOL_PREFETCH_MAX: u32 = 1_024;
 
 /// An invalid setting of an executor.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -242,16 +245,20 @@ impl Builder {
         let unpooled = topics.iter().filter(|topic| !self.pools.iter().any(|pool| pool.topics.contains(*topic)));
         let topics = unpooled.cloned().collect();
         let mut engine_settings = vec![Settings { topics, concurrency, max_in_flight, ..self.settings.clone() }];
-        for PoolConfig { topics, concurrency, .. } in &self.pools {
+        for PoolConfig { topics, concurrency, built_in_size } in &self.pools {
             let Some(first_topic) = topics.first() else { continue };
             if let Some(topic) = topics.iter().find(|topic| !self.handlers.contains_key(*topic)) {
                 return Err(Error { field: "pool", message: format!("topic {topic} has no handler") });
+            }
+            let mut max_in_flight = checked_default_max_in_flight("pool", *concurrency)?;
+            if built_in_size.is_some() {
+                max_in_flight = max_in_flight.min(BUILT_IN_POOL_PREFETCH_MAX).max(*concurrency as u32);
             }
             engine_settings.push(Settings {
                 name: pool_name(&self.settings.name, first_topic),
                 topics: topics.iter().cloned().collect(),
                 concurrency: *concurrency,
-                max_in_flight: checked_default_max_in_flight("pool", *concurrency)?,
+                max_in_flight,
                 ..self.settings.clone()
             });
         }
