@@ -65,6 +65,23 @@ pub struct Notify {
     term_starts: Arc<TermStarts>,
 }
 
+/// The content that the messages of all channels share.
+struct Content<'a> {
+    notice: &'a Notice,
+    subject: Subject,
+    link: &'a str,
+    /// The values that were formatted last. They are most of the cost of a message.
+    values: Option<(Language, TextValues)>,
+}
+
+impl Content<'_> {
+    fn values_in(&mut self, language: Language) -> &TextValues {
+        self.values.take_if(|(formatted_in, _)| *formatted_in != language);
+        let (_, values) = self.values.get_or_insert_with(|| (language, TextValues::from_notice(self.notice, language)));
+        values
+    }
+}
+
 /// A notification as the message for one channel, with that channel's provider.
 struct ChannelMessage<'a> {
     channel: Channel,
@@ -123,10 +140,11 @@ impl Notify {
             // The gift has ended or has been transferred, so the notification is obsolete (`moot`).
             return Ok(Told { gift: notice.gift, moot: true, ..Told::default() }.to_outcome());
         }
-        let mut candidates = Vec::new();
+        let mut candidates = Vec::with_capacity(notice.channels.len());
         let mut failures = ChannelFailures::new(delivery.has_no_earlier_effect());
+        let mut content = Content { notice: &notice, subject, link: &link, values: None };
         for channel in notice.channels() {
-            match self.message_for_channel(delivery, &notice, subject, channel, &link) {
+            match self.message_for_channel(delivery, &mut content, channel) {
                 Ok(candidate) => candidates.push(candidate),
                 Err(reason) => failures.record_rejection(channel, reason),
             }
@@ -178,11 +196,10 @@ impl Notify {
     fn message_for_channel(
         &self,
         delivery: &Delivery,
-        notice: &Notice,
-        subject: Subject,
+        content: &mut Content<'_>,
         channel: Channel,
-        link: &str,
     ) -> Result<ChannelMessage<'_>, &'static str> {
+        let Content { notice, subject, link, .. } = *content;
         let provider = match channel {
             Channel::Operator => self.messengers.for_operator_notification(subject.name()),
             _ => self.messengers.provider_for_sending(channel),
@@ -192,17 +209,17 @@ impl Notify {
         let to = recipient::address(&addressee, channel).ok_or("NO_ADDRESS")?;
         let language =
             if channel == Channel::Operator { self.operator_language } else { recipient::language(&addressee) };
-        let values = TextValues::from_notice(notice, language);
+        let values = content.values_in(language);
         let template = match channel {
             Channel::Kakao => {
-                Some(self.templates.fill_kakao_template(subject, language, &values, link).ok_or("NO_TEMPLATE")?)
+                Some(self.templates.fill_kakao_template(subject, language, values, link).ok_or("NO_TEMPLATE")?)
             }
             _ => None,
         };
         let text = if notice.withdrawn {
-            texts::render_withdrawal(&values, language, channel)
+            texts::render_withdrawal(values, language, channel)
         } else {
-            texts::render(subject, &values, language, channel)
+            texts::render(subject, values, language, channel)
         };
         let text = text.with_seller_name(delivery.seller_name(), channel, &to, link);
         let has_link = !link.is_empty();
