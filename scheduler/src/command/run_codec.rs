@@ -246,52 +246,52 @@ mod tests {
     }
 
     proptest! {
-            /// Fails if `encode` takes the due delta from zero instead of from the previous position.
-            #[test]
-            fn a_run_survives_a_round_trip(
-                mut raw in prop::collection::vec((0..u64::MAX, 0..u64::MAX, 0..3u8, 0..u64::MAX), 0..50),
-            ) {
-                raw.sort_by_key(|r| (r.0, r.1));
-                raw.dedup_by_key(|r| (r.0, r.1));
-                let successes: Vec<_> = raw.iter().map(|r| success(r.0, r.1, ["a", "b", "c"][r.2 as usize], r.3)).collect();
-                let run = encode(lane(), 7, 9, successes.iter());
-                let items = decode(&run).unwrap();
-                prop_assert_eq!(items.lane(), lane());
-                prop_assert_eq!(items.len(), successes.len());
-                let mut count = 0;
-                for (item, success) in items.zip(&successes) {
-                    prop_assert_eq!(item.position, success.position);
-                    prop_assert_eq!(item.executor, &*success.executor);
-                    prop_assert_eq!(item.token, FencingToken { epoch: 7, term: 9, counter: success.token_counter });
-                    count += 1;
-                }
-                prop_assert_eq!(count, successes.len());
+        /// Fails if `encode` takes the due delta from zero instead of from the previous position.
+        #[test]
+        fn a_run_survives_a_round_trip(
+            mut raw in prop::collection::vec((0..u64::MAX, 0..u64::MAX, 0..3u8, 0..u64::MAX), 0..50),
+        ) {
+            raw.sort_by_key(|r| (r.0, r.1));
+            raw.dedup_by_key(|r| (r.0, r.1));
+            let successes: Vec<_> = raw.iter().map(|r| success(r.0, r.1, ["a", "b", "c"][r.2 as usize], r.3)).collect();
+            let run = encode(lane(), 7, 9, successes.iter());
+            let items = decode(&run).unwrap();
+            prop_assert_eq!(items.lane(), lane());
+            prop_assert_eq!(items.len(), successes.len());
+            let mut count = 0;
+            for (item, success) in items.zip(&successes) {
+                prop_assert_eq!(item.position, success.position);
+                prop_assert_eq!(item.executor, &*success.executor);
+                prop_assert_eq!(item.token, FencingToken { epoch: 7, term: 9, counter: success.token_counter });
+                count += 1;
             }
+            prop_assert_eq!(count, successes.len());
+        }
 
-            /// Fails if the sum of `executor_counts` is not checked. Iteration would end early.
-            #[test]
-            fn any_run_is_decoded_or_rejected(
-                lane in any::<u32>(),
-                due_deltas in prop::collection::vec(any::<u64>(), 0..4),
-                generation_deltas in prop::collection::vec(any::<i64>(), 0..4),
-                executor_counts in prop::collection::vec(any::<u32>().prop_map(|n| n % 4), 0..3),
-                counter_deltas in prop::collection::vec(any::<i64>(), 0..4),
-                token in any::<bool>(),
-            ) {
-                let executors = executor_counts.iter().map(u32::to_string).collect();
-                let token = token.then(FencingToken::default);
-                let run = CompleteRun {
-                    lane: lane % 8, due_deltas, generation_deltas, executors, executor_counts, first_fencing_token: token, token_counter_deltas: counter_deltas,
-                    ids: Bytes::new(),
-    business_commands: Vec::new(),
-                };
-                if let Ok(items) = decode(&run) {
-                    let items: Vec<_> = items.collect();
-                    prop_assert_eq!(items.len(), run.due_deltas.len());
-                    prop_assert!(items.is_sorted_by(|a, b| a.position < b.position));
-                }
+        /// Fails if the sum of `executor_counts` is not checked. Iteration would end early.
+        #[test]
+        fn any_run_is_decoded_or_rejected(
+            lane in any::<u32>(),
+            due_deltas in prop::collection::vec(any::<u64>(), 0..4),
+            generation_deltas in prop::collection::vec(any::<i64>(), 0..4),
+            executor_counts in prop::collection::vec(any::<u32>().prop_map(|n| n % 4), 0..3),
+            counter_deltas in prop::collection::vec(any::<i64>(), 0..4),
+            token in any::<bool>(),
+        ) {
+            let executors = executor_counts.iter().map(u32::to_string).collect();
+            let token = token.then(FencingToken::default);
+            let run = CompleteRun {
+                lane: lane % 8, due_deltas, generation_deltas, executors, executor_counts, first_fencing_token: token, token_counter_deltas: counter_deltas,
+                ids: Bytes::new(),
+            business_commands: Vec::new(),
+            };
+            if let Ok(items) = decode(&run) {
+                let items: Vec<_> = items.collect();
+                prop_assert_eq!(items.len(), run.due_deltas.len());
+                prop_assert!(items.is_sorted_by(|a, b| a.position < b.position));
             }
         }
+    }
 
     #[test]
     fn neighbours_scheduled_together_cost_few_bytes() {

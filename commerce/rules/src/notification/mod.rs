@@ -40,10 +40,13 @@ use domain::Context;
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
-use scheduler::time::Timestamp;
+use scheduler::time::{Delay, Timestamp};
 
 use crate::base::apply_rules::ApplyRule;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
+
+/// The head start of a postponed notification over the next one to the same person.
+const ORDER_GAP: Delay = Delay::from_secs(2);
 
 /// The payload of a notification's trigger. It has the same encoding as `bosingak.notification.v1.Notice`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -112,13 +115,23 @@ impl Notice {
     }
 }
 
-/// Schedules a notification for now, to be sent on the first channel that accepts it. Returns false if there is no
+/// Schedules a notification, to be sent on the first channel that accepts it. Returns false if there is no
 /// channel, or if the trigger was skipped: while a dead letter is handled, a trigger that cannot be scheduled is
 /// skipped instead of failing the command.
 pub(crate) fn schedule(cx: &mut Context, notice: &Notice) -> Result<bool, DomainError> {
-    let Some(notification) = schedule_and_return_record(cx, notice, cx.now())? else { return Ok(false) };
+    let Some(notification) = schedule_and_return_record(cx, notice, due_time(cx, notice)?)? else { return Ok(false) };
     append(cx, &notice.gift, notification)?;
     Ok(true)
+}
+
+/// Returns the present time, unless the notice would then overtake a postponed one. Only `Sent` is ever postponed.
+fn due_time(cx: &Context, notice: &Notice) -> Result<Timestamp, DomainError> {
+    if !matches!(notice.news(), NotificationKind::Received | NotificationKind::Refunded) {
+        return Ok(cx.now());
+    }
+    let earlier = list(cx, cx.namespace(), &notice.gift)?;
+    let postponed = earlier.iter().find(|notification| notification.postponed_until != 0);
+    Ok(postponed.map_or(cx.now(), |sent| Timestamp::from_millis(sent.postponed_until).after(ORDER_GAP).max(cx.now())))
 }
 
 /// Like [`schedule`], for the time `due`. The caller must store the record.
@@ -146,6 +159,7 @@ pub(crate) fn schedule_and_return_record(
         created_at: cx.now().as_millis(),
         to: mask::name(&addressee.name),
         addresses,
+        postponed_until: if due > cx.now() { due.as_millis() } else { 0 },
         holder_number: if cx.has(ApplyRule::TrackUndeliveredLink) { notice.holder } else { 0 },
         ..Notification::default()
     }))

@@ -78,6 +78,9 @@ pub struct Notification {
     /// True if the provider accepted it and later reported that it was not delivered.
     #[prost(bool, tag = "11")]
     pub is_reported_undelivered: bool,
+    /// Its due time, if that is after `created_at`; otherwise 0, as always below feature level 6.
+    #[prost(uint64, tag = "12")]
+    pub postponed_until: u64,
 }
 
 impl Notification {

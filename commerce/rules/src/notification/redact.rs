@@ -93,7 +93,8 @@ fn redact_masked_fields(notification: &mut Notification, addressee: &Party) {
     let Notification {
         to, addresses: masked_addresses,
         // No personal data.
-        trigger_number: _, news: _, created_at: _, status: _, ended_at: _, channel: _, provider_id: _, holder_number: _, is_reported_undelivered: _,
+        trigger_number: _, news: _, created_at: _, status: _, ended_at: _, channel: _, provider_id: _,
+        holder_number: _, is_reported_undelivered: _, postponed_until: _,
     } = notification;
     // `to` is the masked name.
     if *to != mask::name(&addressee.name) {

@@ -407,6 +407,7 @@ fn golden_bytes_survive_a_round_trip() {
         // These fields are newer than the golden file.
         holder_number: 0,
         is_reported_undelivered: false,
+        postponed_until: 0,
     };
     record(&mut golden, "notification", notification.clone());
     record(

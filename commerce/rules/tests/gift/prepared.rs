@@ -214,6 +214,16 @@ fn in_a_long_burst_the_notification_gives_way_and_the_event_does_not() {
 }
 
 #[test]
+fn its_sender_hears_of_the_sending_before_the_acceptance() {
+    let mut world = sent_late_by(MINUTE);
+    world.ask(CommandKind::Accept(Accept { link_hash: world.link("g1"), request_id: Bytes::new() })).expect("accepted");
+    world.pass(20 * SECOND);
+    assert_eq!(world.told(), [NotificationKind::Sent]);
+    world.pass(2 * SECOND);
+    assert_eq!(world.told(), [NotificationKind::Received]);
+}
+
+#[test]
 fn late_settling_skips_no_reminder() {
     let mut world = sent_unsettled();
     world.pass(28 * DAY);
@@ -272,7 +282,7 @@ fn its_link_and_code_work_only_from_its_first_turn() {
 
 #[test]
 fn a_recipient_does_not_wait_for_settling() {
-    let mut world = sent_late_by(MINUTE);
+    let mut world = sent_unsettled();
     world.ask(CommandKind::Accept(Accept { link_hash: world.link("g1"), request_id: Bytes::new() })).expect("accepted");
     assert_eq!(prepared::list_unsettled(&world.store, 0, 9), Ok(vec![]));
     ask(&mut world, Command { gift_ids_to_settle: vec!["g1".into()], ..Command::default() });
@@ -437,5 +447,6 @@ fn stored_bytes_are_unchanged() {
     golden.assert_matches_and_read("with-copy", &rows(&ready().0, keys::PREPARED_GIFT));
     golden.assert_matches_and_read("announced", &rows(&sent_unsettled(), keys::PREPARED_GIFT));
     golden.assert_matches_and_read("unsettled-with-time", &rows(&sent_unsettled(), keys::UNSETTLED_GIFT));
+    golden.assert_matches_and_read("postponed", &rows(&sent_late_by(MINUTE), keys::UNSETTLED_GIFT));
     golden.assert_all_files_used();
 }

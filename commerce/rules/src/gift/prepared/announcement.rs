@@ -2,13 +2,11 @@
 //! is settled, the record of that notification is in its [`UnsettledGift`] row. Needs feature level 6.
 
 use domain::Context;
-use scheduler::command::{Reschedule, When};
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
 use super::{PreparedGift, UnsettledGift};
 use crate::base::keys;
-use crate::base::triggers::{self, Purpose};
 use crate::gift::store::seller_events;
 use crate::gift::{Gift, notify};
 use crate::notification::{self, Notification, NotificationKind};
@@ -53,24 +51,4 @@ pub(in crate::gift) fn try_update_notification(
         cx.put(&keys::unsettled_gift(trigger_number), &row)?;
     }
     Ok(has_changed)
-}
-
-/// Adds the notification to the gift's others. If it is not due yet, it becomes due now, so that no later notification
-/// overtakes it.
-pub(super) fn settle_notification(cx: &mut Context, gift_id: &str, row: &PreparedGift) -> Result<(), DomainError> {
-    let Some(notification) = row.sender_notification(cx)? else { return Ok(()) };
-    if notification_due(row) > cx.now() {
-        let id = triggers::id(gift_id, Purpose::Notify, notification.trigger_number);
-        // An operator may have run or cancelled the trigger.
-        if cx.has_trigger_ended_or_is_dead(&id)? == Some(false) {
-            let namespace = cx.namespace().to_owned();
-            let _ = cx.reschedule_trigger(Reschedule {
-                namespace,
-                id,
-                when: Some(When::After(0)),
-                ..Reschedule::default()
-            })?;
-        }
-    }
-    notification::append(cx, gift_id, notification)
 }

@@ -17,7 +17,7 @@ use crate::gift::sending::outcomes;
 use crate::gift::store::secrets;
 use crate::gift::{Gift, GiftSecrets, ReportSent, State, store, validate, watch_id};
 use crate::ledger::{self, Account};
-use crate::notification::Channel;
+use crate::notification::{self, Channel};
 
 /// The time from sending a gift to settling it. A burst has usually ended by then, and a backlog has three more minutes
 /// until the delivery checks are due.
@@ -152,7 +152,9 @@ fn merge_into_gift(cx: &mut Context, gift: &mut Gift, row: PreparedGift) -> Resu
     if row.first_turn_start.is_none() {
         return secrets::remove_from_indexes(cx, row.secrets.as_ref().unwrap_or(&GiftSecrets::default()));
     }
-    announcement::settle_notification(cx, &gift.id, &row)?;
+    if let Some(notification) = row.sender_notification(cx)? {
+        notification::append(cx, &gift.id, notification)?;
+    }
     let announcing_entry = row.sent_entry.filter(|_| row.is_announced);
     row.merge_into(gift);
     if gift.state() == State::Sent {
