@@ -14,9 +14,9 @@ const SIZE_MIN: usize = 64;
 const SIZE_INITIAL: usize = 128;
 const SIZE_MAX: usize = 512;
 /// While all permits are taken, the limit grows by one with each request that the node queues for less than this.
-const QUEUE_TIME_TO_GROW: Duration = Duration::from_millis(55);
+const QUEUE_TIME_TO_GROW: Duration = Duration::from_millis(80);
 /// The limit shrinks by one with each request that the node queues for longer than this.
-const QUEUE_TIME_TO_SHRINK: Duration = Duration::from_millis(115);
+const QUEUE_TIME_TO_SHRINK: Duration = Duration::from_millis(170);
 
 /// An adaptive limit on concurrent requests.
 pub(super) struct AdaptiveLimit {
