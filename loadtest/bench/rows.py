@@ -175,7 +175,7 @@ SCENARIOS = (
         "valentine",
         "midnight of 14 February: gifts are sent while 289 a second are reserved",
         "valentine --factor 50 --seconds 10 --ceiling",
-        "{gifts_sent_per_s:,.0f} sent/s; all 7.5 million would take {whole_midnight_would_take_s:,.0f} s",
+        "{gifts_sent_per_s:,.0f} sent/s; all 750,000 would take {whole_midnight_would_take_s:,.0f} s",
     ),
     Scenario(
         "reservation",

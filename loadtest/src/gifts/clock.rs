@@ -1,8 +1,8 @@
 //! Controls the cluster's clock, so that a run can reach a midnight without waiting for one.
 //!
 //! A gift must be reserved at least ten minutes ahead. Waiting for that would make every run longer, and a virtual
-//! clock cannot measure durations. So the "midnight" is the minute in which the run starts, and the nodes start twelve
-//! hours before it. When all gifts are reserved, every node is advanced by the same amount to shortly before that
+//! clock cannot measure durations. So the "midnight" is a minute shortly before the run starts, and the nodes start
+//! twelve hours before it. When all gifts are reserved, every node is advanced by the same amount to shortly before that
 //! midnight. Their clocks always run at normal speed.
 //!
 //! At midnight they are only minutes behind the machine, whatever the time of day. That matters because providers,
@@ -17,6 +17,8 @@ use jiff::tz::TimeZone;
 
 /// The time from the start of the cluster's clock to midnight.
 const NOON_TO_MIDNIGHT_MS: i64 = 12 * 3_600_000;
+/// The time after which nodes settle a sent gift. They stay this far behind the machine, so that a run can skip it.
+const SETTLE_DELAY_MS: i64 = 2 * MINUTE_MS;
 const MINUTE_MS: i64 = 60_000;
 const DAY_MS: i64 = 24 * 3_600_000;
 
@@ -43,7 +45,7 @@ impl Clock {
     }
 
     fn at(now_ms: i64) -> Self {
-        let midnight_ms = now_ms - now_ms.rem_euclid(MINUTE_MS);
+        let midnight_ms = now_ms - now_ms.rem_euclid(MINUTE_MS) - SETTLE_DELAY_MS;
         Self { midnight_ms, behind_ms: now_ms - (midnight_ms - NOON_TO_MIDNIGHT_MS) }
     }
 
@@ -78,6 +80,11 @@ impl Clock {
         Ok(step)
     }
 
+    /// Returns the step that skips the delay of settling.
+    pub fn skip_settle_delay(&mut self) -> anyhow::Result<Duration> {
+        self.step_to(self.midnight_ms + self.behind_ms - SETTLE_DELAY_MS)
+    }
+
     /// Records that the nodes now run on the machine's clock. The midnight moves with them, so that the time since then
     /// does not include the jump.
     pub fn catch_up(&mut self) {
@@ -102,12 +109,12 @@ mod tests {
 
     /// Fails if the local time is not Korea's, or less than half a day is left for reserving.
     #[test]
-    fn the_nodes_start_half_a_day_before_the_current_minute() {
+    fn the_nodes_start_half_a_day_before_a_recent_minute() {
         // 2027-02-14T10:00:00+09:00.
         let minute_ms = 1_802_566_800_000;
-        let clock = Clock::at(minute_ms + 7_000);
+        let clock = Clock::at(minute_ms + 127_000);
         assert_eq!(clock.midnight_ms(), minute_ms);
         assert_eq!([clock.date().unwrap(), clock.date_after().unwrap()], ["2027-02-14T10:00", "2027-02-15T10:00"]);
-        assert_eq!(clock.setting(), format!("\"{}ms\"", 12 * 3_600_000 + 7_000));
+        assert_eq!(clock.setting(), format!("\"{}ms\"", 12 * 3_600_000 + 127_000));
     }
 }

@@ -19,6 +19,8 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let arrived = world.spent().await?;
     let notified = gifts::all_notified(&world).await;
     let after = world.spent().await?;
+    gifts::after_the_burst(run, &mut world, count).await?;
+    let settled = world.spent().await?;
     gifts::judge(run, &world, &mut report).await?;
     if !complete || !notified {
         report.findings.push("some messages did not arrive; there was no progress for a minute".into());
@@ -32,7 +34,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
         report.add("commands_per_gift_reserving", eve.spent.1.commands_since(&eve.spent.0) as f64 / gifts);
         report.add("commands_per_gift_sending", after.commands_since(&before) as f64 / gifts);
         let (preparing, sending) = (prepared.node_seconds_since(&unprepared), arrived.node_seconds_since(&before));
-        let settling = after.node_seconds_since(&arrived);
+        let settling = settled.node_seconds_since(&arrived);
         let micros = |seconds: f64| (seconds * 1e6 / gifts).round();
         let parts = [("preparing", preparing), ("sending", sending), ("settling", settling)];
         for (part, seconds) in parts.into_iter().chain([("in_total", preparing + sending + settling)]) {

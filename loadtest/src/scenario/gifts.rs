@@ -23,8 +23,10 @@ const WARM_UP: u64 = 32;
 const LEAD_MS: i64 = 6_000;
 /// Leaders that have not changed for this long are where the nodes want them.
 const LEADERS_STAY: Duration = Duration::from_secs(7);
-/// The time in which the nodes agree on a new time and begin to prepare gifts.
+/// The time in which the nodes agree on a new time and begin to prepare or settle gifts.
 const PREPARING_BEGINS: Duration = Duration::from_secs(3);
+/// The time from sending a gift to the check of its delivery.
+const DELIVERY_CHECK_DELAY_MS: i64 = 300_000;
 /// The slowest preparation that a run waits for.
 const PREPARED_PER_S_MIN: u64 = 500;
 /// Nodes that together use fewer cores count as idle. The heartbeats of each partition add to that.
@@ -163,13 +165,27 @@ pub async fn last_hour(run: &Run, world: &mut Arc<World>, count: u64) -> anyhow:
     run.progress.say("it is half an hour before midnight");
     let world = Arc::get_mut(world).context("the world is in use")?;
     world.midnight_at(harness::clock::now_ms() + 30 * 60_000).await?;
+    until_nodes_are_idle(run, world, count).await
+}
+
+/// Advances the clocks until the sent gifts are to be settled, and waits for that. Fails if `world` is shared.
+pub async fn after_the_burst(run: &Run, world: &mut Arc<World>, count: u64) -> anyhow::Result<()> {
+    run.progress.say("it is two minutes after the last gift");
+    let world = Arc::get_mut(world).context("the world is in use")?;
+    world.shop.move_clocks(world.clock.skip_settle_delay()?).await?;
+    until_nodes_are_idle(run, world, count).await
+}
+
+/// Waits while the nodes prepare or settle `count` gifts, but not for the delivery checks.
+async fn until_nodes_are_idle(run: &Run, world: &World, count: u64) -> anyhow::Result<()> {
     tokio::time::sleep(PREPARING_BEGINS).await;
     let idle = IDLE_CORES + IDLE_CORES_PER_PARTITION * f64::from(run.arguments.partitions);
     // Older releases prepare nothing, so the only common sign is that the nodes are idle.
     for _ in 0..count / PREPARED_PER_S_MIN {
         let before = world.spent().await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
-        if world.spent().await?.node_seconds_since(&before) < idle {
+        let are_checks_due = world.clock.cluster_ms() >= world.clock.midnight_ms() + DELIVERY_CHECK_DELAY_MS;
+        if are_checks_due || world.spent().await?.node_seconds_since(&before) < idle {
             break;
         }
     }

@@ -15,14 +15,14 @@ use crate::plan;
 use crate::report::{Report, format_with_commas};
 
 /// The percentage of a day's gifts that are due at midnight.
-const AT_MIDNIGHT_PERCENT: u64 = 30;
+const AT_MIDNIGHT_PERCENT: u64 = 3;
 /// The default number of gifts that are due in the run.
 const DUE: u64 = 20_000;
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let (factor, seconds) = (run.arguments.factor, run.arguments.seconds);
     let whole_midnight = plan::GIFTS_PER_DAY * factor * AT_MIDNIGHT_PERCENT / 100;
-    let due = run.arguments.count.unwrap_or(DUE).min(whole_midnight);
+    let due = run.arguments.count.unwrap_or(DUE.min(whole_midnight));
     let (mut world, mut report) = match &run.arguments.saved_night {
         Some(folder) => gifts::start_saved(run, due, "valentine", folder).await?,
         None => gifts::start(run, due, "valentine").await?,
@@ -84,6 +84,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
         report.add("whole_midnight_would_take_s", whole_midnight as f64 / per_s.max(0.001));
         report.add("reservations_per_s_meant", arrivals as f64 / seconds as f64);
     }
+    report.add("node_seconds_until_the_last_notification", after.node_seconds_since(&before));
     report.add("factor", factor);
     report.add("seconds", seconds);
     report.add("gifts_due", due);
