@@ -2,7 +2,7 @@
 //!
 //! A gift must be reserved at least ten minutes ahead. Waiting for that would make every run longer, and a virtual
 //! clock cannot measure durations. So the "midnight" is a minute shortly before the run starts, and the nodes start
-//! twelve hours before it. When all gifts are reserved, every node is advanced by the same amount to shortly before that
+//! twelve hours before it. When all gifts are reserved, all nodes advance by the same amount to shortly before that
 //! midnight. Their clocks always run at normal speed.
 //!
 //! At midnight they are only minutes behind the machine, whatever the time of day. That matters because providers,

@@ -110,7 +110,7 @@ fn transitions(before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>, 
     }
 }
 
-/// Returns the gifts in the state of their last event. That is their own row, unless the prepared row has announced them.
+/// Returns the gifts in the state of their last event. That is their own row, unless they are announced.
 fn announced_gifts(store: &MemoryStore) -> BTreeMap<String, Gift> {
     let mut gifts = records::<Gift>(store, keys::GIFT);
     for (id, _) in records::<PreparedGift>(store, keys::PREPARED_GIFT).into_iter().filter(|(_, row)| row.is_announced) {

@@ -57,7 +57,7 @@ pub(super) fn prepare(cx: &mut Context, Prepare { gift_id: gift, secrets }: Prep
     cx.put(&key, &row)
 }
 
-/// Begins the first turn, and returns the changed prepared row. Returns `None` if the gift is not prepared, has changed,
+/// Begins the first turn, and returns the changed row. Returns `None` if the gift is not prepared, has changed,
 /// is not due, has had a turn already, or if the command's times are invalid.
 pub(super) fn begin_first_turn(cx: &mut Context, command: BeginFirstTurn) -> Result<Option<PreparedGift>, DomainError> {
     let Some(mut row) = load_prepared_row(cx, &command.gift_id)? else { return Ok(None) };
