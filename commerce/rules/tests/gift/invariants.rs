@@ -123,7 +123,8 @@ fn announced_gifts(store: &MemoryStore) -> BTreeMap<String, Gift> {
 /// Checks that a command has scheduled an event exactly if it transferred a gift with a topic or gave it a reported
 /// state, and that the event has the gift's new state.
 fn events(earlier: &MemoryStore, store: &MemoryStore) {
-    let (before, after) = (&announced_gifts(earlier), &announced_gifts(store));
+    let before = &announced_gifts(earlier);
+    let after = &announced_gifts(store);
     // Listing the triggers is slow, and most entries change no gift with a topic.
     if after.iter().all(|(id, gift)| gift.product().topic.is_empty() || before.get(id) == Some(gift)) {
         return;
