@@ -388,8 +388,9 @@ fn control(golden: &mut Golden) {
         Entry { time: 5_000, commands: vec![Command { kind: Some(CommandKind::CompleteRun(run)) }], feature_level: 3 };
     golden.value("entry-run-with-ids", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
     let run = CompleteRun { business_commands: vec!["sent".into(), Bytes::new()], ..CompleteRun::default() };
-    golden
-        .value("run-with-commands", run, CompleteRun::encode_to_vec, |kept: Bytes| CompleteRun::decode(kept).unwrap());
+    let entry =
+        Entry { time: 5_000, commands: vec![Command { kind: Some(CommandKind::CompleteRun(run)) }], feature_level: 6 };
+    golden.value("entry-run-with-commands", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
 
     let progress = Some(AttemptHistory { snoozes: 3, expired_leases: 2, ..AttemptHistory::default() });
     let row = (id, Trigger { idempotency_generation: 4_096, attempt_history: progress, ..Trigger::default() });
