@@ -297,13 +297,14 @@ impl Arguments {
         within("handlers", self.handlers.unwrap_or(1) as u64, 1, 4_096)?;
         if self.scenario.has_gifts() {
             // The fake provider holds at most a million payments.
-            within("count", self.count.unwrap_or(1), 1, 500_000)?;
+            within("count", self.count.unwrap_or(1), 1, 750_000)?;
             let seconds = self.minutes.map_or(self.seconds, |minutes| minutes * 60);
             within("seconds", seconds, 1, 3_600)?;
             let arrivals = plan::gifts_within(self.factor, seconds);
-            if self.scenario == Scenario::Valentine && arrivals > 400_000 {
+            let arrivals_max = (900_000 - self.count.unwrap_or(0)).min(400_000);
+            if self.scenario == Scenario::Valentine && arrivals > arrivals_max {
                 return Err(format!(
-                    "--factor {} for {seconds} s: expected at most 400,000 reservations, got {arrivals}",
+                    "--factor {} for {seconds} s: expected at most {arrivals_max} reservations, got {arrivals}",
                     self.factor
                 ));
             }
@@ -394,7 +395,7 @@ mod tests {
             "schedule --dir /no/such/place",
             "schedule --unknown",
             "soak --minutes 0",
-            "gift-midnight --count 500001",
+            "gift-midnight --count 750001",
             "gift-midnight --endpoint http://127.0.0.1:1",
             "gift-midnight --ceiling --handlers 0",
             "gift-failover --spawn 1",
