@@ -5,7 +5,7 @@ use std::cell::Cell;
 use bytes::Bytes;
 use rocksdb::{ErrorKind, ReadOptions, ReadTier};
 
-use super::{ReadRows, Snapshot, Visit, get, scan};
+use super::{ReadRows, Snapshot, Visit, get, scan, scan_descending};
 use crate::error::StoreError;
 
 /// The rows of a RocksDB snapshot that are in memtables or in the block cache. A read that needs the disk fails at once
@@ -53,6 +53,10 @@ impl ReadRows for InMemoryRows<'_> {
 
     fn scan(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
         self.record_miss(scan(self.snapshot.db(), self.options(), from, to, visit))
+    }
+
+    fn scan_descending(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
+        self.record_miss(scan_descending(self.snapshot.db(), self.options(), from, to, visit))
     }
 }
 

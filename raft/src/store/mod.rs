@@ -87,6 +87,9 @@ pub trait ReadRows {
     /// The scan sees the rows as they were when it began.
     fn scan(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError>;
 
+    /// Like [`scan`](Self::scan), in descending order. `to` must not be empty.
+    fn scan_descending(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError>;
+
     /// Like [`scan`](Self::scan), for rows that will not be read again soon. They need not stay in the block cache.
     fn scan_uncached(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
         self.scan(from, to, visit)
@@ -186,6 +189,26 @@ fn scan(db: &DB, mut options: ReadOptions, from: &[u8], to: &[u8], visit: Visit<
             return Ok(());
         }
         rows.next();
+    }
+    rows.status()
+}
+
+fn scan_descending(
+    db: &DB,
+    mut options: ReadOptions,
+    from: &[u8],
+    to: &[u8],
+    visit: Visit<'_>,
+) -> Result<(), rocksdb::Error> {
+    let from = from.max(applied_state::FIRST_UNRESERVED_KEY);
+    if from >= to {
+        return Ok(());
+    }
+    options.set_iterate_range(from..to);
+    let mut rows = db.raw_iterator_opt(options);
+    rows.seek_to_last();
+    while rows.item().is_some_and(|(key, value)| visit(key, value).is_continue()) {
+        rows.prev();
     }
     rows.status()
 }
@@ -333,6 +356,10 @@ impl ReadRows for Store {
         Ok(scan(self.db(), ReadOptions::default(), from, to, visit)?)
     }
 
+    fn scan_descending(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
+        Ok(scan_descending(self.db(), ReadOptions::default(), from, to, visit)?)
+    }
+
     fn scan_uncached(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
         let mut options = ReadOptions::default();
         options.fill_cache(false);
@@ -351,6 +378,10 @@ impl ReadRows for Snapshot {
 
     fn scan(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
         Ok(scan(self.db(), self.options(), from, to, visit)?)
+    }
+
+    fn scan_descending(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
+        Ok(scan_descending(self.db(), self.options(), from, to, visit)?)
     }
 }
 
