@@ -62,6 +62,10 @@ pub const CAMPAIGN: u8 = 0x22;
 pub const CAMPAIGN_EXPIRY: u8 = 0x23;
 /// Topic number → counter of its triggers that a campaign counts and that have not ended.
 pub const UNFINISHED_CAMPAIGN_TRIGGERS_COUNT: u8 = 0x24;
+/// (lane, upper position) → the kept rows of triggers that were completed in runs. Since feature level 6.
+pub const HISTORY_BLOCK: u8 = 0x25;
+/// (visible until, key of a history block) → nothing, for the sweep. Since feature level 6.
+pub const HISTORY_BLOCK_EXPIRY: u8 = 0x26;
 /// Tags from here on belong to the business domains.
 pub const FIRST_DOMAIN_TABLE_TAG: u8 = 0x80;
 
@@ -182,8 +186,27 @@ pub fn released_range(lane: LaneId, upper: Position) -> [u8; 21] {
     position_key(RELEASED_RANGE, lane, upper)
 }
 
-/// Returns the position in a [`trigger`], [`individually_ended_index`] or [`released_range`] key, or `None` if the key
-/// has the wrong length.
+/// Returns the key of the history block that ends at `upper`.
+pub fn history_block(lane: LaneId, upper: Position) -> [u8; 21] {
+    position_key(HISTORY_BLOCK, lane, upper)
+}
+
+/// Returns the key by which the sweep finds the row with the key `block` at `visible_until`.
+pub fn history_block_expiry(visible_until: Timestamp, block: &[u8]) -> Vec<u8> {
+    [&u64_key(HISTORY_BLOCK_EXPIRY, visible_until.as_millis()), block].concat()
+}
+
+/// Returns the time and the block's key in a [`history_block_expiry`] key.
+pub fn history_block_expiry_fields(key: &[u8]) -> Option<(Timestamp, &[u8])> {
+    expiry_fields(key, HISTORY_BLOCK)
+}
+
+fn expiry_fields(key: &[u8], expiring_table: u8) -> Option<(Timestamp, &[u8])> {
+    let expiring_key = key.get(9..).filter(|key| key.first() == Some(&expiring_table))?;
+    Some((Timestamp::from_millis(u64_at(key, 1)?), expiring_key))
+}
+
+/// Returns the position in a key that consists of a lane and a position, or `None` if the key has the wrong length.
 pub fn position_of(key: &[u8]) -> Option<Position> {
     let position = Position::from_due_ms_and_generation(u64_at(key, 5)?, u64_at(key, 13)?);
     (key.len() == 21).then_some(position)
@@ -268,8 +291,7 @@ pub fn campaign_expiry(visible_until: Timestamp, campaign: &[u8]) -> Vec<u8> {
 
 /// Returns the time and the campaign's key in a [`campaign_expiry`] key.
 pub fn campaign_expiry_fields(key: &[u8]) -> Option<(Timestamp, &[u8])> {
-    let campaign = key.get(9..).filter(|campaign| campaign.first() == Some(&CAMPAIGN))?;
-    Some((Timestamp::from_millis(u64_at(key, 1)?), campaign))
+    expiry_fields(key, CAMPAIGN)
 }
 
 /// Returns the hash in an [`id_record`] key.
@@ -393,7 +415,7 @@ mod tests {
         fn any_bytes_are_taken_for_keys(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
             let _ = (position_of(&bytes), lane_of(&bytes), decode_run_key(&bytes), fire_record_time(&bytes));
             let _ = (minute_counter_fields(&bytes), decode_expiry_key(&bytes));
-            let _ = (campaign_fields(&bytes), campaign_expiry_fields(&bytes));
+            let _ = (campaign_fields(&bytes), campaign_expiry_fields(&bytes), history_block_expiry_fields(&bytes));
         }
     }
 

@@ -32,11 +32,35 @@ pub trait Read {
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), StoreError>;
 
+    /// Like [`scan`](Self::scan), in descending order. The default copies the whole range first, so a store that
+    /// serves lists must replace it.
+    #[expect(clippy::type_complexity, reason = "as for `scan`")]
+    fn scan_descending(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<(), StoreError> {
+        let mut rows = Vec::new();
+        self.scan(from, to, &mut |key, value| {
+            rows.push((key.to_vec(), value.to_vec()));
+            ControlFlow::Continue(())
+        })?;
+        let _ = rows.iter().rev().try_for_each(|(key, value)| visit(key, value));
+        Ok(())
+    }
+
     /// Returns whether a list should end its page early, because its caller needs a response soon. Always false for
     /// apply.
     fn is_out_of_time(&self) -> bool {
         false
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+pub enum Direction {
+    Ascending = 0,
+    Descending = 1,
 }
 
 /// Returns the result with which a visitor ends a scan, or continues it.
@@ -49,15 +73,30 @@ pub(crate) fn try_scan(
     store: &dyn Read,
     from: &[u8],
     to: &[u8],
+    visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, StoreError>,
+) -> Result<(), StoreError> {
+    try_scan_in(Direction::Ascending, store, from, to, visit)
+}
+
+/// Like [`try_scan`], in either direction.
+pub(crate) fn try_scan_in(
+    direction: Direction,
+    store: &dyn Read,
+    from: &[u8],
+    to: &[u8],
     mut visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, StoreError>,
 ) -> Result<(), StoreError> {
     let mut result = Ok(());
-    store.scan(from, to, &mut |key, value| {
+    let mut visit = |key: &[u8], value: &[u8]| {
         visit(key, value).unwrap_or_else(|error| {
             result = Err(error);
             ControlFlow::Break(())
         })
-    })?;
+    };
+    match direction {
+        Direction::Ascending => store.scan(from, to, &mut visit)?,
+        Direction::Descending => store.scan_descending(from, to, &mut visit)?,
+    }
     result
 }
 

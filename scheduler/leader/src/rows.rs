@@ -33,6 +33,16 @@ impl RowSource for StoreAsRowSource<'_> {
         Ok(positions.last().map(|last| (*last, positions.len())))
     }
 
+    fn last_position_and_weight(
+        &self,
+        lane: LaneId,
+        from: Position,
+        to: Position,
+        weight_max: usize,
+    ) -> Result<Option<(Position, usize)>, StoreError> {
+        read::last_position_and_weight(self.0, lane, from..=to, weight_max)
+    }
+
     fn locate_fired(
         &self,
         namespace: &str,

@@ -20,7 +20,9 @@ pub use lane::{ClearCompleted, RaiseFloor, Release};
 pub use links::{CloseChildren, Concurrency, Links, ParentOptions};
 pub use outcome::{Complete, CompleteRun, DeliveryRef, Fail, FencingToken, Retry, SkipLate};
 pub use pause::SetPause;
-pub use settings::{DeleteTopic, NamespaceSettings, PauseDetails, RetryPolicy, SetNamespace, SetTopic, TopicSettings};
+pub use settings::{
+    DeleteTopic, HistoryLevel, NamespaceSettings, PauseDetails, RetryPolicy, SetNamespace, SetTopic, TopicSettings,
+};
 pub use share::{AssignmentId, SetShare, Share, ShareOfLimit};
 pub use trigger::{
     Abort, Cancel, Drop, IfExists, Label, LocalTime, Operation, Requeue, Reschedule, RetryNow, RunNow, Schedule,

@@ -73,6 +73,19 @@ pub struct TopicSettings {
     /// The [stamp](super::SetPause::stamp) of `paused` and `pause`. Since feature level 4.
     #[prost(uint64, tag = "12")]
     pub pause_stamp: u64,
+    /// Since feature level 6.
+    #[prost(enumeration = "HistoryLevel", tag = "13")]
+    pub history: i32,
+}
+
+/// The content that a trigger keeps after its end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+pub enum HistoryLevel {
+    /// Its labels and its failures.
+    Labels = 0,
+    None = 1,
+    /// Its whole row.
+    Full = 2,
 }
 
 /// How failed attempts are retried. A field that is 0 takes its value from the topic.

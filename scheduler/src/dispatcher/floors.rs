@@ -126,7 +126,7 @@ fn count_first_rows(
     to: Position,
     rows_max: usize,
 ) -> Result<(Position, usize, bool), StoreError> {
-    match source.last_position_and_count(lane, from, to, rows_max)? {
+    match source.last_position_and_weight(lane, from, to, rows_max)? {
         Some((last, rows)) if rows >= rows_max && last.next_possible() < to => Ok((last.next_possible(), rows, true)),
         found => Ok((to, found.map_or(0, |(_, rows)| rows), false)),
     }

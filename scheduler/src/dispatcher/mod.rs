@@ -72,7 +72,7 @@ pub use late::{
     FirstDelivery, LateCause, LateTrigger, LatenessEvents, cause_of_late_completion, cause_of_late_delivery,
 };
 pub use readiness::Readiness;
-pub use status::{LaneStatus, SessionStatus, SessionlessWork, Status};
+pub use status::{LaneStatus, RunningAttempt, RunningTriggers, SessionStatus, SessionlessWork, Status};
 pub use types::{
     Action, Config, Delivery, ExecutorLeaseRef, ExtendResult, FiredRow, Hello, IdleDemand, Marks, Occupancy,
     OutcomeReporterId, OutcomeResult, OutcomeVerdict, ProposalResult, ProposalTicket, ReportedOutcome, RetryHints,

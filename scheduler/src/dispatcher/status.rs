@@ -93,6 +93,21 @@ pub struct LaneStatus {
     pub floor: Position,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunningAttempt {
+    pub attempt: u32,
+    pub executor: Arc<str>,
+    /// For a delivery of an earlier leader, the time at which the executor reported it.
+    pub since: Timestamp,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunningTriggers {
+    pub positions_and_ids: Vec<(Position, Arc<str>)>,
+    /// As in [`Status`].
+    pub in_failover_grace: bool,
+}
+
 impl LaneStatus {
     /// Returns how long the oldest row has been due.
     pub fn oldest_overdue_age(&self, now: Timestamp) -> Option<crate::time::Delay> {
@@ -111,6 +126,28 @@ impl Dispatcher {
     /// lease](Self::has_lease).
     pub fn progress(&self, lane: LaneId, position: Position) -> Option<&WorkProgress> {
         self.leases.get_by_position(lane, position)?.progress.as_deref()
+    }
+
+    /// Returns the attempt of the row at this position, if an executor holds it.
+    pub fn running_attempt(&self, now: Now, lane: LaneId, position: Position) -> Option<RunningAttempt> {
+        let lease = self.leases.get_by_position(lane, position).filter(|lease| lease.is_running())?;
+        let held_ms = now.uptime.saturating_since(lease.started_at).as_millis();
+        let since = Timestamp::from_millis(now.time.as_millis().saturating_sub(held_ms)).max(position.due);
+        Some(RunningAttempt { attempt: lease.attempt, executor: lease.executor.clone(), since })
+    }
+
+    /// Returns the triggers that executors hold in a namespace, or in one of its topics.
+    pub fn running_triggers(&self, now: Now, namespace: &str, topic_name: Option<&str>) -> RunningTriggers {
+        let topics = self.topics.values().filter(|topic| {
+            *topic.info.namespace == *namespace && topic_name.is_none_or(|name| *topic.info.name == *name)
+        });
+        let positions = topics.flat_map(|topic| &topic.lanes).flat_map(|lane| &lane.leased_positions);
+        let leases =
+            positions.filter_map(|position| self.leases.get(position.generation)).filter(|lease| lease.is_running());
+        RunningTriggers {
+            positions_and_ids: leases.map(|lease| (lease.position, lease.id.clone())).collect(),
+            in_failover_grace: now.uptime < self.failover_grace_end,
+        }
     }
 
     /// Returns the status for operators. It costs one pass over all topics and sessions.

@@ -234,6 +234,18 @@ pub trait RowSource {
         count_max: usize,
     ) -> Result<Option<(Position, usize)>, StoreError>;
 
+    /// Like [`last_position_and_count`](Self::last_position_and_count), but a large row counts as several. This limits
+    /// the bytes that a removal of rows copies into their history.
+    fn last_position_and_weight(
+        &self,
+        lane: LaneId,
+        from: Position,
+        to: Position,
+        weight_max: usize,
+    ) -> Result<Option<(Position, usize)>, StoreError> {
+        self.last_position_and_count(lane, from, to, weight_max)
+    }
+
     /// Locates triggers of a namespace, in the given order. Returns `None` for one that has not fired, has ended, is a
     /// dead letter or has another generation. This must be fast: there may be tens of thousands, and all deliveries
     /// wait meanwhile.

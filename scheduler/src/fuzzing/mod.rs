@@ -14,7 +14,7 @@ use fuzz::Target;
 use prost::Message;
 
 use crate::command::run_codec::{self, Success};
-use crate::command::{CommandKind, Entry};
+use crate::command::{CommandKind, Entry, HistoryLevel, Label};
 use crate::keys;
 use crate::lane::TopicId;
 use crate::overlay::{decode_counter, encode_counter};
@@ -88,6 +88,14 @@ fn fuzz_values(bytes: &[u8]) -> bool {
     is_decoded |= round_trips(campaign::Campaign::from_value(bytes), campaign::Campaign::to_value, |encoded| {
         campaign::Campaign::from_value(&encoded)
     });
+    if let Ok(block) = HistoryBlock::decode(bytes) {
+        assert_eq!(block.encode(), bytes);
+        is_decoded = true;
+    }
+    if let Ok(Some(kept_row)) = history::reduce_row(bytes, HistoryLevel::Labels) {
+        assert_eq!(history::reduce_row(&kept_row, HistoryLevel::Labels), Ok(Some(kept_row.clone())));
+    }
+    history::row_has_labels(history::kept_row_in_ended_details(bytes), &[Label::default()]);
     let counter = decode_counter(bytes);
     assert_eq!(decode_counter(&encode_counter(counter)), counter);
 

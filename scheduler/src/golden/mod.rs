@@ -5,6 +5,7 @@
 
 mod campaigns;
 mod commands;
+mod kept_rows;
 mod linked;
 
 use std::path::{Path, PathBuf};
@@ -69,6 +70,7 @@ fn settings() -> TopicSettings {
         pause: None,
         lateness_target_ms: 0,
         max_run_ms: 0,
+        history: 0,
         pause_stamp: 0,
     }
 }
@@ -149,6 +151,7 @@ fn values_of_every_table(golden: &mut Golden) {
         namespace_paused: false,
         share: None,
         former_lease_durations: Default::default(),
+        history_gap: None,
         lane_marks: lanes,
     };
     golden.value("topic", topic, Topic::encode, |kept| Topic::decode(TopicId(7), &kept).unwrap());
@@ -270,6 +273,7 @@ fn pauses(golden: &mut Golden) {
         namespace_paused: true,
         share: None,
         former_lease_durations: Default::default(),
+        history_gap: None,
         lane_marks: lanes,
     };
     golden.value("topic-paused", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
@@ -445,6 +449,7 @@ fn shares(golden: &mut Golden) {
         namespace_paused: false,
         share: Some(Box::new(share)),
         former_lease_durations: Default::default(),
+        history_gap: None,
         lane_marks: Default::default(),
     };
     golden.value("topic-with-share", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
@@ -528,6 +533,7 @@ fn deletions(golden: &mut Golden) {
         namespace_paused: false,
         share: None,
         former_lease_durations: Default::default(),
+        history_gap: None,
         lane_marks: Default::default(),
     };
     let mut lowered = Topic { deleted: false, ..topic.clone() };
@@ -561,5 +567,6 @@ fn golden_bytes_survive_a_round_trip() {
     linked::new_tables(&mut golden);
     linked::old_tables(&mut golden);
     campaigns::rows(&mut golden);
+    kept_rows::rows(&mut golden);
     golden.assert_all_files_used();
 }

@@ -17,9 +17,8 @@ use crate::record::{IdRecord, Stage, Trigger, corrupt_row_error, decode_campaign
 use crate::reply::TriggerStatus;
 use crate::state::cache::ApplyCache;
 use crate::state::trigger_state;
-use crate::store::{Read, StoreError, break_if};
+use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
-use crate::upgrade::ApplyRule;
 
 use super::PartitionWriter;
 
@@ -201,24 +200,4 @@ fn store_campaign(partition: &mut PartitionWriter<'_, '_>, changes: &[CountChang
     }
     partition.buffered_store.put(&key, campaign.to_value());
     Ok(())
-}
-
-/// Deletes up to `max` campaigns that are past their retention. Returns true if it found fewer, so that no such
-/// campaign is left.
-pub(super) fn sweep_campaigns(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool, StoreError> {
-    let mut expired_keys = Vec::new();
-    if partition.has(ApplyRule::CountCampaigns) {
-        let end = keys::campaign_expiry(partition.now.next_millisecond(), &[]);
-        partition.buffered_store.scan(&[keys::CAMPAIGN_EXPIRY], &end, &mut |key, _| {
-            expired_keys.push(key.to_vec());
-            break_if(expired_keys.len() == max)
-        })?;
-    }
-    for key in &expired_keys {
-        let (_, campaign_key) =
-            keys::campaign_expiry_fields(key).ok_or_else(|| corrupt_row_error("expiry of a campaign"))?;
-        partition.buffered_store.delete(campaign_key);
-        partition.buffered_store.delete(key);
-    }
-    Ok(expired_keys.len() < max)
 }

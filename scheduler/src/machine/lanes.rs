@@ -10,6 +10,7 @@ use crate::record::{LaneMarks, encode_released_range};
 use crate::reply::{FiringEntry, Reply};
 use crate::upgrade::ApplyRule;
 
+use super::history::{self, RemovalCandidate};
 use super::{CommandError, PartitionWriter, invalid};
 
 /// Maximum number of rows that one RaiseFloor or ClearCompleted may cover.
@@ -44,9 +45,10 @@ pub(super) fn raise_floor(partition: &mut PartitionWriter<'_, '_>, command: Rais
         return Err(invalid("due", "not after the watermark"));
     }
     let must_check = !injected_bugs::is_enabled(Bug::RaisesFloorTooFar);
-    if must_check && !read::all_completed_in_runs(partition.buffered_store, lane, marks.floor, floor, FLOOR_ROWS_MAX)? {
-        return Err(invalid("due", "behind at most 100,000 rows, all of them ended"));
-    }
+    let rows = history::read_removal_candidates(partition, lane, marks.floor, floor, FLOOR_ROWS_MAX)?
+        .filter(|rows| !must_check || rows.iter().all(RemovalCandidate::is_completed))
+        .ok_or_else(|| invalid("due", "behind at most 100,000 rows, all of them ended"))?;
+    history::write_blocks(partition, lane, &rows)?;
     partition.buffered_store.delete_range(&keys::trigger(lane, marks.floor), &keys::trigger(lane, floor));
     // Also delete the rows that `record_firing_of_held_back` wrote for these positions.
     if read::has_key_between(
@@ -78,14 +80,13 @@ pub(super) fn clear_completed_above_floor(
     if to > partition.position_if_due_now() {
         return Err(invalid("due", "not after the watermark"));
     }
-    let positions_if_within_limit = read::positions_between(partition.buffered_store, lane, from, to, FLOOR_ROWS_MAX)?;
-    let rows = positions_if_within_limit.ok_or_else(|| invalid("due", "behind at most 100,000 rows"))?;
-    let is_completed = read::which_completed_in_runs(partition.buffered_store, lane, &rows)?;
-    let rows: Vec<_> = rows.into_iter().zip(is_completed).collect();
-    for stretch in rows.chunk_by(|(_, is_completed), (_, next)| is_completed == next) {
-        let (first, is_completed) = stretch[0];
-        let (last, _) = stretch[stretch.len() - 1];
-        if is_completed && stretch.len() >= command.consecutive_rows_min as usize {
+    let rows = history::read_removal_candidates(partition, lane, from, to, FLOOR_ROWS_MAX)?
+        .ok_or_else(|| invalid("due", "behind at most 100,000 rows"))?;
+    for stretch in rows.chunk_by(|row, next| row.is_completed() == next.is_completed()) {
+        let first = stretch[0].position;
+        let last = stretch[stretch.len() - 1].position;
+        if stretch[0].is_completed() && stretch.len() >= command.consecutive_rows_min as usize {
+            history::write_blocks(partition, lane, stretch)?;
             partition
                 .buffered_store
                 .delete_range(&keys::trigger(lane, first), &keys::trigger(lane, last.next_possible()));

@@ -13,6 +13,7 @@ mod check;
 mod complete_run;
 mod context;
 pub mod domain;
+mod history;
 pub(crate) mod idempotency;
 mod lanes;
 mod links;
@@ -29,7 +30,7 @@ use prost::Message;
 use crate::command::{Cancel, Command, CommandKind, DeliveryRef, Reschedule, RunNow};
 use crate::injected_bugs;
 use crate::keys::{self, IdHash};
-use crate::lane::{Generation, LaneId};
+use crate::lane::{Generation, LaneId, TopicId};
 use crate::overlay::Overlay;
 use crate::read::erasure;
 use crate::record::{Meta, encode_erasure_time, encode_fire_record};
@@ -228,6 +229,7 @@ impl<D: Domain> Machine<D> {
         let entry = RawEntry::decode(entry).map_err(undecodable)?;
         let commands = decode_commands(&entry)?;
         let old_watermark = self.meta.watermark();
+        let old_level = self.feature_level();
         let now = self.validate_entry(index, &entry)?;
         self.advance_to_entry(index, now, entry.feature_level, overlay).map_err(halt_reason)?;
         self.cache.used_id_filter.continue_rebuild(commands.len(), &*overlay).map_err(halt_reason)?;
@@ -237,6 +239,10 @@ impl<D: Domain> Machine<D> {
         let mut effects = Vec::new();
         let mut partition =
             PartitionWriter::new(overlay, &mut self.topics, &mut self.cache, &mut effects, now, index, level);
+        if partition.has(ApplyRule::KeepHistory) && !ApplyRule::KeepHistory.applies_at(old_level) {
+            let mut ids = (0..partition.topics.len_including_deleted() as u32).map(TopicId);
+            ids.try_for_each(|id| history::record_gap(&mut partition, id)).map_err(halt_reason)?;
+        }
         sweep::continue_sweep(&mut partition, &mut self.meta, old_watermark, commands.len()).map_err(halt_reason)?;
         let mut context = ApplyContext::new(&mut partition);
         let replies = apply_commands(&self.domain, &mut context, &entry, commands, id_hashes)?;

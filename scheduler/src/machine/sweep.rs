@@ -1,5 +1,5 @@
-//! The sweep: deletes the timing wheel's counters of past minutes, and ids, runs and campaigns past their retention. It
-//! also deletes the fire records that no trigger needs.
+//! The sweep: deletes the timing wheel's counters of past minutes, and ids, runs, history blocks and campaigns past
+//! their retention. It also deletes the fire records that no trigger needs.
 //!
 //! Readers derive visibility from the watermark, so the sweep only frees space and never changes a reply. A pass begins
 //! when the watermark enters a new minute, and does a bounded amount of work per entry until it is finished.
@@ -14,7 +14,6 @@ use crate::time::Timestamp;
 use crate::upgrade::ApplyRule;
 
 use super::PartitionWriter;
-use super::campaigns::sweep_campaigns;
 use super::prune::prune_fire_records_between_triggers;
 use super::topics::numbers::update_idle_and_deleted_flags;
 
@@ -54,10 +53,13 @@ pub(super) fn continue_sweep(
     let Some(sweep) = &mut meta.sweep_in_progress else { return Ok(()) };
     let ids_for_commands =
         if partition.has(ApplyRule::SweepKeepsPaceWithCommands) { IDS_PER_COMMAND * command_count } else { 0 };
-    let ids_done = sweep_ids(partition, IDS_PER_ENTRY.max(ids_for_commands))?;
-    let campaigns_done = sweep_campaigns(partition, IDS_PER_ENTRY.max(ids_for_commands))?;
+    let rows_max = IDS_PER_ENTRY.max(ids_for_commands);
+    let ids_done = sweep_ids(partition, rows_max)?;
+    let campaigns_done = sweep_expired_rows(partition, keys::campaign_expiry, keys::campaign_expiry_fields, rows_max)?;
+    let blocks_done =
+        sweep_expired_rows(partition, keys::history_block_expiry, keys::history_block_expiry_fields, rows_max)?;
     let lanes_done = sweep_lanes(partition, sweep)?;
-    if lanes_done && ids_done && campaigns_done {
+    if lanes_done && ids_done && campaigns_done && blocks_done {
         let oldest_due = Timestamp::from_millis(sweep.oldest_due_seen_ms);
         partition.buffered_store.delete_range(&keys::fire_record(Timestamp::MIN), &keys::fire_record(oldest_due));
         meta.sweep_in_progress = None;
@@ -97,6 +99,27 @@ fn sweep_ids(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool
         }
     }
     Ok(is_finished)
+}
+
+/// Deletes up to `max` rows that an expiry table lists as past their retention. Returns whether none is left.
+fn sweep_expired_rows(
+    partition: &mut PartitionWriter<'_, '_>,
+    expiry_key: impl Fn(Timestamp, &[u8]) -> Vec<u8>,
+    expiry_fields: impl Fn(&[u8]) -> Option<(Timestamp, &[u8])>,
+    max: usize,
+) -> Result<bool, StoreError> {
+    let mut expiry_keys = Vec::new();
+    let end = expiry_key(partition.now.next_millisecond(), &[]);
+    try_scan(partition.buffered_store, &expiry_key(Timestamp::MIN, &[]), &end, |key, _| {
+        expiry_keys.push(key.to_vec());
+        Ok(break_if(expiry_keys.len() == max))
+    })?;
+    for key in &expiry_keys {
+        let (_, expired_key) = expiry_fields(key).ok_or_else(|| corrupt_row_error("expiry"))?;
+        partition.buffered_store.delete(expired_key);
+        partition.buffered_store.delete(key);
+    }
+    Ok(expiry_keys.len() < max)
 }
 
 /// Continues the pass over the first-attempt lanes. Returns whether it is finished.

@@ -21,6 +21,9 @@ use crate::time::{Delay, SCHEDULING_HORIZON, Timestamp};
 
 use super::{lane_marks, meta, sparse, topics};
 
+/// A larger row counts as several in a removal, which so covers at most 8 MiB by default.
+const BYTES_PER_WEIGHT: usize = 2 << 10;
+
 /// A fired trigger that has not ended.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DueRow {
@@ -192,6 +195,24 @@ pub fn positions_in_range(
     Ok(positions)
 }
 
+/// Implements [`RowSource::last_position_and_weight`](crate::dispatcher::RowSource::last_position_and_weight).
+pub fn last_position_and_weight(
+    store: &dyn Read,
+    lane: LaneId,
+    range: RangeInclusive<Position>,
+    weight_max: usize,
+) -> Result<Option<(Position, usize)>, StoreError> {
+    let from = lane_marks(store, lane)?.floor.max(*range.start());
+    let mut last = None;
+    let mut weight = 0;
+    scan_lane(store, lane, from, *range.end(), |position, row| {
+        last = Some(position);
+        weight += row.len().div_ceil(BYTES_PER_WEIGHT);
+        break_if(weight >= weight_max)
+    })?;
+    Ok(last.map(|last| (last, weight)))
+}
+
 /// Returns the positions and ids of at most `max` rows of a lane, from `from` on, that are due before `end`. It does
 /// not read runs, so a fired row in the result may have completed.
 pub fn ids_due_before(
@@ -260,30 +281,6 @@ pub fn positions_completed_in_runs(
     Ok(positions)
 }
 
-/// Returns whether a lane has at most `max` rows with `from <= position < to`, and all were completed in runs.
-pub(crate) fn all_completed_in_runs(
-    store: &dyn Read,
-    lane: LaneId,
-    from: Position,
-    to: Position,
-    max: usize,
-) -> Result<bool, StoreError> {
-    let Some(rows) = positions_between(store, lane, from, to, max)? else { return Ok(false) };
-    Ok(which_completed_in_runs(store, lane, &rows)?.into_iter().all(|completed| completed))
-}
-
-/// Returns the positions of a lane with `from <= position < to`, in order, or `None` if there are more than `max`.
-pub(crate) fn positions_between(
-    store: &dyn Read,
-    lane: LaneId,
-    from: Position,
-    to: Position,
-    max: usize,
-) -> Result<Option<Vec<Position>>, StoreError> {
-    let rows = first_positions(store, lane, from, to, max.saturating_add(1))?;
-    Ok((rows.len() <= max).then_some(rows))
-}
-
 /// Returns the first `max` positions of a lane with `from <= position < to`.
 pub(super) fn first_positions(
     store: &dyn Read,
@@ -308,8 +305,19 @@ pub(crate) fn which_completed_in_runs(
     positions: &[Position],
 ) -> Result<Vec<bool>, StoreError> {
     let mut completed = vec![false; positions.len()];
+    visit_completed_in_runs(store, lane, positions, |index, _| completed[index] = true)?;
+    Ok(completed)
+}
+
+/// Visits the index of each of these sorted positions that was completed in a run, with that run.
+pub(crate) fn visit_completed_in_runs(
+    store: &dyn Read,
+    lane: LaneId,
+    positions: &[Position],
+    mut visit: impl FnMut(usize, &Run),
+) -> Result<(), StoreError> {
     if !lane.class().is_first_attempt() {
-        return Ok(completed);
+        return Ok(());
     }
     let due_and_scheduling_index = |position: &Position| (position.due, position.generation.log_index());
     let mut ranges = Vec::new();
@@ -322,16 +330,16 @@ pub(crate) fn which_completed_in_runs(
     }
     sparse::visit_ranges(store, &ranges, |range_index, _, value| {
         let (offset, positions) = offsets_and_positions[range_index];
-        for place in Run::decode(value)?.places_in_entry() {
+        let run = Run::decode(value)?;
+        for place in run.places_in_entry() {
             if let Ok(index) =
                 positions.binary_search_by_key(&place, |position| position.generation.place_in_entry().into())
             {
-                completed[offset + index] = true;
+                visit(offset + index, &run);
             }
         }
         Ok(())
-    })?;
-    Ok(completed)
+    })
 }
 
 pub(super) fn positions_in_run(due: Timestamp, scheduling_index: u64, run: &Run) -> impl Iterator<Item = Position> {

@@ -7,11 +7,12 @@ use crate::record::error_group;
 use crate::record::links::PARENT_LABEL;
 use crate::reply::TriggerStatus;
 use crate::state::topics::Topics;
-use crate::store::{Read, StoreError};
+use crate::store::{Direction, Read, StoreError};
 use crate::time::Timestamp;
 
+use super::history::add_history;
 use super::links::add_link_state;
-use super::scan::LaneScan;
+use super::scan::{ENDED_STATES, LaneScan};
 use super::view::TriggerView;
 
 /// Number of rows scanned for one page. If few match, the page may be short.
@@ -29,9 +30,12 @@ pub struct ListQuery {
     pub due_from: Option<Timestamp>,
     /// Exclusive.
     pub due_to: Option<Timestamp>,
-    /// Labels that must all be present with these values. An ended trigger has no labels any more, and matches only the
-    /// label `parent` with its parent's id.
+    /// Labels that must all be present with these values. An ended trigger always matches the label `parent` with its
+    /// parent's id, and `history` decides about its other labels.
     pub labels: Vec<Label>,
+    pub history: HistoryUse,
+    /// Only a list by time can be descending.
+    pub direction: Direction,
     /// Matches only triggers in a blocked lane.
     pub only_blocked: bool,
     /// Matches only the dead letters that meet these conditions, and have not been dropped.
@@ -42,6 +46,16 @@ pub struct ListQuery {
     pub page_bytes_max: usize,
     /// The time at which retention is evaluated, if it is later than the watermark.
     pub current_time: Timestamp,
+}
+
+/// How a list uses the [history](crate::record::history) of triggers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+pub enum HistoryUse {
+    Ignored = 0,
+    /// Labels match the completed, cancelled and aborted triggers whose state the query names.
+    SearchedInNamedStates = 1,
+    /// Labels match all ended triggers, and each view has its history.
+    Returned = 2,
 }
 
 /// The conditions on a dead letter. The default matches all.
@@ -110,6 +124,8 @@ impl Default for ListQuery {
             due_from: None,
             due_to: None,
             labels: Vec::new(),
+            history: HistoryUse::Ignored,
+            direction: Direction::Ascending,
             only_blocked: false,
             dead_letter_filter: None,
             limit: 100,
@@ -132,11 +148,36 @@ impl ListQuery {
             Some(content) => content.labels.contains(label),
             None => label.key == PARENT_LABEL && !label.value.is_empty() && label.value == view.former_parent,
         };
+        self.labels.iter().all(has_label) && self.matches_state_and_time(view)
+    }
+
+    /// Returns whether the query has labels that the kept labels of ended triggers can match.
+    pub fn may_search_history(&self) -> bool {
+        let has_ended_state = match self.history {
+            HistoryUse::Ignored => false,
+            HistoryUse::SearchedInNamedStates => {
+                self.labels.iter().any(|label| label.key != PARENT_LABEL)
+                    && self
+                        .states
+                        .iter()
+                        .any(|state| *state != TriggerStatus::DeadLettered && ENDED_STATES.contains(state))
+            }
+            HistoryUse::Returned => ENDED_STATES.iter().any(|state| self.includes_state(*state)),
+        };
+        has_ended_state && !self.labels.is_empty() && !self.only_blocked && self.dead_letter_filter.is_none()
+    }
+
+    /// Adds the parts of a view that need further rows.
+    pub(super) fn complete_view(&self, store: &dyn Read, view: TriggerView) -> Result<TriggerView, StoreError> {
+        let view = add_link_state(store, view)?;
+        if self.history == HistoryUse::Returned { add_history(store, view) } else { Ok(view) }
+    }
+
+    pub(super) fn matches_state_and_time(&self, view: &TriggerView) -> bool {
         let due = view.requested_due.unwrap_or(view.due);
         self.includes_state(view.state)
             && self.due_from.is_none_or(|from| due >= from)
             && self.due_to.is_none_or(|to| due < to)
-            && self.labels.iter().all(has_label)
             && (!self.only_blocked || view.lane.class() == Class::Blocked)
             && self.dead_letter_filter.as_ref().is_none_or(|filter| filter.matches(view))
     }
@@ -183,15 +224,15 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
             rows_read += chunk.rows_read;
             for view in chunk.views {
                 let position = view.position;
-                let view = add_link_state(store, view)?;
+                let view = query.complete_view(store, view)?;
                 bytes += view.approximate_bytes();
                 items.push(view);
                 if query.is_page_full(&items, bytes) {
                     return Ok(Page { items, next_cursor: Some(Cursor { lane, position }) });
                 }
             }
-            let Some(end) = chunk.resume_after else { break };
-            read_up_to = end;
+            let Some(next) = scan.next_position() else { break };
+            read_up_to = next.previous_possible();
         }
     }
     Ok(Page { items, next_cursor: None })

@@ -10,10 +10,12 @@
 
 mod by_time;
 mod campaigns;
+mod chunk;
 mod counts;
 mod dispatch;
 pub mod erasure;
 mod failures;
+mod history;
 mod leased;
 mod links;
 mod list;
@@ -39,7 +41,7 @@ use crate::state::topics::Topics;
 use crate::store::{Read, StoreError, break_if, first_row, try_scan};
 use crate::time::Timestamp;
 
-pub use by_time::{TimePage, list_by_time};
+pub use by_time::{TimePage, list_by_time, list_running};
 pub use campaigns::{CampaignQuery, campaigns};
 pub use counts::{
     MinuteCount, TopicCounts, count_by_due_time, count_due_in_minute, count_future_by_due_time, dead_letter_count,
@@ -47,19 +49,23 @@ pub use counts::{
     unfinished_count,
 };
 pub use dispatch::{
-    DueRow, DueRows, due_or_retrying_by_id_prefix, fired_unfinished_rows, ids_due_before, positions_completed_in_runs,
-    positions_in_range, rows_to_deliver,
+    DueRow, DueRows, due_or_retrying_by_id_prefix, fired_unfinished_rows, ids_due_before, last_position_and_weight,
+    positions_completed_in_runs, positions_in_range, rows_to_deliver,
 };
-pub(crate) use dispatch::{all_completed_in_runs, positions_between, which_completed_in_runs};
+pub(crate) use dispatch::visit_completed_in_runs;
 pub use failures::latest_failure;
+pub(crate) use history::any_ended_id;
+pub use history::{SearchGap, add_history, search_gaps};
 pub use leased::visit_leased_rows;
 pub use links::Obstacles;
-pub use list::{Cursor, DeadLetterFilter, ListQuery, Page, list};
+pub use list::{Cursor, DeadLetterFilter, HistoryUse, ListQuery, Page, list};
 pub use local_time::{LocalTimeTrigger, local_time_triggers};
 pub use namespace::{namespace, namespace_whose_pause_applies, namespaces};
 pub use preloaded::PreloadedCounters;
 pub use total::{Total, count_matches, visit_matches};
-pub use view::{TriggerView, get_if_retained_at, get_trigger, has_fingerprint, original_fingerprint_and_reply};
+pub use view::{
+    TriggerHistory, TriggerView, get_if_retained_at, get_trigger, has_fingerprint, original_fingerprint_and_reply,
+};
 pub use waits::{first_blocked, oldest_unclosed_parents};
 
 /// Returns the partition's metadata, such as the watermark and the applied index.

@@ -1,42 +1,40 @@
 //! Reads the triggers of a lane that match a filter, in chunks.
 //!
 //! A lane's triggers are spread over three tables: unfinished ones have trigger rows, merged successes are in runs, and
-//! other ended ones have *history rows*, under [`keys::individually_ended_index`]. A chunk reads a part of each table,
-//! and merges them by position. It ends where the shortest part ends. Lanes, tables and ranges that cannot match are
-//! skipped.
+//! other ended ones have *history rows*, under `keys::individually_ended_index`. Lanes, tables and ranges that cannot
+//! match are skipped.
+//!
+//! A *search* also compares the labels of ended triggers. It reads their kept rows instead of the runs.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::rc::Rc;
 
-use bytes::Bytes;
-
-use crate::keys::{self, IdHash};
+use crate::command::HistoryLevel;
+use crate::keys::IdHash;
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::record::links::PARENT_LABEL;
 use crate::record::{
-    IdRecord, LaneMarks, Run, Topic, corrupt_row_error, decode_ended_details, decode_id_and_trigger, decode_trigger_id,
+    IdRecord, LaneMarks, Topic, corrupt_row_error, decode_ended_details, decode_id_and_trigger, decode_trigger_id,
 };
 use crate::reply::TriggerStatus;
 use crate::state::topics::Topics;
 use crate::state::trigger_state::{self, FiringEntryFinder};
-use crate::store::{Read, StoreError, try_scan};
+use crate::store::{Direction, Read, StoreError};
 use crate::time::{Delay, Timestamp};
 
+use super::chunk::{ChunkReader, StoredRun, Table, TriggerSource, visit_rows, visit_runs};
 use super::counts::unfinished_in_lane;
-use super::dispatch::{positions_in_run, which_completed_in_runs};
-use super::list::ListQuery;
+use super::dispatch::which_completed_in_runs;
+use super::list::{HistoryUse, ListQuery};
 use super::meta;
 use super::view::{TriggerView, assemble_view, get_trigger};
 
 /// The most rows that are read from each table at a time.
 pub(super) const CHUNK_ROWS: usize = 512;
 
-/// The size at which a chunk of large rows ends early.
-const CHUNK_BYTES: usize = 1 << 20;
-
 /// The states of the triggers that have a history row.
-const ENDED_STATES: [TriggerStatus; 4] =
+pub(super) const ENDED_STATES: [TriggerStatus; 4] =
     [TriggerStatus::Completed, TriggerStatus::Cancelled, TriggerStatus::DeadLettered, TriggerStatus::Aborted];
 
 /// The unread part of a lane in which triggers may match a query.
@@ -51,13 +49,14 @@ pub(super) struct LaneScan<'a> {
     pub unfinished_count: u64,
     /// Whether triggers that have ended can match.
     pub includes_ended: bool,
+    pub is_search: bool,
     /// Ended triggers with an earlier due time or an earlier generation do not match.
     oldest_ended: Position,
     query: &'a ListQuery,
     topic: &'a Topic,
     watermark: Timestamp,
-    /// The size of the last chunk.
-    chunk_size: usize,
+    /// The size of the last chunk, or 0 before the first.
+    pub chunk_size: usize,
 }
 
 /// A range of a lane, with its rows, runs and history merged.
@@ -66,19 +65,10 @@ pub(super) struct ScanChunk {
     pub views: Vec<TriggerView>,
     /// The number of rows read, and at least 1.
     pub rows_read: usize,
-    /// The last position covered, or `None` if the scan is complete.
-    pub resume_after: Option<Position>,
 }
 
-/// The row that describes the trigger at one position.
-enum TriggerSource {
-    Row(Bytes),
-    Run { completing_index: u64, run: Rc<Run> },
-    History(Bytes),
-}
-
-/// Returns the least due time and generation of the ended triggers that can match, or `None` if none can. The children
-/// of a parent are in its partition, and are newer than it.
+/// Returns the least due time and generation of the ended triggers that can match without a search, if any can. The
+/// children of a parent are in its partition, and are newer than it.
 fn oldest_ended(store: &dyn Read, query: &ListQuery) -> Result<Option<Position>, StoreError> {
     Ok(match &query.labels[..] {
         _ if !ENDED_STATES.iter().any(|state| query.includes_state(*state)) => None,
@@ -89,9 +79,13 @@ fn oldest_ended(store: &dyn Read, query: &ListQuery) -> Result<Option<Position>,
             let first = links.map_or(parent.ended_parent_first_generation, |links| links.first_generation);
             Position { due: parent.first_scheduled_at, generation: Generation::from_number(first) }
         }),
-        // An ended trigger has lost its labels.
         _ => None,
     })
+}
+
+/// Returns whether a query is a search. The children of a parent that can be read are found through their link to it.
+pub(super) fn is_search(store: &dyn Read, query: &ListQuery) -> Result<bool, StoreError> {
+    Ok(query.may_search_history() && oldest_ended(store, query)?.is_none())
 }
 
 impl<'a> LaneScan<'a> {
@@ -105,7 +99,7 @@ impl<'a> LaneScan<'a> {
         let from = Position::MIN;
         let to = Position::first_possible_at(Timestamp::MAX);
         let oldest = oldest_ended(store, query)?;
-        let includes_ended = oldest.is_some();
+        let is_search = is_search(store, query)?;
         let oldest_ended = oldest.unwrap_or(Position::MIN);
         let mut scans = Vec::new();
         for topic in topics.iter().filter(|topic| topic.namespace == query.namespace) {
@@ -118,7 +112,8 @@ impl<'a> LaneScan<'a> {
                         from,
                         to,
                         unfinished_count: 0,
-                        includes_ended,
+                        includes_ended: oldest.is_some() || is_search && topic.settings.history() != HistoryLevel::None,
+                        is_search,
                         oldest_ended,
                         query,
                         chunk_size: 0,
@@ -175,174 +170,152 @@ impl<'a> LaneScan<'a> {
         self.topic.lane_marks[self.lane.class() as usize]
     }
 
-    /// Returns the part of the range in which unfinished triggers can match.
-    fn unfinished_range(&self) -> (Position, Position) {
-        if self.lane.class().is_retry() {
-            return (self.from.max(self.marks().floor), self.to);
-        }
-        if !self.lane.class().is_first_attempt() {
-            return (self.from, self.to);
-        }
-        let unfired = self.marks().fired_up_to(self.watermark).next_possible();
-        let from = if self.query.includes_state(TriggerStatus::Fired) { self.marks().floor } else { unfired };
-        let to = if self.query.includes_state(TriggerStatus::Scheduled) { self.to } else { unfired };
-        (self.from.max(from), self.to.min(to))
+    /// Returns the next unread position, or `None` if the scan is complete.
+    pub fn next_position(&self) -> Option<Position> {
+        (self.from < self.to).then(|| match self.query.direction {
+            Direction::Ascending => self.from,
+            Direction::Descending => self.to.previous_possible(),
+        })
     }
 
-    /// Returns the part of the range in which ended triggers can match, if there is one.
-    fn ended_range(&self) -> Option<(Position, Position)> {
-        let from = self.from.max(self.oldest_ended);
+    /// Continues the scan at this position, unless it has already passed it.
+    pub fn skip_to(&mut self, position: Position) {
+        match self.query.direction {
+            Direction::Ascending => self.from = self.from.max(position),
+            Direction::Descending => self.to = self.to.min(position.next_possible()),
+        }
+    }
+
+    /// Returns the part of the range in which trigger rows can match.
+    fn trigger_row_range(&self) -> Range<Position> {
+        if self.unfinished_count == 0 && !self.needs_kept_rows() {
+            return self.to..self.to;
+        }
+        if self.lane.class().is_retry() {
+            return self.from.max(self.marks().floor)..self.to;
+        }
+        if !self.lane.class().is_first_attempt() {
+            return self.from..self.to;
+        }
+        let unfired = self.marks().fired_up_to(self.watermark).next_possible();
+        let needs_fired_rows = self.query.includes_state(TriggerStatus::Fired) || self.needs_kept_rows();
+        let from = if needs_fired_rows { self.marks().floor } else { unfired };
+        let to = if self.query.includes_state(TriggerStatus::Scheduled) { self.to } else { unfired };
+        self.from.max(from)..self.to.min(to)
+    }
+
+    /// Returns the part of the range in which ended triggers can match.
+    fn ended_range(&self) -> Range<Position> {
         let to = self.query.due_to.map_or(self.to, Position::first_possible_at).min(self.to);
-        (self.includes_ended && from < to).then_some((from, to))
+        if self.includes_ended { self.from.max(self.oldest_ended)..to } else { to..to }
     }
 
     fn needs_runs(&self) -> bool {
         self.query.labels.is_empty() && self.query.includes_state(TriggerStatus::Completed)
     }
 
-    /// Skips to the first row, by reading only keys. Returns false if there is none.
-    pub fn try_seek_first_row(&mut self, store: &dyn Read) -> Result<bool, StoreError> {
-        let lane = self.lane;
-        let mut first = self.to;
-        let mut visit = |key: &[u8], _: &[u8]| {
-            let run = || {
-                keys::decode_run_key(key).map(|(due, index, _)| Position { due, generation: Generation::new(index, 0) })
-            };
-            first = first.min(keys::position_of(key).or_else(run).unwrap_or(Position::MIN));
+    fn needs_kept_rows(&self) -> bool {
+        self.is_search && self.includes_ended && self.query.includes_state(TriggerStatus::Completed)
+    }
+
+    /// Skips to the first row, by reading only keys. A search stays where it is, because a block has many positions.
+    pub fn seek_first_row(&mut self, store: &dyn Read) -> Result<(), StoreError> {
+        if self.is_search {
+            return Ok(());
+        }
+        let direction = self.query.direction;
+        let mut first_positions = Vec::new();
+        let mut visit = |position| {
+            first_positions.push(position);
             ControlFlow::Break(())
         };
-        let (from, to) = self.unfinished_range();
-        if self.unfinished_count > 0 && from < to {
-            store.scan(&keys::trigger(lane, from), &keys::trigger(lane, to), &mut visit)?;
+        for (table, range) in
+            [(Table::Triggers, self.trigger_row_range()), (Table::EndedIndividually, self.ended_range())]
+        {
+            visit_rows(store, table, self.lane, range, direction, |position, _| visit(position))?;
         }
-        if let Some((from, to)) = self.ended_range() {
-            store.scan(
-                &keys::individually_ended_index(lane, from),
-                &keys::individually_ended_index(lane, to),
-                &mut visit,
-            )?;
+        if self.needs_runs() {
+            visit_runs(store, self.lane, self.ended_range(), direction, |start, _, _| Ok(visit(start)))?;
         }
-        if let Some((from, to)) = self.ended_range().filter(|_| self.needs_runs()) {
-            store.scan(&keys::first_run_key_for(lane, from), &keys::first_run_key_for(lane, to), &mut visit)?;
+        match first_positions.into_iter().min_by_key(|position| direction.rank(*position)) {
+            Some(first) => self.skip_to(first),
+            None => self.from = self.to,
         }
-        self.from = self.from.max(first);
-        Ok(self.from < self.to)
+        Ok(())
     }
 
     /// Reads the next chunk. It has about `rows_wanted` rows, or twice as many as the last one.
     pub fn read_chunk(&mut self, store: &dyn Read, rows_wanted: usize) -> Result<ScanChunk, StoreError> {
         self.chunk_size = rows_wanted.max(2 * self.chunk_size).clamp(1, CHUNK_ROWS);
-        let lane = self.lane;
-        let mut sources = BTreeMap::new();
-        let mut table_ends = Vec::new();
-        let mut rows_read = 0;
-        let (from, to) = self.unfinished_range();
-        if self.unfinished_count > 0 && from < to {
-            let (trigger_rows, end) =
-                self.read_rows_by_position(store, &keys::trigger(lane, from), &keys::trigger(lane, to))?;
-            // The row of a trigger that was completed in a run remains until the floor passes it.
-            let fired_positions = trigger_rows
-                .iter()
-                .map(|row| row.0)
-                .take_while(|position| self.marks().has_fired(*position, self.watermark));
-            let mut is_completed =
-                which_completed_in_runs(store, lane, &fired_positions.collect::<Vec<_>>())?.into_iter();
-            rows_read = trigger_rows.len();
-            let unfinished_rows = trigger_rows.into_iter().filter(|_| is_completed.next() != Some(true));
-            sources.extend(unfinished_rows.map(|(position, value)| (position, TriggerSource::Row(value))));
-            table_ends.extend(end);
-        }
-        if let Some((_, to)) = self.ended_range().filter(|_| self.needs_runs()) {
-            table_ends.extend(self.read_runs(store, to, &mut sources)?);
-        }
-        if let Some((from, to)) = self.ended_range() {
-            // A history row at the position of a run's trigger means that its id was scheduled again. The history row
-            // must replace the run's item, so it is read last.
-            let (history_rows, end) = self.read_rows_by_position(
-                store,
-                &keys::individually_ended_index(lane, from),
-                &keys::individually_ended_index(lane, to),
-            )?;
-            sources.extend(history_rows.into_iter().map(|(position, value)| (position, TriggerSource::History(value))));
-            table_ends.extend(end);
-        }
-        table_ends.extend(sources.keys().nth(self.chunk_size - 1).filter(|_| sources.len() > self.chunk_size));
-        let end = table_ends.into_iter().min();
-        let mut chunk = ScanChunk {
-            views: Vec::new(),
-            rows_read: rows_read.max(sources.len()).clamp(1, self.chunk_size),
-            resume_after: end,
-        };
-        let mut fire_records = FiringEntryFinder::new(lane);
-        for (position, source) in sources.into_iter().take_while(|(position, _)| end.is_none_or(|end| *position <= end))
-        {
-            let view = self.view(store, position, source, &mut fire_records)?;
-            chunk.views.extend(view.filter(|view| self.query.matches_except_namespace_and_topic(view)));
-        }
-        self.from = end.map_or(self.to, Position::next_possible);
-        Ok(chunk)
-    }
-
-    /// Reads a chunk of a table that is keyed by lane and position. Also returns the last position if there are more.
-    #[expect(clippy::type_complexity, reason = "rows, and their end")]
-    fn read_rows_by_position(
-        &self,
-        store: &dyn Read,
-        from: &[u8],
-        to: &[u8],
-    ) -> Result<(Vec<(Position, Bytes)>, Option<Position>), StoreError> {
-        let mut rows = Vec::<(Position, Bytes)>::new();
-        let mut bytes = 0;
-        let mut end = None;
-        try_scan(store, from, to, |key, value| {
-            let position = keys::position_of(key).ok_or_else(|| corrupt_row_error("trigger"))?;
-            if rows.len() == self.chunk_size || bytes >= CHUNK_BYTES {
-                end = rows.last().map(|(last, _)| *last);
-                return Ok(ControlFlow::Break(()));
-            }
-            bytes += value.len();
-            rows.push((position, Bytes::copy_from_slice(value)));
-            Ok(ControlFlow::Continue(()))
-        })?;
-        Ok((rows, end))
-    }
-
-    /// Reads a chunk of runs, keeping together those with the same due time and scheduling entry. Returns the last
-    /// position covered if there are more.
-    fn read_runs(
-        &self,
-        store: &dyn Read,
-        to: Position,
-        sources: &mut BTreeMap<Position, TriggerSource>,
-    ) -> Result<Option<Position>, StoreError> {
-        let mut count = 0;
-        let mut last_due_and_entry = None;
-        let mut end = None;
-        try_scan(
+        let mut reader = ChunkReader {
             store,
-            &keys::first_run_key_for(self.lane, self.from),
-            &keys::first_run_key_for(self.lane, to),
-            |key, value| {
-                // These are the log indexes of the entries that scheduled the run's triggers, and that completed them.
-                let (due, scheduling_index, completing_index) =
-                    keys::decode_run_key(key).ok_or_else(|| corrupt_row_error("run"))?;
-                if count >= self.chunk_size && last_due_and_entry != Some((due, scheduling_index)) {
-                    end = last_due_and_entry;
-                    return Ok(ControlFlow::Break(()));
-                }
-                last_due_and_entry = Some((due, scheduling_index));
-                let run = Rc::new(Run::decode(value)?);
-                for position in positions_in_run(due, scheduling_index, &run).filter(|position| *position >= self.from)
-                {
-                    sources.insert(position, TriggerSource::Run { completing_index, run: run.clone() });
-                    count += 1;
-                }
-                Ok(ControlFlow::Continue(()))
-            },
-        )?;
-        let last_place = Generation::GENERATIONS_PER_ENTRY_MAX - 1;
-        Ok(end
-            .map(|(due, scheduling_index)| Position { due, generation: Generation::new(scheduling_index, last_place) }))
+            lane: self.lane,
+            direction: self.query.direction,
+            labels: if self.is_search { &self.query.labels } else { &[] },
+            rows_max: self.chunk_size,
+            range: self.from..self.to,
+            sources: BTreeMap::new(),
+            rows_read: 0,
+        };
+        self.read_tables(&mut reader)?;
+
+        let mut fire_records = FiringEntryFinder::new(self.lane);
+        let mut runs = RunFinder { store, lane: self.lane, last: None };
+        let mut views = Vec::new();
+        for (position, mut source) in reader.take_sources() {
+            if matches!(source, TriggerSource::UnreadRun) {
+                source = runs.find(position)?.map_or(source, TriggerSource::Run);
+            }
+            views.extend(self.view(store, position, source, &mut fire_records)?.filter(|view| self.matches(view)));
+        }
+        match self.query.direction {
+            Direction::Ascending => self.from = reader.range.end,
+            Direction::Descending => {
+                self.to = reader.range.start;
+                views.reverse();
+            }
+        }
+        Ok(ScanChunk { views, rows_read: reader.rows_read })
+    }
+
+    fn read_tables(&self, reader: &mut ChunkReader<'_>) -> Result<(), StoreError> {
+        if self.needs_kept_rows() {
+            let kept_rows = reader.read_rows(Table::HistoryBlocks, self.ended_range())?;
+            reader.sources.extend(kept_rows.into_iter().map(|(position, _)| (position, TriggerSource::UnreadRun)));
+        }
+
+        // The row of a trigger that was completed in a run remains until the floor passes it.
+        let rows = reader.read_rows(Table::Triggers, self.trigger_row_range())?;
+        let fired =
+            rows.iter().map(|row| row.0).take_while(|position| self.marks().has_fired(*position, self.watermark));
+        let mut is_completed =
+            which_completed_in_runs(reader.store, self.lane, &fired.collect::<Vec<_>>())?.into_iter();
+        for (position, row) in rows {
+            if is_completed.next() != Some(true) {
+                reader.sources.insert(position, TriggerSource::Row(row));
+            } else if self.needs_kept_rows()
+                && self.topic.settings.history().for_trigger(decode_trigger_id(&row)?) != HistoryLevel::None
+            {
+                reader.sources.insert(position, TriggerSource::UnreadRun);
+            }
+        }
+        if self.needs_runs() {
+            reader.read_runs(self.ended_range())?;
+        }
+
+        // A history row at the position of a run's trigger means that its id was scheduled again. The history row must
+        // replace the run's item, so it is read last.
+        let history_rows = reader.read_rows(Table::EndedIndividually, self.ended_range())?;
+        reader.sources.extend(history_rows.into_iter().map(|(position, row)| (position, TriggerSource::History(row))));
+        Ok(())
+    }
+
+    fn matches(&self, view: &TriggerView) -> bool {
+        if !self.is_search {
+            return self.query.matches_except_namespace_and_topic(view);
+        }
+        // The reader has compared the labels.
+        self.query.matches_state_and_time(view) && (self.query.history == HistoryUse::Returned || !view.is_dropped())
     }
 
     /// Returns the trigger at a position, or `None` if its retention has passed.
@@ -375,8 +348,10 @@ impl<'a> LaneScan<'a> {
                 let created = Timestamp::from_millis(trigger.created_ms);
                 assemble_view(topic, &id, lane, position, created, Some(trigger), receipt).map(Some)
             }
-            TriggerSource::Run { run, .. } if run.visible_until <= current_time => Ok(None),
-            TriggerSource::Run { completing_index, run } => {
+            // The sweep has deleted its run.
+            TriggerSource::UnreadRun => Ok(None),
+            TriggerSource::Run(StoredRun { run, .. }) if run.visible_until <= current_time => Ok(None),
+            TriggerSource::Run(StoredRun { completing_index, run }) => {
                 let id = run
                     .find_group_and_index(position.generation.place_in_entry())
                     .and_then(|(group, item)| group.ids.get(item));
@@ -400,5 +375,28 @@ impl<'a> LaneScan<'a> {
                 Ok(Some(view.with_ended_details(decode_ended_details(&value)?)))
             }
         }
+    }
+}
+
+/// Finds the runs of positions. It keeps the last one, because neighbours are usually in the same run.
+struct RunFinder<'a> {
+    store: &'a dyn Read,
+    lane: LaneId,
+    last: Option<(Position, StoredRun)>,
+}
+
+impl RunFinder<'_> {
+    fn find(&mut self, position: Position) -> Result<Option<StoredRun>, StoreError> {
+        let is_in_last_run = self.last.as_ref().is_some_and(|(last, stored)| {
+            last.due == position.due
+                && last.generation.log_index() == position.generation.log_index()
+                && stored.run.find_group_and_index(position.generation.place_in_entry()).is_some()
+        });
+        if !is_in_last_run {
+            let found = trigger_state::find_run(self.store, self.lane, position)?;
+            self.last =
+                found.map(|(completing_index, run)| (position, StoredRun { completing_index, run: Rc::new(run) }));
+        }
+        Ok(self.last.as_ref().map(|(_, stored)| stored.clone()))
     }
 }

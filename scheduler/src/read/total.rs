@@ -152,7 +152,7 @@ fn visit_all(
             let chunk = scan.read_chunk(store, rows_per_lane)?;
             // `rows_read` is at least 1. Subtract 1 for a scan that has ended, so that empty lanes do not use up the
             // limit.
-            rows += chunk.rows_read - 1 + usize::from(chunk.resume_after.is_some());
+            rows += chunk.rows_read - 1 + usize::from(scan.from < scan.to);
             count += chunk.views.len() as u64;
             chunk.views.into_iter().for_each(&mut visit);
         }

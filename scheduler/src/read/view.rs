@@ -3,8 +3,10 @@
 use bytes::Bytes;
 use prost::Message;
 
+use crate::command::HistoryLevel;
 use crate::keys::IdHash;
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
+use crate::record::history::FailedAttempt;
 use crate::record::{EndedTriggerDetails, IdRecord, Trigger, corrupt_row_error};
 use crate::reply::{ChildCounts, Receipt, Reply, TriggerStatus};
 use crate::state::trigger_state::{self, PartitionState, TriggerState};
@@ -60,12 +62,29 @@ pub struct TriggerView {
     pub child_counts: Option<ChildCounts>,
     /// Whether it is a dead letter that other triggers wait for.
     pub blocks_others: bool,
+    /// Set by [`add_history`](super::add_history).
+    pub history: Option<Box<TriggerHistory>>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct TriggerHistory {
+    /// `Full` until the trigger ends.
+    pub level: HistoryLevel,
+    pub failures: Vec<FailedAttempt>,
+    /// The content that an ended trigger has kept, if any.
+    pub kept_content: Option<Trigger>,
 }
 
 impl TriggerView {
+    /// Returns whether it is a dead letter that was dropped.
+    pub fn is_dropped(&self) -> bool {
+        self.state == TriggerStatus::DeadLettered && self.content.is_none()
+    }
+
     /// Returns its approximate size in a message, in bytes.
     pub fn approximate_bytes(&self) -> usize {
-        let content = self.content.as_ref();
+        let content = self.content.as_ref().or_else(|| self.history.as_ref()?.kept_content.as_ref());
+        let failure_bytes = self.history.iter().flat_map(|history| &history.failures).map(Message::encoded_len);
         let label_bytes = |label: &crate::command::Label| label.key.len() + label.value.len();
         let content_bytes =
             content.map_or(0, |trigger| trigger.payload.len() + trigger.labels.iter().map(label_bytes).sum::<usize>());
@@ -76,6 +95,7 @@ impl TriggerView {
         let concurrency_slot_holder_bytes =
             self.blocked_by.iter().flat_map(|blocked| &blocked.concurrency_slot_holder_ids).map(|id| id.len() + 4);
         content_bytes
+            + failure_bytes.sum::<usize>()
             + link_bytes
             + concurrency_slot_holder_bytes.sum::<usize>()
             + self.output.len()
@@ -240,5 +260,6 @@ pub(super) fn assemble_view(
         blocked_by: None,
         child_counts: None,
         blocks_others: false,
+        history: None,
     })
 }

@@ -13,6 +13,8 @@
 pub mod campaign;
 mod error_group;
 mod former_leases;
+pub mod history;
+mod history_block;
 mod id;
 pub mod links;
 mod meta;
@@ -26,6 +28,7 @@ mod trigger_ref;
 
 pub use error_group::error_group;
 pub use former_leases::LeaseDurationHistory;
+pub(crate) use history_block::HistoryBlock;
 pub use id::{FirstVersion, IdExtras, IdRecord, PastRequestAndReply, Stage};
 pub use meta::{Meta, SweepProgress};
 pub(crate) use meta::{

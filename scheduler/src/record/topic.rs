@@ -1,12 +1,13 @@
 //! Topics and the marks of their lanes.
 
-use crate::command::{RetryPolicy, Share, TopicSettings};
+use crate::command::{HistoryLevel, RetryPolicy, Share, TopicSettings};
 use crate::injected_bugs;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
 use super::former_leases::{FormerLeaseDuration, LeaseDurationHistory};
+use super::history::HistoryGap;
 use super::{ALERT_TOPIC, FORMAT_VERSION, FieldReader, corrupt_row_error, decode_message, encode_message, encode_u64};
 
 /// A topic of this partition.
@@ -32,6 +33,8 @@ pub struct Topic {
     pub share: Option<Box<Share>>,
     /// Earlier, longer lease durations, which deliveries in flight may still have.
     pub former_lease_durations: LeaseDurationHistory,
+    /// Since feature level 6.
+    pub history_gap: Option<HistoryGap>,
     /// Indexed by class.
     pub lane_marks: [LaneMarks; Class::COUNT],
 }
@@ -67,6 +70,8 @@ struct TopicRow {
     deleted: bool,
     #[prost(message, repeated, tag = "9")]
     former_lease_durations: Vec<FormerLeaseDuration>,
+    #[prost(message, optional, tag = "10")]
+    history_gap: Option<HistoryGap>,
 }
 
 /// The topics outside `bosingak.*` that the server schedules into.
@@ -114,6 +119,7 @@ pub fn default_topic_settings() -> TopicSettings {
         lateness_target_ms: 0,
         max_run_ms: 0,
         pause_stamp: 0,
+        history: HistoryLevel::Labels.into(),
     }
 }
 
@@ -151,6 +157,7 @@ impl Topic {
             namespace_paused: self.namespace_paused,
             share: self.share.clone(),
             former_lease_durations: self.former_lease_durations.0.clone(),
+            history_gap: self.history_gap,
         };
         encode_message(&row)
     }
@@ -169,6 +176,7 @@ impl Topic {
             namespace_paused: row.namespace_paused,
             share: row.share,
             former_lease_durations: LeaseDurationHistory(row.former_lease_durations),
+            history_gap: row.history_gap,
             lane_marks: Default::default(),
         })
     }

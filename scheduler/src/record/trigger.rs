@@ -10,6 +10,7 @@ use crate::lane::Generation;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
+use super::history::FailedAttempt;
 use super::links::TriggerLinks;
 use super::{FORMAT_VERSION, FieldReader, campaign, corrupt_row_error};
 
@@ -62,6 +63,12 @@ pub struct Trigger {
     /// Whether the trigger is included in the counts of the campaign that its labels name. Since feature level 4.
     #[prost(bool, tag = "15")]
     pub is_counted_in_campaign: bool,
+    /// Oldest first. Unlike `attempt_history`, they survive a requeue. Since feature level 6.
+    #[prost(message, repeated, tag = "16")]
+    pub failures: Vec<FailedAttempt>,
+    /// Set in a [kept row](super::history) that has only labels and failures. Since feature level 6.
+    #[prost(bool, tag = "17")]
+    pub is_reduced: bool,
 }
 
 /// A [`Trigger`] of which only the links are decoded.
@@ -88,6 +95,9 @@ pub struct EndedTriggerDetails {
     /// than that belong to an earlier parent with the same id. Since feature level 5.
     #[prost(uint64, tag = "4")]
     pub first_generation: u64,
+    /// Its [kept row](super::history), or empty. Since feature level 6.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub kept_row: Bytes,
 }
 
 impl Trigger {

@@ -84,13 +84,13 @@ fn parse_campaign(mut rest: &[u8]) -> Option<Option<&str>> {
     if is_counted { std::str::from_utf8(name?).ok().map(Some) } else { Some(None) }
 }
 
-enum FieldValue<'a> {
+pub(super) enum FieldValue<'a> {
     Number(u64),
     Bytes(&'a [u8]),
 }
 
 /// Takes the next field.
-fn next_field<'a>(rest: &mut &'a [u8]) -> Option<(u32, FieldValue<'a>)> {
+pub(super) fn next_field<'a>(rest: &mut &'a [u8]) -> Option<(u32, FieldValue<'a>)> {
     let (number, wire_type) = decode_key(rest).ok()?;
     let value = decode_varint(rest).ok()?;
     match wire_type {
@@ -138,6 +138,8 @@ mod tests {
             links: Some(Box::default()),
             blocked_ms: 14,
             is_counted_in_campaign: true,
+            failures: vec![Default::default()],
+            is_reduced: true,
         }
     }
 

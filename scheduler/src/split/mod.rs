@@ -79,6 +79,7 @@ pub fn divide_partition(
             Some(TableRule::Triggers) => triggers.divide_trigger_rows(&mut split)?,
             Some(TableRule::Runs) => triggers.divide_runs(&mut split)?,
             Some(TableRule::History) => triggers.divide_history(&mut split)?,
+            Some(TableRule::HistoryBlocks) => triggers.divide_history_blocks(&mut split)?,
             Some(TableRule::Expiries) => triggers.divide_expiries(&mut split)?,
             Some(TableRule::Ids) => triggers.count_ids_for_final_check(&mut split)?,
             Some(TableRule::ParentTriggers) => split.divide_parent_triggers()?,
@@ -115,6 +116,8 @@ enum TableRule {
     Runs,
     /// By the slot of the ended trigger, which lists find through this row.
     History,
+    /// Each block is cut like a run, and each part gets an expiry row.
+    HistoryBlocks,
     /// These rows schedule the deletion of history rows. Each goes with its history row.
     Expiries,
     /// The key is a hash that hides the slot, so the row goes with the trigger, run item or history row that it names.
@@ -131,7 +134,7 @@ enum TableRule {
     Campaigns,
     /// The first child gets every row.
     FirstChild,
-    /// Counted again from the triggers.
+    /// Derived again from the triggers or their history blocks.
     Recounted,
     /// A child counts the completions whose rows it gets. The first child keeps the rest of the sum.
     Completions,
@@ -161,7 +164,9 @@ fn rule_for_table(tag: u8) -> Option<TableRule> {
         keys::FOLLOW_UP => TableRule::FollowUps,
         keys::CAMPAIGN => TableRule::Campaigns,
         keys::CAMPAIGN_EXPIRY => TableRule::FirstChild,
+        keys::HISTORY_BLOCK => TableRule::HistoryBlocks,
         keys::DUE_PER_MINUTE_COUNT
+        | keys::HISTORY_BLOCK_EXPIRY
         | keys::UNFINISHED_COUNT
         | keys::LINKED_COUNT
         | keys::UNFINISHED_CAMPAIGN_TRIGGERS_COUNT => TableRule::Recounted,

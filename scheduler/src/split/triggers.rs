@@ -12,7 +12,8 @@ use crate::lane::{Class, Generation, LaneId, Position};
 use crate::read;
 use crate::record::retention::{self, RetentionMarks};
 use crate::record::{
-    IdRecord, Run, RunGroup, Stage, Topic, corrupt_row_error, decode_campaign_name, decode_links, decode_trigger_id,
+    HistoryBlock, IdRecord, Run, RunGroup, Stage, Topic, corrupt_row_error, decode_campaign_name, decode_links,
+    decode_trigger_id,
 };
 use crate::reply::TriggerStatus;
 use crate::store::{Read, StoreError};
@@ -113,6 +114,25 @@ impl TriggerDivider {
                 move_completion_count(split, trigger)?;
             }
             Ok(())
+        })
+    }
+
+    pub fn divide_history_blocks(&self, split: &mut Split<'_>) -> Result<(), StoreError> {
+        split.for_each_row(keys::HISTORY_BLOCK, |split, key, value| {
+            let HistoryBlock { visible_until, kept_rows } = HistoryBlock::decode(value)?;
+            // The number of its topic may have been reused since.
+            if visible_until <= self.watermark {
+                return Ok(());
+            }
+            let mut parts = BTreeMap::new();
+            for (position, row) in kept_rows {
+                let child = self.route_row(split, key, row)?.child;
+                parts.entry(child).or_insert_with(|| HistoryBlock::new(visible_until)).kept_rows.push((position, row));
+            }
+            parts.into_iter().try_for_each(|(child, part)| {
+                split.put(child, key, &part.encode())?;
+                split.put(child, &keys::history_block_expiry(visible_until, key), &[])
+            })
         })
     }
 

@@ -101,5 +101,7 @@ crate::define_apply_rules! {
         RunsCarryBusinessCommands,
         /// A business can redact the row of a completed trigger whose retention ends before the floor passes it.
         RedactPastRetention,
+        /// A trigger lists its failures, and keeps the content that its topic's `history` selects after its end.
+        KeepHistory,
     }
 }

@@ -74,6 +74,8 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
         },
         // An index of the triggers that ended outside a run, for lists.
         Some(&keys::INDIVIDUALLY_ENDED_INDEX) => format!("history{}", lane_and_position()),
+        Some(&keys::HISTORY_BLOCK) => format!("history block{}", lane_and_position()),
+        Some(&keys::HISTORY_BLOCK_EXPIRY) => format!("expiry {} of a history block", hex(&key[1..])),
         Some(&keys::LINKED_COUNT) => match parse_topic_number(key) {
             Some(number) => format!("counter of triggers with links of {}", topic(number, topics)),
             None => "counter of triggers with links with a malformed key".to_owned(),

@@ -23,6 +23,7 @@ mod counters;
 mod describe;
 mod ended;
 mod firing;
+mod history_blocks;
 mod ids;
 mod links;
 mod runs;
@@ -116,6 +117,7 @@ pub fn check_rows(store: &dyn Read, on_problem: &mut dyn FnMut(Problem)) -> Resu
     verifier.check_campaigns()?;
     verifier.check_runs()?;
     verifier.check_ended_triggers()?;
+    verifier.check_history_blocks()?;
     verifier.check_ids()?;
     verifier.check_counters()?;
     verifier.check_erasures()?;
@@ -277,8 +279,8 @@ impl Verifier<'_> {
     /// Reports rows that belong to no known table, and counts the domain rows.
     fn check_unknown_rows(&mut self) -> Result<(), StoreError> {
         let store = self.store;
-        // `UNFINISHED_CAMPAIGN_TRIGGERS_COUNT` is the highest tag of the scheduler's tables.
-        let first_unused_tag = keys::UNFINISHED_CAMPAIGN_TRIGGERS_COUNT + 1;
+        // `HISTORY_BLOCK_EXPIRY` is the highest tag of the scheduler's tables.
+        let first_unused_tag = keys::HISTORY_BLOCK_EXPIRY + 1;
         // The first byte of a key is the tag of its table. These are the gaps between the tags in use.
         for (from, to) in
             [(0, keys::META), (keys::LANE_MARKS + 1, keys::TRIGGER), (first_unused_tag, keys::FIRST_DOMAIN_TABLE_TAG)]

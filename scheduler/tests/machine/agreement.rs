@@ -119,6 +119,7 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
         }
     }
     held_as(model, store)?;
+    model.assert_same_history(store);
     // Future minutes are counted exactly.
     let mut minutes: BTreeMap<(u64, LaneId), u64> = BTreeMap::new();
     for trigger in model.ids.values() {

@@ -6,13 +6,15 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use scheduler::command::{CommandKind, Drop, Fail, Label, RaiseFloor, Schedule, SetTopic, TopicSettings};
+use scheduler::command::{
+    ClearCompleted, CommandKind, Drop, Fail, Label, RaiseFloor, Schedule, SetTopic, TopicSettings,
+};
 use scheduler::lane::{Class, LaneId};
 use scheduler::memory::MemoryStore;
-use scheduler::read::{self, DeadLetterFilter, ListQuery, Total, TriggerView};
+use scheduler::read::{self, DeadLetterFilter, HistoryUse, ListQuery, Total, TriggerView};
 use scheduler::record::default_topic_settings;
 use scheduler::reply::TriggerStatus;
-use scheduler::store::{Read, StoreError};
+use scheduler::store::{Direction, Read, StoreError};
 use scheduler::time::Timestamp;
 
 use crate::machine::harness::{NAMESPACE, Partition, cancel, complete, report, retry, run, schedule};
@@ -69,6 +71,10 @@ fn partition(triggers: &[(usize, u32, usize, bool, usize)]) -> Partition {
             _ => continue,
         };
         partition.at(if number < triggers.len() / 2 { 60_000 } else { 100_000 }, commands);
+        if number % 3 == 0 {
+            let clear = ClearCompleted { lane: view.lane.number(), due: 60_000, ..ClearCompleted::default() };
+            partition.one(partition.machine.watermark().as_millis(), CommandKind::ClearCompleted(clear));
+        }
     }
     partition.at(100_000, Vec::new());
     partition
@@ -84,8 +90,8 @@ fn query() -> impl Strategy<Value = ListQuery> {
     });
     let topic = prop::option::weighted(0.3, prop::sample::select(&TOPICS[..]).prop_map(String::from));
     let states = prop::sample::subsequence(&STATES[..], 0..=2);
-    (topic, states, time(), time(), prop::bool::weighted(0.2), prop::option::weighted(0.2, dead), 1..9usize).prop_map(
-        |(topic, states, due_from, due_to, has_label, dead_letters, limit)| {
+    (topic, states, time(), time(), prop::bool::weighted(0.5), prop::option::weighted(0.2, dead), 1..9usize, 0..3)
+        .prop_map(|(topic, states, due_from, due_to, has_label, dead_letters, limit, history)| {
             let (namespace, labels) = (NAMESPACE.into(), Vec::from_iter(has_label.then(label)));
             ListQuery {
                 namespace,
@@ -96,10 +102,10 @@ fn query() -> impl Strategy<Value = ListQuery> {
                 labels,
                 dead_letter_filter: dead_letters,
                 limit,
+                history: HistoryUse::try_from(history).unwrap(),
                 ..ListQuery::default()
             }
-        },
-    )
+        })
 }
 
 fn ids<'a>(views: impl IntoIterator<Item = &'a TriggerView>) -> Vec<String> {
@@ -120,7 +126,21 @@ proptest! {
         let is_ahead = |view: &&TriggerView| view.content.is_some() && view.position.due.as_millis() > 100_000;
         let not_due = |lane: LaneId| all.iter().filter(is_ahead).filter(|view| view.lane == lane).count() as u64;
         for (query, rows_max) in queries {
-            let is_wanted = |view: &&TriggerView| query.matches_except_namespace_and_topic(view) && query.topic.iter().all(|it| *it == view.topic);
+            let without_labels = ListQuery { labels: Vec::new(), ..query.clone() };
+            let has_searched_label = |view: &TriggerView| {
+                let is_named = query.states.contains(&view.state) && view.state != TriggerStatus::DeadLettered;
+                let is_searched = match query.history {
+                    HistoryUse::Ignored => view.content.is_some(),
+                    HistoryUse::SearchedInNamedStates => view.content.is_some() || is_named,
+                    HistoryUse::Returned => true,
+                };
+                is_searched && triggers[view.id[1..].parse::<usize>().unwrap()].3
+            };
+            let is_wanted = |view: &&TriggerView| {
+                without_labels.matches_except_namespace_and_topic(view)
+                    && (query.labels.is_empty() || has_searched_label(view))
+                    && query.topic.iter().all(|it| *it == view.topic)
+            };
             let mut expected: Vec<_> = all.iter().filter(is_wanted).collect();
             expected.sort_by_key(|view| {
                 let died = (view.lane.class() == Class::Dead).then_some(view.receipt.decided_at);
@@ -134,6 +154,17 @@ proptest! {
                 prop_assert!(page.items.len() <= query.limit && after.replace(next) < Some(next), "{:?}", query);
             }
             prop_assert_eq!(found, ids(expected.iter().copied()), "{:?}", query);
+
+            let descending = ListQuery { direction: Direction::Descending, ..query.clone() };
+            let mut found = Vec::new();
+            let mut after = None;
+            loop {
+                let page = read::list_by_time(store, &descending, after, rows_max).unwrap();
+                found.extend(ids(&page.items));
+                let Some(next) = page.next else { break };
+                prop_assert!(after.replace(next).is_none_or(|before| before > next), "{:?}", query);
+            }
+            prop_assert_eq!(found, ids(expected.iter().rev().copied()), "{:?}", descending);
 
             expected.sort_by_key(|view| (view.lane, view.position));
             let (mut found, mut after) = (Vec::new(), None);

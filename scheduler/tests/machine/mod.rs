@@ -7,6 +7,7 @@ mod domains;
 mod erasure;
 mod harness;
 mod held;
+mod history;
 mod links;
 mod lists;
 mod model;

@@ -36,7 +36,7 @@ enum Op {
     Floor { topic: u8, class: u8, pick: u64 },
     Clear { topic: u8, class: u8, from: u64, pick: u64 },
     Release { topic: u8, class: u8, pick: u64 },
-    SetTopic { topic: u8, paused: bool, rate: bool, long: bool, version: u64 },
+    SetTopic { topic: u8, paused: bool, rate: bool, long: bool, version: u64, history: i32 },
     DeleteTopic { topic: u8, version: u64 },
     Requeue(u8),
     Drop(u8),
@@ -80,7 +80,7 @@ fn op() -> impl Strategy<Value = Op> {
         4 => (topic(), 0u8..7, any::<u64>()).prop_map(|(topic, class, pick)| Op::Floor { topic, class, pick }),
         4 => (topic(), 0u8..4, any::<u64>(), any::<u64>()).prop_map(|(topic, class, from, pick)| Op::Clear { topic, class, from, pick }),
         2 => (topic(), 0u8..7, any::<u64>()).prop_map(|(topic, class, pick)| Op::Release { topic, class, pick }),
-        2 => (topic(), any::<bool>(), any::<bool>(), any::<bool>(), 0u64..3).prop_map(|(topic, paused, rate, long, version)| Op::SetTopic { topic, paused, rate, long, version }),
+        2 => (topic(), any::<bool>(), any::<bool>(), any::<bool>(), 0u64..3, 0..3).prop_map(|(topic, paused, rate, long, version, history)| Op::SetTopic { topic, paused, rate, long, version, history }),
         2 => (topic(), 0u64..3).prop_map(|(topic, version)| Op::DeleteTopic { topic, version }),
         1 => id().prop_map(Op::Requeue),
         1 => id().prop_map(Op::Drop),
@@ -217,7 +217,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> CommandKind {
                 generation: position.generation.number(),
             })
         }
-        Op::SetTopic { topic, paused, rate, long, version } => {
+        Op::SetTopic { topic, paused, rate, long, version, history } => {
             let found = model.topics.iter().find(|(own, _)| *own == name(*topic)).map_or(0, |(_, topic)| topic.version);
             let retry = RetryPolicy {
                 max_attempts: 3,
@@ -237,6 +237,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> CommandKind {
                 pause: None,
                 lateness_target_ms: 0,
                 max_run_ms: 0,
+                history: *history,
                 pause_stamp: 0,
                 retention_ms: if *long { 100_000 } else { 2_000 },
             };

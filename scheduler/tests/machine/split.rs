@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use scheduler::command::TopicSettings;
 use scheduler::memory::MemoryStore;
-use scheduler::read::{self, ListQuery};
+use scheduler::read::{self, HistoryUse, ListQuery};
 use scheduler::record::retention;
 use scheduler::split::{self, ChildPartitions, RowOwner};
 use scheduler::store::{StoreError, WriteRef};
@@ -82,7 +82,8 @@ fn campaign_sums<'a>(stores: impl IntoIterator<Item = &'a MemoryStore>) -> BTree
 }
 
 fn same_answers(parent: &Partition, children: &[Partition]) -> Result<(), TestCaseError> {
-    let query = ListQuery { namespace: NAMESPACE.into(), limit: 1_000, ..ListQuery::default() };
+    let query =
+        ListQuery { namespace: NAMESPACE.into(), limit: 1_000, history: HistoryUse::Returned, ..ListQuery::default() };
     let list = |replica: &Partition| read::list(&replica.store, &query, None).unwrap().items;
     for (number, child) in children.iter().enumerate() {
         let mut problems = Vec::new();

@@ -131,6 +131,17 @@ impl Read for InterruptibleRows<'_> {
         self.fail_if_caller_gone()
     }
 
+    /// Only lists scan in this direction, and they read a bounded chunk at a time.
+    fn scan_descending(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<(), StoreError> {
+        self.fail_if_caller_gone()?;
+        self.rows.scan_descending(from, to, visit)
+    }
+
     fn is_out_of_time(&self) -> bool {
         is_out_of_time()
     }

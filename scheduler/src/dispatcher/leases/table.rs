@@ -83,6 +83,11 @@ impl Lease {
     pub fn is_awaiting_outcome(&self) -> bool {
         self.phase == LeasePhase::Working
     }
+
+    /// Like [`is_awaiting_outcome`](Self::is_awaiting_outcome), except for an offer that has not been claimed.
+    pub fn is_running(&self) -> bool {
+        self.is_awaiting_outcome() && !self.is_offer
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

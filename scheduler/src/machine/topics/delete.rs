@@ -5,7 +5,7 @@
 
 use crate::command::{DeleteTopic, SetPause, TopicSettings};
 use crate::keys;
-use crate::machine::{CommandError, PartitionWriter, check};
+use crate::machine::{CommandError, PartitionWriter, check, history};
 use crate::read;
 use crate::record::{Topic, default_topic_settings, encode_highest_deleted_topic_version};
 use crate::reply::{Refusal, Reply};
@@ -26,6 +26,7 @@ pub(crate) fn delete_topic(
             .buffered_store
             .put(&keys::highest_deleted_topic_version(), encode_highest_deleted_topic_version(version));
     }
+    history::record_gap_if_none_is_kept(partition, namespace, name)?;
     let Some(mut topic) = partition.topics.find(namespace, name).cloned() else { return Ok(Reply::Done) };
     if topic.settings_version > 0 && version <= topic.settings_version {
         return Err(Refusal::StaleTopicVersion { given: version, found: topic.settings_version }.into());

@@ -62,6 +62,7 @@ pub(crate) fn find_or_create_topic(
         namespace_paused,
         share: None,
         former_lease_durations: Default::default(),
+        history_gap: None,
         lane_marks: Default::default(),
     };
     if id.0 < next_unused {
@@ -112,8 +113,8 @@ fn find_legacy_number(
     Ok(reusable.ok_or(Refusal::TooManyTopics { max: LEGACY_OR_RELAXED_TOPICS_MAX })?)
 }
 
-/// Writes a topic whose flags have changed, and returns its number.
-fn rewrite_topic(partition: &mut PartitionWriter<'_, '_>, topic: Topic) -> TopicId {
+/// Writes a topic whose flags or history gap have changed, and returns its number.
+pub(crate) fn rewrite_topic(partition: &mut PartitionWriter<'_, '_>, topic: Topic) -> TopicId {
     let id = topic.id;
     partition.buffered_store.put(&keys::topic(id), topic.encode());
     partition.topics.replace(topic);

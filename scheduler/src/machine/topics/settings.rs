@@ -7,7 +7,7 @@ use crate::command::{SetNamespace, SetPause, SetTopic};
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::machine::lanes::record_firing_of_held_back;
-use crate::machine::{CommandError, PartitionWriter, check, invalid};
+use crate::machine::{CommandError, PartitionWriter, check, history, invalid};
 use crate::read;
 use crate::record::{EVERY_NAMESPACE, LaneMarks, Namespace};
 use crate::reply::{Effect, Refusal, Reply};
@@ -36,6 +36,9 @@ pub(crate) fn set_topic(partition: &mut PartitionWriter<'_, '_>, command: SetTop
     if !partition.has(ApplyRule::StampedPauses) {
         settings.pause_stamp = 0;
     }
+    if !partition.has(ApplyRule::KeepHistory) {
+        settings.history = 0;
+    }
     check::topic_settings(&settings)?;
     if command.version == 0 {
         return Err(invalid("version", "counted from 1"));
@@ -51,6 +54,7 @@ pub(crate) fn set_topic(partition: &mut PartitionWriter<'_, '_>, command: SetTop
     }
 
     let id = find_or_create_for_settings(partition, &command.namespace, &command.topic)?;
+    history::record_gap_if_none_is_kept(partition, &command.namespace, &command.topic)?;
 
     partition.topics.change(id, |topic| {
         if ApplyRule::LimitShares.applies_at(partition.feature_level) {

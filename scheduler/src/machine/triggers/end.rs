@@ -4,6 +4,7 @@ use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
 use crate::machine::ApplyContext;
 use crate::machine::campaigns::CampaignCounterKind;
+use crate::machine::history::kept_row;
 use crate::record::{EndedTriggerDetails, IdRecord, Stage, StoredReceipt, encode_ended_details};
 use crate::reply::Receipt;
 use crate::state::trigger_state;
@@ -20,6 +21,7 @@ impl ApplyContext<'_, '_> {
         receipt: &Receipt,
         mut history: EndedTriggerDetails,
     ) -> Result<(), StoreError> {
+        history.kept_row = kept_row(self.partition, id, &record)?;
         self.linker().update_links_on_end(id, &record, receipt.outcome, &mut history)?;
         // Moves the trigger from its campaign's current counter to the counter of its outcome.
         self.campaign_changes.move_stored_between_counts(

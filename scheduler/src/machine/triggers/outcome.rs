@@ -14,7 +14,8 @@ use crate::lane::{Class, LaneId, Position};
 use crate::machine::campaigns::CampaignCounterKind;
 use crate::machine::topics::settings::init_released_mark_if_needed;
 use crate::machine::writer::{IdRecordWithState, remember_first_generation_and_due};
-use crate::machine::{ApplyContext, CommandError, PartitionWriter, SNOOZES_MAX, check, invalid, retry};
+use crate::machine::{ApplyContext, CommandError, PartitionWriter, SNOOZES_MAX, check, history, invalid, retry};
+use crate::record::history::FailedAttempt;
 use crate::record::{AttemptHistory, EndedTriggerDetails, IdRecord, Stage, Trigger, corrupt_row_error};
 use crate::reply::{FiringEntry, Receipt, Refusal, Reply, TriggerStatus};
 use crate::state::trigger_state::{self, TriggerState, first_firing_entry};
@@ -93,8 +94,6 @@ impl ApplyContext<'_, '_> {
             TriggerState::Fired(_) | TriggerState::Retrying => {}
         }
         let first_attempt = match lookup.state {
-            // The trigger's row is not needed. Skipping the read matters, because this is the most common command under
-            // load.
             TriggerState::Fired(fired) => FirstAttempt::new(&lookup.record, fired),
             _ => load_fired(self.partition, &lookup)?.first_attempt,
         };
@@ -326,6 +325,11 @@ impl ApplyContext<'_, '_> {
         record.lane = LaneId::new(lane.topic(), class);
         record.position = Position { due, generation: record.position.generation };
         let receipt = trigger_state::failed_attempt_receipt(record.position, &history, outcome);
+        let is_snooze = stage == Stage::Retry && history.failed_attempts == failed_attempts;
+        if !is_snooze && history::is_kept(self.partition, lane, &id)? {
+            let latest = FailedAttempt::latest_of(&history, stage == Stage::Dead);
+            FailedAttempt { attempt: failure.failed_attempts, ..latest }.append_to(&mut trigger.failures);
+        }
         trigger.attempt_history = Some(history);
         // A retry lane that feature level 4 added has no released mark yet if its topic was paused or rate-limited
         // earlier.

@@ -130,6 +130,8 @@ pub(crate) fn build_trigger(
     created: Timestamp,
 ) -> Trigger {
     let mut trigger = Trigger {
+        failures: Vec::new(),
+        is_reduced: false,
         is_counted_in_campaign: partition.has(ApplyRule::CountCampaigns)
             && campaign::name_from_labels(&command.labels).is_some(),
         shard_key: take(&mut command.shard_key),

@@ -2,6 +2,7 @@
 //! visits all of them. Request ids and business commands are left to the scripts.
 
 mod campaigns;
+mod history;
 mod lanes;
 
 use std::collections::BTreeMap;
@@ -44,6 +45,10 @@ pub struct Trigger {
     pub replacement: Option<(u64, Receipt)>,
     pub skip: u64,
     pub campaign: Option<String>,
+    /// The failures while its topic kept history.
+    pub failures: Vec<Receipt>,
+    /// The levels that its topic has had since it ended.
+    pub levels_since_end: Vec<HistoryLevel>,
     pub state: State,
     /// The lane class and position of its row.
     pub place: (Class, Position),
@@ -165,6 +170,7 @@ impl Model {
             let reply = self.command(command, generation).unwrap_or_else(Reply::Refused);
             place += if let Reply::Transacted { replies, .. } = &reply { replies.len() } else { 1 };
             replies.push(plain(reply));
+            self.record_history_levels();
             self.settle();
         }
         self.count_campaigns();
@@ -393,6 +399,8 @@ impl Model {
         trigger.campaign = campaigns::campaign_of(command);
         self.campaign(&trigger);
         trigger.class = Class::from_priority(command.priority).unwrap();
+        trigger.failures.clear();
+        trigger.levels_since_end.clear();
         trigger.skip = command.dead_letter_lateness_ms;
         self.version(&command.id, trigger, due, generation)?;
         let trigger = self.ids.get_mut(&command.id).unwrap();
@@ -438,6 +446,8 @@ impl Model {
             replacement: None,
             skip: command.dead_letter_lateness_ms,
             campaign: campaigns::campaign_of(command),
+            failures: Vec::new(),
+            levels_since_end: Vec::new(),
             state: State::Scheduled,
             place: (class, Position { due: ms(due), generation }),
         };
@@ -564,6 +574,9 @@ impl Model {
             fencing_token: report.fencing_token,
         };
         trigger.place = (class, Position { due: ms(due), generation: trigger.generation });
+        if self.topics[trigger.topic].1.settings.history() != HistoryLevel::None {
+            trigger.failures.push(failure.clone());
+        }
         trigger.state = match class {
             Class::Dead => State::Dead { failure: failure.clone() },
             _ => State::Retrying { failure: failure.clone(), ready: false },

@@ -340,6 +340,7 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> CommandKind {
                 pause: None,
                 lateness_target_ms: 0,
                 max_run_ms: words.number("max-run", 0),
+                history: 0,
                 pause_stamp: 0,
             }),
         }),

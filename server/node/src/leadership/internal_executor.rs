@@ -217,6 +217,7 @@ mod tests {
             namespace_paused: false,
             share: None,
             former_lease_durations: Default::default(),
+            history_gap: None,
             lane_marks: lanes,
         };
         let before = Arc::default();

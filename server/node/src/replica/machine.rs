@@ -171,6 +171,15 @@ impl<R: raft::ReadRows> Read for StoreReadAdapter<'_, R> {
         }
         self.0.scan(from, to, visit).map_err(store_error)
     }
+
+    fn scan_descending(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<(), StoreError> {
+        self.0.scan_descending(from, to, visit).map_err(store_error)
+    }
 }
 
 fn store_error(error: raft::StoreError) -> StoreError {

@@ -149,6 +149,7 @@ impl Topics {
             concurrency_total: 0,
             pause: None,
             lateness_target_ms: 0,
+            history: 0,
             pause_stamp: 0,
         }
     }

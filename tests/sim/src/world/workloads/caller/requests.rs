@@ -176,6 +176,7 @@ impl Caller {
             concurrency_total: 0,
             pause: None,
             lateness_target_ms: 0,
+            history: 0,
             pause_stamp: 0,
         };
         let (namespace, topic) = (NAMESPACE.to_owned(), topic.to_owned());

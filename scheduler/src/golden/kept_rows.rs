@@ -1,0 +1,56 @@
+//! The rows and keys of the history of triggers.
+
+use super::*;
+use crate::record::history::{FailedAttempt, HistoryGap, kept_row_in_ended_details, reduce_row, row_has_labels};
+
+pub(super) fn rows(golden: &mut Golden) {
+    let labels =
+        vec![Label { key: "a".into(), value: String::new() }, Label { key: "고객".into(), value: "42".into() }];
+    let failures = vec![FailedAttempt {
+        number: 3,
+        attempt: 1,
+        time_ms: 5_000,
+        executor: "e-1".into(),
+        error: "no".into(),
+        is_dead_lettered: true,
+    }];
+    let trigger = Trigger { labels: labels.clone(), failures, ..Trigger::default() };
+    let row = encode_trigger("c", &Trigger { payload: "secret".into(), created_ms: 7, ..trigger.clone() });
+    let row = golden.assert_matches_and_read("trigger-with-failures", &row);
+    let kept_row = Bytes::from(reduce_row(&row, HistoryLevel::Labels).unwrap().unwrap().into_owned());
+    assert_eq!(decode_id_and_trigger(&kept_row).unwrap().1, Trigger { is_reduced: true, ..trigger });
+
+    let details = EndedTriggerDetails { kept_row: kept_row.clone(), ..EndedTriggerDetails::default() };
+    let stored = golden.assert_matches_and_read("history-with-kept-row", &encode_ended_details("c", &details));
+    assert!(row_has_labels(kept_row_in_ended_details(&stored), &labels));
+    assert_eq!(decode_ended_details(&stored.into()), Ok(details));
+
+    let upper = Position::from_due_ms_and_generation(5_000, 4_097);
+    let block = HistoryBlock {
+        visible_until: at(9_000),
+        kept_rows: vec![(upper.previous_possible(), &row[..]), (upper, &kept_row[..])],
+    };
+    let stored = golden.assert_matches_and_read("history-block", &block.encode());
+    assert_eq!(HistoryBlock::decode(&stored), Ok(block));
+    let key = golden
+        .assert_matches_and_read("key-history-block", &keys::history_block(LaneId::new(TopicId(7), Class::Low), upper));
+    let expiry =
+        golden.assert_matches_and_read("key-history-block-expiry", &keys::history_block_expiry(at(9_000), &key));
+    assert_eq!(keys::history_block_expiry_fields(&expiry), Some((at(9_000), &key[..])));
+
+    let topic = Topic {
+        id: TopicId(7),
+        namespace: "shop".into(),
+        name: "mail".into(),
+        settings: TopicSettings { history: HistoryLevel::Full.into(), ..settings() },
+        settings_version: 1,
+        empty_at_last_sweep: false,
+        deleted: false,
+        namespace_paused: false,
+        share: None,
+        former_lease_durations: Default::default(),
+        history_gap: Some(HistoryGap { ended_before_ms: 5_000, visible_until_ms: 9_000 }),
+        lane_marks: Default::default(),
+    };
+    golden.value("topic-with-history", topic, Topic::encode, |kept| Topic::decode(TopicId(7), &kept).unwrap());
+}

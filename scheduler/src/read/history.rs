@@ -1,0 +1,126 @@
+//! Reads the [history](crate::record::history) of a trigger, and finds the topics whose history is incomplete.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+
+use crate::command::HistoryLevel;
+use crate::keys;
+use crate::lane::{Class, LaneId, Position, TopicId};
+use crate::record::history::{FailedAttempt, reduce_row};
+use crate::record::{
+    Run, Topic, Trigger, corrupt_row_error, decode_ended_details, decode_id_and_trigger, decode_trigger_id,
+};
+use crate::reply::TriggerStatus;
+use crate::state::topics::Topics;
+use crate::store::{Direction, Read, StoreError, first_row};
+use crate::time::Timestamp;
+use crate::upgrade::ApplyRule;
+
+use super::chunk::{Table, visit_rows};
+use super::list::ListQuery;
+use super::meta;
+use super::scan::is_search;
+use super::view::{TriggerHistory, TriggerView};
+
+/// A topic with ended triggers that a search cannot find.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SearchGap {
+    pub topic: String,
+    /// `None` if its triggers keep no labels now either.
+    pub ended_before: Option<Timestamp>,
+}
+
+fn topic_level(topic: &Topic, feature_level: u32) -> HistoryLevel {
+    if ApplyRule::KeepHistory.applies_at(feature_level) { topic.settings.history() } else { HistoryLevel::None }
+}
+
+/// Adds a trigger's history, as far as the present settings of its topic keep it.
+pub fn add_history(store: &dyn Read, view: TriggerView) -> Result<TriggerView, StoreError> {
+    let topic_row = store.get(&keys::topic(view.topic_id))?.ok_or_else(|| corrupt_row_error("topic"))?;
+    let topic = Topic::decode(view.topic_id, &topic_row)?;
+    let level = topic_level(&topic, meta(store)?.feature_level).for_trigger(&view.id);
+    let history = if let Some(trigger) = &view.content {
+        let failures = failures_before_end(trigger, view.state, level);
+        TriggerHistory { level: HistoryLevel::Full, failures, kept_content: None }
+    } else if let Some(row) = row_of_ended_trigger(store, view.lane, view.position)?
+        && let Some(kept_row) = reduce_row(&row, level)?
+    {
+        let (_, mut trigger) = decode_id_and_trigger(&kept_row.into_owned().into())?;
+        let level = if trigger.is_reduced { HistoryLevel::Labels } else { HistoryLevel::Full };
+        TriggerHistory { level, failures: std::mem::take(&mut trigger.failures), kept_content: Some(trigger) }
+    } else {
+        // At the level `Labels`, a trigger without labels and failures needs no kept row.
+        let is_in_gap = topic.history_gap.is_some_and(|gap| view.receipt.decided_at.as_millis() < gap.ended_before_ms);
+        let level = if level == HistoryLevel::None || is_in_gap { HistoryLevel::None } else { HistoryLevel::Labels };
+        TriggerHistory { level, failures: Vec::new(), kept_content: None }
+    };
+    Ok(TriggerView { history: Some(Box::new(history)), ..view })
+}
+
+fn failures_before_end(trigger: &Trigger, state: TriggerStatus, level: HistoryLevel) -> Vec<FailedAttempt> {
+    if level != HistoryLevel::None && !trigger.failures.is_empty() {
+        return trigger.failures.clone();
+    }
+    // Without a list, the row still describes its latest failure, unless a snooze may have replaced that.
+    let is_dead = state == TriggerStatus::DeadLettered;
+    let latest = trigger.attempt_history.iter().filter(|attempts| is_dead || attempts.snoozes == 0);
+    latest.map(|attempts| FailedAttempt::latest_of(attempts, is_dead)).collect()
+}
+
+/// Returns the kept row of an ended trigger, or its own row if that has not been removed yet.
+fn row_of_ended_trigger(store: &dyn Read, lane: LaneId, position: Position) -> Result<Option<Bytes>, StoreError> {
+    if let Some(details) = store.get(&keys::individually_ended_index(lane, position))? {
+        return Ok(Some(decode_ended_details(&details)?.kept_row).filter(|row| !row.is_empty()));
+    }
+    let mut kept_row = None;
+    visit_rows(
+        store,
+        Table::HistoryBlocks,
+        lane,
+        position..position.next_possible(),
+        Direction::Ascending,
+        |_, row| {
+            kept_row = Some(Bytes::copy_from_slice(row));
+            ControlFlow::Break(())
+        },
+    )?;
+    if kept_row.is_some() { Ok(kept_row) } else { store.get(&keys::trigger(lane, position)) }
+}
+
+/// Returns the topics in which a query's labels may miss ended triggers. The server's own timers are left out.
+pub fn search_gaps(store: &dyn Read, query: &ListQuery) -> Result<Vec<SearchGap>, StoreError> {
+    if !is_search(store, query)? {
+        return Ok(Vec::new());
+    }
+    let meta = meta(store)?;
+    let now_ms = query.current_time.max(meta.watermark()).as_millis();
+    let is_selected = |topic: &&Topic| {
+        topic.namespace == query.namespace
+            && query.topic.as_ref().map_or(!topic.name.starts_with("bosingak."), |name| *name == topic.name)
+    };
+    let mut gaps = Vec::new();
+    for topic in Topics::load(store)?.iter().filter(is_selected) {
+        // One id shows whether a business schedules the topic's triggers.
+        let Some(id) = any_ended_id(store, topic.id)? else { continue };
+        let ended_before = match topic.history_gap {
+            _ if topic_level(topic, meta.feature_level).for_trigger(&id) == HistoryLevel::None => None,
+            Some(gap) if gap.visible_until_ms > now_ms => Some(Timestamp::from_millis(gap.ended_before_ms)),
+            _ => continue,
+        };
+        gaps.push(SearchGap { topic: topic.name.clone(), ended_before });
+    }
+    Ok(gaps)
+}
+
+/// Returns the id of one of a topic's ended triggers that has not been swept.
+pub(crate) fn any_ended_id(store: &dyn Read, topic: TopicId) -> Result<Option<String>, StoreError> {
+    let first_lane = LaneId::new(topic, Class::High);
+    let end_of = |table| keys::first_key_after_lane(table, LaneId::new(topic, Class::LAST));
+    let from = keys::first_run_key_for(first_lane, Position::MIN);
+    if let Some(run) = first_row(store, &from, &end_of(keys::RUN), |_, value| Run::decode(value))? {
+        return Ok(run.groups_by_firing_entry.into_iter().flat_map(|group| group.ids).next());
+    }
+    let from = keys::individually_ended_index(first_lane, Position::MIN);
+    first_row(store, &from, &end_of(keys::INDIVIDUALLY_ENDED_INDEX), |_, row| decode_trigger_id(row).map(str::to_owned))
+}

@@ -1,0 +1,183 @@
+//! The history of triggers: cases that need more triggers or failures than the model has.
+
+use std::ops::Range;
+
+use scheduler::command::*;
+use scheduler::lane::{Class, LaneId, Position, TopicId};
+use scheduler::read::{self, HistoryUse, ListQuery, SearchGap, TriggerHistory};
+use scheduler::record::default_topic_settings;
+use scheduler::reply::Reply;
+use scheduler::store::Direction;
+use scheduler::time::Timestamp;
+use scheduler::{keys, verify};
+
+use crate::machine::harness::*;
+use crate::machine::split::children_match;
+
+const WEEK_MS: u64 = 7 * 86_400_000;
+const LANE: u32 = 1;
+
+fn customer(number: usize) -> Vec<Label> {
+    vec![Label { key: "customer".into(), value: number.to_string() }]
+}
+
+fn job(id: &str, customer_number: usize) -> CommandKind {
+    CommandKind::Schedule(Schedule { labels: customer(customer_number), ..schedule(id, 10) })
+}
+
+fn schedule_jobs(partition: &mut Partition, numbers: Range<usize>) -> Vec<Position> {
+    let replies = partition.at(10, numbers.map(|number| job(&format!("j{number}"), number % 1_000)).collect());
+    replies.iter().map(|reply| at(10, receipt(reply).generation)).collect()
+}
+
+fn raise_floor(partition: &mut Partition) {
+    let command = CommandKind::RaiseFloor(RaiseFloor { lane: LANE, due: 11, generation: 0 });
+    assert_eq!(partition.one(20, command), Reply::Done);
+}
+
+fn clear_completed(partition: &mut Partition) {
+    let command = ClearCompleted { lane: LANE, due: 11, consecutive_rows_min: 64, ..ClearCompleted::default() };
+    assert_eq!(partition.one(20, CommandKind::ClearCompleted(command)), Reply::Done);
+}
+
+fn history(partition: &Partition, id: &str) -> TriggerHistory {
+    *read::add_history(&partition.store, partition.get(id).unwrap()).unwrap().history.unwrap()
+}
+
+fn search(number: usize) -> ListQuery {
+    ListQuery {
+        namespace: NAMESPACE.into(),
+        labels: customer(number),
+        history: HistoryUse::Returned,
+        direction: Direction::Descending,
+        ..ListQuery::default()
+    }
+}
+
+fn block_rows(partition: &Partition) -> usize {
+    partition
+        .store
+        .rows()
+        .keys()
+        .filter(|key| [keys::HISTORY_BLOCK, keys::HISTORY_BLOCK_EXPIRY].contains(&key[0]))
+        .count()
+}
+
+#[test]
+fn a_search_passes_many_jobs_in_few_bounded_pages() {
+    let mut partition = Partition::default();
+    for start in (0..12_000).step_by(2_000) {
+        let positions = schedule_jobs(&mut partition, start..start + 2_000);
+        partition.one(10, run(LANE, &positions));
+    }
+    raise_floor(&mut partition);
+    assert!(block_rows(&partition) < 30, "{} rows", block_rows(&partition));
+    let query = search(42);
+    let page_after = |after| read::list_by_time(&partition.store, &query, after, 20).unwrap();
+    let pages: Vec<_> =
+        std::iter::successors(Some(page_after(None)), |page| Some(page_after(Some(page.next?)))).collect();
+    assert!((2..10).contains(&pages.len()), "{} pages", pages.len());
+    let found: Vec<_> = pages.into_iter().flat_map(|page| page.items).map(|view| view.id).collect();
+    assert_eq!(found, (0..12).rev().map(|thousand| format!("j{}", thousand * 1_000 + 42)).collect::<Vec<_>>());
+}
+
+/// Fails if a block spans an earlier one.
+#[test]
+fn slow_jobs_around_removed_rows_keep_their_history() {
+    let mut partition = Partition::default();
+    let positions = schedule_jobs(&mut partition, 0..100);
+    partition.one(10, run(LANE, &positions[1..99]));
+    clear_completed(&mut partition);
+    partition.one(20, run(LANE, &[positions[0], positions[99]]));
+    raise_floor(&mut partition);
+    for number in 0..100 {
+        assert_eq!(history(&partition, &format!("j{number}")).kept_content.unwrap().labels, customer(number));
+    }
+    verify::check_rows(&partition.store, &mut |problem| panic!("{problem:?}")).unwrap();
+    children_match(&partition.store).unwrap();
+
+    for table in [keys::HISTORY_BLOCK, keys::HISTORY_BLOCK_EXPIRY] {
+        let mut damaged = partition.store.clone();
+        damaged.retain(|key, _| key[0] != table);
+        assert_eq!(verify::check_rows(&damaged, &mut drop).unwrap().problem_count, 3);
+    }
+}
+
+#[test]
+fn blocks_expire_behind_a_job_that_never_ends() {
+    let mut partition = Partition::default();
+    let positions = schedule_jobs(&mut partition, 0..100);
+    partition.one(10, run(LANE, &positions[1..]));
+    clear_completed(&mut partition);
+    partition.at(WEEK_MS, Vec::new());
+    assert_eq!(block_rows(&partition), 2);
+    partition.at(WEEK_MS + 60_000, Vec::new());
+    assert_eq!(block_rows(&partition), 0);
+}
+
+#[test]
+fn failures_are_bounded_and_survive_requeues() {
+    let mut partition = Partition::default();
+    partition.one(10, job("a", 1));
+    for _ in 0..12 {
+        let generation = partition.get("a").unwrap().generation;
+        let fail = Fail { delivery: report("a", generation, 1), error: "종".repeat(1_000) };
+        let requeue = Requeue { namespace: NAMESPACE.into(), id: "a".into(), ..Requeue::default() };
+        partition.at(10, vec![CommandKind::Fail(fail), CommandKind::Requeue(requeue)]);
+    }
+    let generation = partition.get("a").unwrap().generation;
+    let snooze = Retry { delivery: report("a", generation, 1), snooze: true, ..Retry::default() };
+    partition.at(10, vec![CommandKind::Retry(snooze), complete("a", generation, 1)]);
+    let failures = history(&partition, "a").failures;
+    assert_eq!(failures.iter().map(|failure| failure.number).collect::<Vec<_>>(), [1, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
+    assert_eq!(failures[0].error, "종".repeat(341));
+}
+
+#[test]
+fn the_triggers_of_businesses_leave_no_copy() {
+    let mut partition = Partition::default();
+    let settings = Some(TopicSettings { history: HistoryLevel::Full.into(), ..default_topic_settings() });
+    partition.one(
+        1,
+        CommandKind::SetTopic(SetTopic { namespace: NAMESPACE.into(), topic: "mail".into(), version: 1, settings }),
+    );
+    let ids = ["bosingak.gift.{a}.1", "bosingak.gift.{a}.2", "bosingak.series.{s}.1"];
+    partition.at(1, ids.iter().map(|id| job(id, 1)).collect());
+    partition.at(1, vec![cancel(ids[1]), cancel(ids[2])]);
+    partition.one(10, run(LANE, &[partition.get(ids[0]).unwrap().position]));
+    assert_eq!(read::list_by_time(&partition.store, &search(1), None, 100).unwrap().items.len(), 1);
+    raise_floor(&mut partition);
+    let copies = partition.store.rows().values().filter(|value| value.windows(5).any(|part| part == b"hello"));
+    assert_eq!(copies.count(), 1);
+    assert_eq!(
+        ids.map(|id| history(&partition, id).level),
+        [HistoryLevel::None, HistoryLevel::None, HistoryLevel::Full]
+    );
+    assert_eq!(read::search_gaps(&partition.store, &search(1)).unwrap().len(), 1);
+}
+
+#[test]
+fn jobs_that_ended_before_the_upgrade_are_a_gap_for_their_retention() {
+    let mut partition = Partition::default();
+    partition.apply_bytes(1, entry_at_level(5, 1, vec![job("old", 1), job("new", 1), cancel("old")])).unwrap();
+    let gap =
+        |end: Option<u64>| vec![SearchGap { topic: "mail".into(), ended_before: end.map(Timestamp::from_millis) }];
+    assert_eq!(read::search_gaps(&partition.store, &search(1)).unwrap(), gap(None));
+    partition.at(2, Vec::new());
+    partition.one(5, cancel("new"));
+    assert_eq!(["old", "new"].map(|id| history(&partition, id).level), [HistoryLevel::None, HistoryLevel::Labels]);
+    assert_eq!(read::search_gaps(&partition.store, &search(1)).unwrap(), gap(Some(3)));
+    partition.at(WEEK_MS + 2, Vec::new());
+    assert_eq!(read::search_gaps(&partition.store, &search(1)).unwrap(), []);
+}
+
+#[test]
+fn a_removal_covers_fewer_large_rows() {
+    let mut partition = Partition::default();
+    let large = |number| Schedule { payload: vec![b'x'; 64_000].into(), ..schedule(&format!("j{number}"), 10) };
+    partition.at(1, (0..200).map(large).map(CommandKind::Schedule).collect());
+    let lane = LaneId::new(TopicId(0), Class::Normal);
+    let all = Position::MIN..=Position::last_possible_at(Timestamp::from_millis(10));
+    let found = read::last_position_and_weight(&partition.store, lane, all, 4_096).unwrap();
+    assert_eq!(found, Some((partition.get("j127").unwrap().position, 4_096)));
+}
