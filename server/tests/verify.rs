@@ -373,7 +373,8 @@ async fn a_server_that_reads_a_damaged_row_stops_the_replica() {
     while !ends() && !(0..PARTITIONS).all(halted) {
         assert!(begun.elapsed() < LIMIT, "{answered} answers, and a replica still serves");
         for (round, place) in (0..ROUNDS).flat_map(|round| (0..16u64).map(move |place| (round, place))) {
-            let request = v1::GetRequest { namespace: "shop".into(), id: format!("{round}-{place}") };
+            let request =
+                v1::GetRequest { namespace: "shop".into(), id: format!("{round}-{place}"), with_history: false };
             if let Ok(reply) = scheduler.get(request).await {
                 answered += 1;
                 let content = reply.into_inner().trigger.unwrap();

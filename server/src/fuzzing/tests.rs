@@ -99,6 +99,7 @@ fn any_request_that_writes_is_accepted_or_rejected() {
         ..Default::default()
     };
     let limits = v1::TopicLimits {
+        history: Some(v1::HistoryLevel::Full.into()),
         max_run_time: None,
         lease: seconds(30),
         retry: Some(retry()),

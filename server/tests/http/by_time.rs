@@ -58,6 +58,8 @@ async fn pages_are_in_order_and_have_every_trigger_once() {
     let ids = schedule(&world.one, (0..200).map(item).collect()).await;
     for (size, count) in [(7, 29), (50, 4), (1_000, 1)] {
         assert_eq!(pages(&http, &format!("{TRIGGERS}?order=time&pageSize={size}")).await, (ids.clone(), count));
+        let (newest_first, _) = pages(&http, &format!("{TRIGGERS}?order=time_descending&pageSize={size}")).await;
+        assert!(newest_first.iter().eq(ids.iter().rev()), "{newest_first:?}");
     }
     assert_eq!(total(&http, &format!("{TRIGGERS}?state=scheduled")).await, json!(["200", false]));
     assert_eq!(total(&http, &format!("{TRIGGERS}?state=fired")).await, json!(["0", false]));
@@ -81,6 +83,7 @@ async fn pages_are_in_order_and_have_every_trigger_once() {
         (format!("order=time&pageToken={}", token("").await.as_str().unwrap()), "pageToken"),
         (format!("pageToken={}", token("&order=time").await.as_str().unwrap()), "pageToken"),
         ("order=time&pageToken=t1-4-1".into(), "pageToken"),
+        (format!("order=time_descending&pageToken={}", token("&order=time").await.as_str().unwrap()), "pageToken"),
         ("order=size".into(), "order"),
         (format!("errorContains={}", "x".repeat(1_025)), "errorContains"),
     ] {

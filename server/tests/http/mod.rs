@@ -12,6 +12,7 @@ mod document;
 mod exact_input;
 mod generators;
 mod gifts;
+mod history;
 mod inputs;
 mod life;
 mod lunar;

@@ -79,7 +79,7 @@ async fn http_and_grpc_return_the_same_reason() {
     let nobody = v1::CancelRequest { id: "nobody".into(), ..Default::default() };
     let ours = http.post(&format!("{TRIGGERS}/nobody/cancel"), json!({})).await;
     assert_eq!(ours.reason(), (404, reason(grpc.cancel(nobody).await).1.as_str()));
-    let get = v1::GetRequest { namespace: "NO".into(), id: "x".into() };
+    let get = v1::GetRequest { namespace: "NO".into(), id: "x".into(), with_history: false };
     let ours = http.get("/v1/namespaces/NO/triggers/x").await;
     assert_eq!(ours.reason(), (400, reason(grpc.get(get).await).1.as_str()));
     assert_eq!(ours.fields(), ["namespace"]);

@@ -183,7 +183,7 @@ pub fn request(id: impl Into<String>, topic: &str, due_ms: i64) -> v1::ScheduleR
 
 /// Reads a trigger without recording the call.
 pub async fn get(caller: &Caller, namespace: &str, id: &str) -> Result<v1::Trigger, Problem> {
-    let request = v1::GetRequest { namespace: namespace.to_owned(), id: id.to_owned() };
+    let request = v1::GetRequest { namespace: namespace.to_owned(), id: id.to_owned(), with_history: false };
     let answer = caller.send(request).await?;
     Ok(answer.trigger.unwrap_or_default())
 }

@@ -21,7 +21,7 @@ pub enum AlertSubcommand {
 
 pub async fn run(context: &mut Context, AlertSubcommand::Test: AlertSubcommand) -> Result<u8, Failure> {
     let alert = context.client.send(TestAlertRequest {}).await?;
-    let request = GetRequest { namespace: alert.namespace, id: alert.id };
+    let request = GetRequest { namespace: alert.namespace, id: alert.id, ..Default::default() };
     // `total` is the client's time limit for a whole call, including retries.
     let deadline = Instant::now() + context.client.policy().total;
     let trigger = loop {

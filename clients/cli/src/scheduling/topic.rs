@@ -225,6 +225,7 @@ impl UpdateOptions {
         UpdateTopicRequest {
             name: self.name,
             limits: Some(TopicLimits {
+                history: None,
                 max_run_time: self.max_run_time.map(duration::to_proto),
                 lease: self.lease.map(duration::to_proto),
                 retry,

@@ -1,10 +1,13 @@
 //! Converts stored triggers into the messages that clients read.
 
 use proto::v1;
+use scheduler::command::HistoryLevel;
 use scheduler::lane::{Class, LaneId, Position};
-use scheduler::read::TriggerView;
+use scheduler::read::{TriggerHistory, TriggerView};
+use scheduler::record::Trigger;
+use scheduler::record::links::TriggerLinks;
 use scheduler::reply::TriggerStatus;
-use scheduler::time::Delay;
+use scheduler::time::{Delay, Timestamp};
 
 use super::Partition;
 use crate::leadership::dispatch;
@@ -15,10 +18,10 @@ use crate::wire::{
 
 /// Converts a trigger, and decrypts its payload and outputs. `delivered` and `progress`, which a running handler
 /// reports, are unset, because the rows do not record deliveries.
-pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger {
-    // A dead letter that was dropped (discarded) has no content left.
-    let dropped = view.state == TriggerStatus::DeadLettered && view.content.is_none();
-    let content = view.content.unwrap_or_default();
+pub fn trigger_to_proto(partition: &Partition, mut view: TriggerView) -> v1::Trigger {
+    let dropped = view.is_dropped();
+    let kept_content = view.history.as_mut().and_then(|history| history.kept_content.take());
+    let content = view.content.or(kept_content.map(without_live_state)).unwrap_or_default();
     // A snooze is a postponement by the handler.
     let (snoozes, expired_leases) =
         content.attempt_history.as_ref().map_or((0, 0), |history| (history.snoozes, history.expired_leases));
@@ -35,7 +38,7 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
     let links = content.links.map(|links| *links).unwrap_or_default();
     let mut dependencies: Vec<_> = links.dependencies.into_iter().map(dependency_to_proto).collect();
     dependencies.iter_mut().for_each(|dependency| dependency.output = decrypt(std::mem::take(&mut dependency.output)));
-    let retry = content.retry.map(retry_policy_to_proto);
+    let retry = content.retry.map(if view.history.is_some() { retry_policy_to_request } else { retry_policy_to_proto });
     let late = nonzero_duration(content.dead_letter_lateness_ms)
         .map(|later| v1::LatePolicy { skip_when_later_than: Some(later) });
     let fired = view.receipt.fired.is_some() || !matches!(view.state, TriggerStatus::Scheduled);
@@ -90,10 +93,48 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
         expired_leases,
         snoozes,
         dropped,
+        history: view.history.map(|history| history_to_proto(*history)),
     }
 }
 
-pub fn retry_policy_to_proto(retry: scheduler::command::RetryPolicy) -> v1::RetryPolicy {
+/// Removes the parts of a kept row that describe a trigger before its end.
+fn without_live_state(trigger: Trigger) -> Trigger {
+    let links = trigger.links.map(|links| TriggerLinks { concurrency: links.concurrency, ..TriggerLinks::default() });
+    Trigger { links: links.map(Box::new), attempt_history: None, ..trigger }
+}
+
+fn history_to_proto(history: TriggerHistory) -> v1::TriggerHistory {
+    let failures = history.failures.into_iter().map(|failure| v1::FailedAttempt {
+        number: failure.number,
+        attempt: failure.attempt,
+        time: Some(timestamp_to_proto(Timestamp::from_millis(failure.time_ms))),
+        executor: failure.executor,
+        error: failure.error,
+        dead_lettered: failure.is_dead_lettered,
+    });
+    v1::TriggerHistory {
+        kept: history_level_to_proto(history.level).into(),
+        failures: failures.collect(),
+        running: None,
+    }
+}
+
+pub fn history_level_to_proto(level: HistoryLevel) -> v1::HistoryLevel {
+    match level {
+        HistoryLevel::None => v1::HistoryLevel::None,
+        HistoryLevel::Labels => v1::HistoryLevel::Labels,
+        HistoryLevel::Full => v1::HistoryLevel::Full,
+    }
+}
+
+/// Converts a policy so that a request can repeat it. There, a jitter of 0 would mean that it is not set.
+pub fn retry_policy_to_request(retry: scheduler::command::RetryPolicy) -> v1::RetryPolicy {
+    let policy = retry_policy_to_proto(retry);
+    let jitter_percent = if retry.jitter_percent_plus_one == 1 { proto::NONE } else { policy.jitter_percent };
+    v1::RetryPolicy { jitter_percent, ..policy }
+}
+
+fn retry_policy_to_proto(retry: scheduler::command::RetryPolicy) -> v1::RetryPolicy {
     v1::RetryPolicy {
         max_attempts: retry.max_attempts,
         initial_backoff: nonzero_duration(retry.initial_backoff_ms),
@@ -116,8 +157,8 @@ pub fn priority_to_proto(class: Class) -> v1::Priority {
 }
 
 impl Partition {
-    /// Converts triggers for a client, and asks the dispatcher for `delivered` and `progress`. Without a dispatcher
-    /// they are unset.
+    /// Converts triggers for a client, and asks the dispatcher for `delivered`, `progress` and the running attempt.
+    /// Without a dispatcher they are unset.
     pub async fn triggers_to_proto(&self, views: Vec<TriggerView>) -> Vec<v1::Trigger> {
         let may_be_in_flight =
             |view: &TriggerView| matches!(view.state, TriggerStatus::Fired | TriggerStatus::Retrying);
@@ -126,8 +167,15 @@ impl Partition {
         let may_be_in_flight_flags: Vec<bool> = views.iter().map(may_be_in_flight).collect();
         let mut deliveries = self.delivery_states(rows).await.into_iter();
         let triggers = views.into_iter().map(|view| trigger_to_proto(self, view));
-        let with_delivery = triggers.zip(may_be_in_flight_flags).map(|(trigger, fired)| {
+        let with_delivery = triggers.zip(may_be_in_flight_flags).map(|(mut trigger, fired)| {
             let delivery = fired.then(|| deliveries.next()).flatten().unwrap_or_default();
+            if let Some(history) = &mut trigger.history {
+                history.running = delivery.running.map(|running| v1::RunningAttempt {
+                    attempt: running.attempt,
+                    executor: running.executor.to_string(),
+                    since: Some(timestamp_to_proto(running.since)),
+                });
+            }
             v1::Trigger { delivered: delivery.is_in_flight, progress: delivery.progress, ..trigger }
         });
         with_delivery.collect()

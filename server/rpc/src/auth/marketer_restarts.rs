@@ -33,7 +33,8 @@ pub(crate) async fn schedule_as_marketer(
 ) -> Result<Bytes, Error> {
     let request: ScheduleRequest = decode_request(message.clone())?;
     if request.if_exists() == IfExists::Restart {
-        let get_request = GetRequest { namespace: request.namespace.clone(), id: request.id.clone() };
+        let get_request =
+            GetRequest { namespace: request.namespace.clone(), id: request.id.clone(), with_history: false };
         let response = CallHandler::find::<GetRequest>(handlers)
             .answer_without_caller_check(get_request.encode_to_vec().into(), call)
             .await?;

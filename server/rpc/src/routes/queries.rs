@@ -33,10 +33,14 @@ pub struct ListTriggersQuery {
     #[param(format = DateTime)]
     pub died_to: Option<String>,
     /// `time` orders the triggers of all partitions by their due time, their next retry, or the time at which they were
-    /// dead-lettered.
+    /// dead-lettered. `time_descending` is the reverse.
     pub order: Option<String>,
     /// Also count the triggers of the whole list.
     pub with_total: Option<bool>,
+    /// Also return each trigger's history, and find ended triggers by their labels.
+    pub with_history: Option<bool>,
+    /// Only triggers that an executor holds now. It implies `withHistory`.
+    pub running: Option<bool>,
     /// The page size, from 1 to 1,000. Default: 100.
     pub page_size: Option<u32>,
     /// The `nextPageToken` of the previous page.

@@ -8,7 +8,7 @@ use node::time::zones::TimeZones;
 use node::validate::Violations;
 use node::wire::{DurationBoundsMs, delay_from_proto, local_time_from_proto, timestamp_from_proto};
 use proto::v1;
-use scheduler::command::{self, IfExists, TopicSettings, When};
+use scheduler::command::{self, HistoryLevel, IfExists, TopicSettings, When};
 use scheduler::lane::Class;
 
 use super::fingerprint::CanonicalScheduleBytes;
@@ -254,6 +254,13 @@ pub fn updated_topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) 
         let is_off = *max_run == prost_types::Duration::default();
         let range = DurationBoundsMs(if is_off { 0 } else { 1_000 }, 7 * DAY_MS);
         after.max_run_ms = delay_from_proto(&mut v, "max_run_time", max_run, range).as_millis();
+    }
+    match v1::HistoryLevel::try_from(limits.history.unwrap_or_default()) {
+        Ok(v1::HistoryLevel::Unspecified) => {}
+        Ok(v1::HistoryLevel::None) => after.set_history(HistoryLevel::None),
+        Ok(v1::HistoryLevel::Labels) => after.set_history(HistoryLevel::Labels),
+        Ok(v1::HistoryLevel::Full) => after.set_history(HistoryLevel::Full),
+        Err(unknown) => v.push("history", format!("expected a value of HistoryLevel, got {}", unknown.0)),
     }
     v.into_result(after)
 }

@@ -1,5 +1,6 @@
 //! Converts the settings of a topic to its message.
 
+use node::partition::triggers::history_level_to_proto;
 use node::wire::delay_to_proto;
 use proto::v1;
 use scheduler::command::TopicSettings;
@@ -26,6 +27,7 @@ pub fn topic_to_proto(namespace: String, name: String, settings: &TopicSettings,
             max_concurrency: Some(settings.concurrency_total),
             retention: ms(settings.retention_ms),
             max_run_time: ms(settings.max_run_ms).filter(|_| settings.max_run_ms > 0),
+            history: Some(history_level_to_proto(settings.history()).into()),
         }),
         paused: settings.paused,
         version,

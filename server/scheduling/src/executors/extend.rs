@@ -160,7 +160,7 @@ impl ExecutorHandler {
                 replica.read_few_rows_local(|rows| scheduler::read::get_trigger(rows, namespace, id)).ok()??;
             return (trigger.generation == lease.generation).then(|| trigger.topic.into());
         }
-        let request = v1::GetRequest { namespace: namespace.into(), id: id.into() };
+        let request = v1::GetRequest { namespace: namespace.into(), id: id.into(), with_history: false };
         let trigger =
             Box::pin(self.triggers.handle_or_forward_to_leader(request, CallContext::with_timeout(PRESENCE_TIMEOUT)))
                 .await

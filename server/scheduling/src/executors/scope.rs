@@ -105,10 +105,10 @@ impl ExecutorHandler {
             return Ok(scope.allows_topic(&trigger.topic));
         }
         let call = CallContext::with_timeout(self.node.config().call_timeout);
-        match Box::pin(
-            self.triggers
-                .handle_or_forward_to_leader(v1::GetRequest { namespace: namespace.into(), id: id.into() }, call),
-        )
+        match Box::pin(self.triggers.handle_or_forward_to_leader(
+            v1::GetRequest { namespace: namespace.into(), id: id.into(), with_history: false },
+            call,
+        ))
         .await
         {
             Ok(response) => Ok(response

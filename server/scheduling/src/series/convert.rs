@@ -3,7 +3,7 @@
 use domain::series::{self, MissedDatePolicy, OverlapPolicy, Rule, SERIES_LABEL_KEY, Series, Settings, WorkTemplate};
 use node::error::{Error, invalid_field_from_refusal};
 use node::partition::Partition;
-use node::partition::triggers::{priority_to_proto, retry_policy_to_proto};
+use node::partition::triggers::{priority_to_proto, retry_policy_to_request};
 use node::time::zones::TimeZones;
 use node::validate::Restriction::IsReserved;
 use node::validate::{LABELS_MAX, Violations};
@@ -210,12 +210,7 @@ pub(super) fn series_to_proto(
 
 fn template_to_proto(template: WorkTemplate, partition: &Partition, namespace: &str) -> v1::Template {
     let payload = partition.payload_keyring().decrypt_if_encrypted(namespace, template.payload);
-    let retry = template.retry.map(|retry| {
-        let policy = retry_policy_to_proto(retry);
-        // A stored 1 means no jitter. In a request, 0 would mean "not set", so the API has the value `NONE` for that.
-        let jitter_percent = if retry.jitter_percent_plus_one == 1 { proto::NONE } else { policy.jitter_percent };
-        proto::v1::RetryPolicy { jitter_percent, ..policy }
-    });
+    let retry = template.retry.map(retry_policy_to_request);
     v1::Template {
         topic: template.topic,
         shard_key: template.shard_key,

@@ -133,7 +133,7 @@ fn check_selection(
     // The prefix is empty, because these fields are at the top level of the request.
     validate_dead_letter_filter(v, "", conditions.clone());
     let filter = v1::TriggerFilter { topic, dead_letters: Some(conditions), ..Default::default() };
-    ListSelection { namespace: namespace.to_owned(), filter }
+    ListSelection { namespace: namespace.to_owned(), filter, ..ListSelection::default() }
 }
 
 impl TriggerHandler {

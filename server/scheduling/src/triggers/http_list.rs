@@ -95,6 +95,8 @@ pub(crate) async fn list(
         filter: Some(v1::TriggerFilter { blocked: query.blocked == Some(true), dead_letters, ..filter }),
         order: request_with_order.order,
         with_total: query.with_total == Some(true),
+        with_history: query.with_history == Some(true),
+        running: query.running == Some(true),
         page_size: query.page_size.unwrap_or_default(),
         page_token: query.page_token.unwrap_or_default(),
     };

@@ -9,7 +9,7 @@ use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use rpc::response_size::{PageBudget, RESPONSE_ITEMS_BYTES_MAX};
 use scheduler::command::Label;
-use scheduler::read::{self, Cursor, DeadLetterFilter, ListQuery};
+use scheduler::read::{self, Cursor, DeadLetterFilter, HistoryUse, ListQuery};
 
 use super::TriggerHandler;
 use super::list_by_time::ListSelection;
@@ -37,9 +37,14 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
         // Releases before 0.4.0 ignore these two options, so the response confirms that they were used. Order 0 is the
         // default.
         let options_applied = message.order != 0 || filter.dead_letters.is_some();
-        let time_ordered_page =
-            self.parse_page_if_time_ordered(&mut v, message.order, message.page_size, &message.page_token);
-        let selection = ListSelection { namespace: query.namespace, filter };
+        let order = if message.running && message.order == 0 { v1::ListOrder::Time.into() } else { message.order };
+        let time_ordered_page = self.parse_page_if_time_ordered(&mut v, order, message.page_size, &message.page_token);
+        let selection = ListSelection {
+            namespace: query.namespace,
+            filter,
+            history: history_use(&message).into(),
+            only_running: message.running,
+        };
         let (triggers, next_page_token) = match time_ordered_page {
             Some(page) => self.list_by_time(&selection, v.into_result(page)?, call).await?,
             None => {
@@ -51,9 +56,14 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
                     .await?
             }
         };
+        let coverage = self.coverage(&selection, &next_page_token, call).await?;
         let total = if message.with_total { Some(self.count_matches(selection, call).await?) } else { None };
-        Ok(v1::ListResponse { triggers, next_page_token, total, options_applied })
+        Ok(v1::ListResponse { triggers, next_page_token, total, options_applied, coverage })
     }
+}
+
+fn history_use(message: &v1::ListRequest) -> HistoryUse {
+    if message.with_history || message.running { HistoryUse::Returned } else { HistoryUse::SearchedInNamedStates }
 }
 
 /// Fills a page from one partition after another. `read_from_partition` takes a page size and a token, and reads from
@@ -110,7 +120,8 @@ impl TriggerHandler {
             return Ok((response.triggers, response.next_page_token));
         }
         let partition = &partition.require_local_replica()?;
-        let query = ListQuery { limit, current_time: partition.current_time(), ..query };
+        let query =
+            ListQuery { limit, history: history_use(&message), current_time: partition.current_time(), ..query };
         let page = partition.read_linearizable(|rows| read::list(rows, &query, token.after)).await?;
         let cursors: Vec<Cursor> =
             page.items.iter().map(|view| Cursor { lane: view.lane, position: view.position }).collect();

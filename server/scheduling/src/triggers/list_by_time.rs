@@ -16,17 +16,30 @@ use prost::Message;
 use proto::v1;
 use rpc::response_size::PageBudget;
 use scheduler::lane::{Generation, Position};
-use scheduler::read::{self, ListQuery};
+use scheduler::read::{self, HistoryUse, ListQuery};
+use scheduler::store::Direction;
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_0_6;
 
 use super::TriggerHandler;
 use super::list::{TriggerPage, filter_to_query};
+use super::running::read_running;
 
 /// The approximate limit of the rows that a call reads in all partitions, for a page or for the count of matches.
 pub(super) const SCANNED_ROWS_MAX: usize = 16_000;
 
-/// The start of a page token. The tokens of the default order are hexadecimal, so neither is taken for the other.
-const TOKEN_PREFIX: char = 't';
+/// Returns the start of a page token. The tokens of the default order are hexadecimal, so none is taken for another.
+fn token_prefix(direction: Direction) -> char {
+    if direction == Direction::Ascending { 't' } else { 'r' }
+}
+
+/// Returns the time up to which a list has been read, if this is the token of an order by time.
+pub(super) fn time_of_page_token(token: &str) -> Option<Timestamp> {
+    let key = [Direction::Ascending, Direction::Descending]
+        .into_iter()
+        .find_map(|direction| SortKey::from_page_token(token, direction))?;
+    Some(Timestamp::from_millis(key.time_ms))
+}
 
 /// The namespace and the filter of a list request, both already validated.
 #[derive(Clone, Message)]
@@ -35,13 +48,17 @@ pub(super) struct ListSelection {
     pub namespace: String,
     #[prost(message, required, tag = "2")]
     pub filter: v1::TriggerFilter,
+    #[prost(enumeration = "HistoryUse", tag = "3")]
+    pub history: i32,
+    #[prost(bool, tag = "4")]
+    pub only_running: bool,
 }
 
 impl ListSelection {
     pub fn to_query(&self) -> ListQuery {
         // The filter is known to be valid, so violations are ignored. The empty namespace is replaced below.
         let query = filter_to_query(&mut Violations::new(), String::new(), self.filter.clone());
-        ListQuery { namespace: self.namespace.clone(), ..query }
+        ListQuery { namespace: self.namespace.clone(), history: self.history(), ..query }
     }
 }
 
@@ -61,7 +78,7 @@ impl SortKey {
         SortKey { time_ms: position.due.as_millis(), partition, generation: position.generation.number() }
     }
 
-    /// Returns the last position of a partition that is not after this key. No trigger has the generation 0.
+    /// Returns the position after which a partition continues, in either direction. No trigger has the generation 0.
     fn position_in(self, partition: u32) -> Position {
         let generation = match partition.cmp(&self.partition) {
             std::cmp::Ordering::Less => u64::MAX,
@@ -71,13 +88,15 @@ impl SortKey {
         Position { due: Timestamp::from_millis(self.time_ms), generation: Generation::from_number(generation) }
     }
 
-    fn to_page_token(self) -> String {
-        format!("{TOKEN_PREFIX}{:x}-{:x}-{:x}", self.time_ms, self.partition, self.generation)
+    fn to_page_token(self, direction: Direction) -> String {
+        format!("{}{:x}-{:x}-{:x}", token_prefix(direction), self.time_ms, self.partition, self.generation)
     }
 
-    fn from_page_token(token: &str) -> Option<SortKey> {
-        let mut numbers =
-            token.strip_prefix(TOKEN_PREFIX)?.splitn(3, '-').map(|digits| u64::from_str_radix(digits, 16).ok());
+    fn from_page_token(token: &str, direction: Direction) -> Option<SortKey> {
+        let mut numbers = token
+            .strip_prefix(token_prefix(direction))?
+            .splitn(3, '-')
+            .map(|digits| u64::from_str_radix(digits, 16).ok());
         let time_ms = numbers.next()?.filter(|time| *time < u64::MAX)?;
         Some(SortKey { time_ms, partition: numbers.next()??.try_into().ok()?, generation: numbers.next()?? })
     }
@@ -87,6 +106,7 @@ impl SortKey {
 pub(super) struct TimePageStart {
     size: usize,
     after: SortKey,
+    direction: Direction,
 }
 
 impl TriggerHandler {
@@ -100,15 +120,22 @@ impl TriggerHandler {
     ) -> Option<TimePageStart> {
         match v1::ListOrder::try_from(order) {
             Ok(v1::ListOrder::Unspecified) => return None,
-            Ok(v1::ListOrder::Time) => {}
+            Ok(v1::ListOrder::Time | v1::ListOrder::TimeDescending) => {}
             Err(_) => v.push("order", format!("expected a value of ListOrder, got {order}")),
         }
-        let after =
-            SortKey::from_page_token(token).filter(|key| (key.partition as usize) < self.node.partitions().len());
+        let is_descending = order == i32::from(v1::ListOrder::TimeDescending);
+        let direction = if is_descending { Direction::Descending } else { Direction::Ascending };
+        let before_all = SortKey { time_ms: if is_descending { u64::MAX - 1 } else { 0 }, ..SortKey::default() };
+        let after = SortKey::from_page_token(token, direction)
+            .filter(|key| (key.partition as usize) < self.node.partitions().len());
         v.require(token.is_empty() || after.is_some(), "page_token", || {
             "expected the next_page_token of the previous page, with the same order".into()
         });
-        Some(TimePageStart { size: v.check_page_size("page_size", size), after: after.unwrap_or_default() })
+        Some(TimePageStart {
+            size: v.check_page_size("page_size", size),
+            after: after.unwrap_or(before_all),
+            direction,
+        })
     }
 
     /// Returns a page, and the token of the next one, which is empty at the end of the list. The page ends early if few
@@ -120,6 +147,11 @@ impl TriggerHandler {
         call: CallContext,
     ) -> Result<TriggerPage, Error> {
         let partitions = self.node.partitions();
+        let direction = start.direction;
+        if direction == Direction::Descending || selection.only_running {
+            // A leader of the previous release would ignore these fields of the query.
+            self.node.check_all_nodes_support_level(&partitions[0], LEVEL_0_6)?;
+        }
         let mut budget = PageBudget::new(start.size);
         let mut page = Vec::new();
         let mut last_key = start.after;
@@ -131,6 +163,7 @@ impl TriggerHandler {
                 items_max: items,
                 bytes_max: bytes,
                 scanned_rows_max: rows,
+                direction: direction.into(),
             };
             async move {
                 self.node.query_partition(&partitions[partition_index], &query, call).await.map(PartitionBuffer::from)
@@ -148,18 +181,19 @@ impl TriggerHandler {
         loop {
             let heads =
                 buffers.iter().enumerate().filter_map(|(number, buffer)| Some((buffer.next_sort_key()?, number)));
-            let Some((key, number)) = heads.min() else { return Ok((page, String::new())) };
+            let head = if direction == Direction::Ascending { heads.min() } else { heads.max() };
+            let Some((key, number)) = head else { return Ok((page, String::new())) };
             match buffers[number].items.pop_front() {
                 Some(item) if budget.try_add(&item.trigger) => {
                     page.push(item.trigger);
                     last_key = key;
                 }
-                Some(_) => return Ok((page, last_key.to_page_token())),
-                None if budget.items_left == 0 => return Ok((page, last_key.to_page_token())),
+                Some(_) => return Ok((page, last_key.to_page_token(direction))),
+                None if budget.items_left == 0 => return Ok((page, last_key.to_page_token(direction))),
                 // The scan budget or the time is used up. The next page starts after this key, because no partition has
                 // a further trigger up to it.
                 None if rows_left == 0 || call.time_left() < call.timeout / 2 => {
-                    return Ok((page, key.to_page_token()));
+                    return Ok((page, key.to_page_token(direction)));
                 }
                 None => {
                     let rows = rows_left.min(SCANNED_ROWS_MAX / 4);
@@ -206,6 +240,8 @@ pub(super) struct PageByTimeQuery {
     bytes_max: u64,
     #[prost(uint64, tag = "5")]
     scanned_rows_max: u64,
+    #[prost(enumeration = "Direction", tag = "6")]
+    direction: i32,
 }
 
 #[derive(Message)]
@@ -240,17 +276,25 @@ impl Query for PageByTimeQuery {
         let query = ListQuery {
             limit,
             page_bytes_max: bytes,
+            direction: self.direction(),
             current_time: replica.current_time(),
             ..self.selection.to_query()
         };
         let after = Some(self.after.position_in(partition));
-        let page = replica
-            .read_linearizable(|rows| read::list_by_time(rows, &query, after, self.scanned_rows_max as usize))
-            .await?;
+        let rows_max = self.scanned_rows_max as usize;
+        let page = if self.selection.only_running {
+            read_running(replica, &query, after, rows_max).await?
+        } else {
+            replica.read_linearizable(|rows| read::list_by_time(rows, &query, after, rows_max)).await?
+        };
+        // An attempt may end while the page is read.
+        let is_running =
+            |trigger: &v1::Trigger| trigger.history.as_ref().is_some_and(|history| history.running.is_some());
         let keys: Vec<SortKey> = page.items.iter().map(|view| SortKey::new(partition, view.position)).collect();
         let items = keys
             .into_iter()
             .zip(replica.triggers_to_proto(page.items).await)
+            .filter(|(_, trigger)| !self.selection.only_running || is_running(trigger))
             .map(|(key, trigger)| KeyedTrigger { key, trigger });
         let next = page.next.map(|position| SortKey::new(partition, position));
         Ok(PartitionPage { items: items.collect(), scanned_up_to: next, scanned_rows: page.rows_read as u64 })

@@ -6,6 +6,7 @@
 //! queries of one partition.
 
 pub(crate) mod abort_and_retry;
+mod coverage;
 pub mod dead_letters;
 mod debounce;
 mod forecast;
@@ -15,6 +16,7 @@ pub(crate) mod http_watch;
 pub mod list;
 mod list_by_time;
 mod propose;
+mod running;
 mod schedule_batch;
 mod schedule_in_order;
 mod schedule_stream;
@@ -33,6 +35,7 @@ use tokio::sync::Semaphore;
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
     node.queries().register::<list_by_time::PageByTimeQuery>();
+    node.queries().register::<coverage::CoverageQuery>();
     node.queries().register::<total::MatchingTriggerCountQuery>();
     node.queries().register::<total::DeadLettersByErrorQuery>();
     node.queries().register::<forecast::NextDueQuery>();

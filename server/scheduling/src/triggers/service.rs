@@ -209,7 +209,10 @@ impl LeaderHandler<v1::GetRequest> for TriggerHandler {
         let stored = leader
             .replica
             .read_few_rows_linearizable(|rows| {
-                read::get_if_retained_at(rows, leader.namespace, &message.id, leader.replica.current_time())
+                match read::get_if_retained_at(rows, leader.namespace, &message.id, leader.replica.current_time())? {
+                    Some(view) if message.with_history => read::add_history(rows, view).map(Some),
+                    view => Ok(view),
+                }
             })
             .await?;
         let view = stored.ok_or_else(|| Error::NoSuchTrigger {

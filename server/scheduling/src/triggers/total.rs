@@ -15,6 +15,7 @@ use scheduler::record::error_group;
 
 use super::TriggerHandler;
 use super::list_by_time::{ListSelection, SCANNED_ROWS_MAX};
+use super::running::read_running;
 
 /// The most groups in a summary.
 const GROUPS_MAX: usize = 100;
@@ -109,6 +110,11 @@ impl Query for MatchingTriggerCountQuery {
 
     async fn run(&self, replica: &Replica) -> Result<v1::ListTotal, Error> {
         let query = ListQuery { current_time: replica.current_time(), ..self.selection.to_query() };
+        if self.selection.only_running {
+            let query = ListQuery { limit: usize::MAX, ..query };
+            let page = read_running(replica, &query, None, self.scanned_rows_max as usize).await?;
+            return Ok(v1::ListTotal { count: page.items.len() as u64, at_least: page.next.is_some() });
+        }
         // The wheel has already counted each lane's triggers that are not due yet. The snapshot has the rows at the
         // same log index. The second result, the list of topics, is not needed.
         let (not_due, _, snapshot) = replica.read_wheel_with_snapshot(|wheel| wheel.not_yet_due_by_lane()).await?;

@@ -144,6 +144,8 @@ impl FilterOptions {
 pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Failure> {
     let dead_letters = options.conditions.to_proto()?;
     let mut request = ListRequest {
+        with_history: false,
+        running: false,
         filter: Some(TriggerFilter { blocked: options.blocked, dead_letters, ..options.filter.to_proto()? }),
         order: options.order.into(),
         page_token: options.page_token,

@@ -53,6 +53,8 @@ async fn results(cx: &Cx) -> Result<Option<Section>, Error> {
         conditions.dead_letters.get_or_insert_default();
     }
     let request = |Paging { page_token, page_size, with_total }| ListRequest {
+        with_history: false,
+        running: false,
         filter: Some(conditions.clone()),
         page_token,
         page_size,

@@ -106,7 +106,7 @@ impl DispatchLoop {
                 assignments.into_iter().for_each(|assignment| self.driver.dispatcher.assign_share(assignment))
             }
             DispatchEvent::DeliveryStates { rows, reply } => {
-                let states = rows.into_iter().map(|(lane, position)| self.delivery_state(lane, position));
+                let states = rows.into_iter().map(|(lane, position)| self.delivery_state(now, lane, position));
                 let _ = reply.send(states.collect());
             }
         }

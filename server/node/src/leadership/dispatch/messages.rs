@@ -7,7 +7,7 @@ use proto::v1;
 use scheduler::command::Abort;
 use scheduler::dispatcher::{
     Delivery, ExecutorLeaseRef, ExtendResult, Hello, IdleDemand, MinuteActivity, Occupancy, OutcomeResult,
-    ReportedOutcome, SessionId, Topic, Welcome,
+    ReportedOutcome, RunningAttempt, RunningTriggers, SessionId, Topic, Welcome,
 };
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
 use scheduler::shares::{ShareAssignment, ShareReport};
@@ -143,6 +143,8 @@ pub enum ActivityRequest {
     TakePerMinuteCounts(oneshot::Sender<Vec<(Arc<Topic>, Vec<MinuteActivity>)>>),
     /// Takes the topics with triggers that are in flight or have become due, each with its number in flight.
     TakeDueOrLeasedTopics(oneshot::Sender<BTreeMap<TopicId, u64>>),
+    /// Lists the triggers that executors hold in a namespace, or in one of its topics.
+    RunningTriggers { namespace: String, topic: Option<String>, reply: oneshot::Sender<RunningTriggers> },
     /// Counts the deliveries of a topic that each executor holds.
     InFlightByExecutor { namespace: String, topic: String, reply: oneshot::Sender<BTreeMap<Arc<str>, u64>> },
 }
@@ -151,6 +153,7 @@ pub enum ActivityRequest {
 #[derive(Default)]
 pub struct DeliveryState {
     pub is_in_flight: bool,
+    pub running: Option<RunningAttempt>,
     pub progress: Option<v1::Progress>,
 }
 

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use scheduler::dispatcher::{LaneStatus, Status, TopicName, WaitCause};
 use scheduler::lane::{LaneId, Position, TopicId};
-use scheduler::time::Timestamp;
+use scheduler::time::{Now, Timestamp};
 
 use super::pollers::UnlistedWorkers;
 use super::{ActivityRequest, DeliveryState, DispatchLoop, ShareReports};
@@ -98,6 +98,7 @@ impl DispatchLoop {
     }
 
     pub(super) fn answer_activity(&mut self, request: ActivityRequest) {
+        let now = self.now();
         let dispatcher = &mut self.driver.dispatcher;
         match request {
             // The caller adds the per-minute figures to the activity history, so that this thread does not wait for the
@@ -115,16 +116,20 @@ impl DispatchLoop {
             }
             ActivityRequest::TakeDueOrLeasedTopics(reply) if reply.is_closed() => {}
             ActivityRequest::TakeDueOrLeasedTopics(reply) => _ = reply.send(dispatcher.take_due_or_leased_topics()),
+            ActivityRequest::RunningTriggers { namespace, topic, reply } => {
+                let _ = reply.send(dispatcher.running_triggers(now, &namespace, topic.as_deref()));
+            }
             ActivityRequest::InFlightByExecutor { namespace, topic, reply } => {
                 let _ = reply.send(dispatcher.in_flight_by_executor(&namespace, &topic));
             }
         }
     }
 
-    pub(super) fn delivery_state(&self, lane: LaneId, position: Position) -> DeliveryState {
+    pub(super) fn delivery_state(&self, now: Now, lane: LaneId, position: Position) -> DeliveryState {
         let dispatcher = &self.driver.dispatcher;
         DeliveryState {
             is_in_flight: dispatcher.has_lease(lane, position),
+            running: dispatcher.running_attempt(now, lane, position),
             progress: dispatcher.progress(lane, position).map(progress_to_proto),
         }
     }
