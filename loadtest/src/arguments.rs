@@ -66,6 +66,12 @@ pub struct Arguments {
     /// Payload size in bytes.
     #[arg(long, default_value_t = 200)]
     pub payload: usize,
+    /// Give each trigger three labels: `customer`, `order` and `kind`.
+    #[arg(long)]
+    pub labelled: bool,
+    /// burst: the topic keeps the payloads of ended triggers.
+    #[arg(long)]
+    pub keep_payloads: bool,
     /// Number of executor processes (default: by scenario).
     #[arg(long)]
     pub executors: Option<usize>,

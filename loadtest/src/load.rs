@@ -22,6 +22,7 @@ pub struct Load {
     pub oracle: SharedOracle,
     /// The topic, which is also the prefix of the ids.
     pub topic: String,
+    pub is_labelled: bool,
     partitions: u32,
     payload_bytes: usize,
     pool: Bytes,
@@ -45,6 +46,7 @@ impl Load {
         Self {
             oracle: Arc::new(Mutex::new(Oracle::new(&topic))),
             topic,
+            is_labelled: false,
             partitions,
             payload_bytes,
             pool: pool.into(),
@@ -90,6 +92,7 @@ impl Load {
         let at = usize::try_from(number.wrapping_mul(7_919)).unwrap_or(0) % POOL_BYTES;
         v1::ScheduleRequest {
             payload: self.pool.slice(at..at + self.payload_bytes),
+            labels: self.is_labelled.then(|| labels(number)).into_iter().flatten().collect(),
             ..record::request(self.id(number), &self.topic, due_ms)
         }
     }
@@ -101,6 +104,15 @@ impl Load {
             oracle.ask(*number, due_ms(*number), burst);
         }
     }
+}
+
+fn labels(number: u64) -> [(String, String); 3] {
+    let scattered = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 24;
+    [
+        ("customer".into(), (number % 200_000).to_string()),
+        ("order".into(), format!("{scattered:010x}")),
+        ("kind".into(), "receipt".into()),
+    ]
 }
 
 /// Returns a due time between one and two hours after `from_ms`. The number determines the offset.

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use harness::caller::Caller;
+use proto::v1;
 
 use super::{Run, drained, take, until_ms};
 use crate::executors::Executors;
@@ -34,6 +36,11 @@ pub struct Burst {
 /// Stores a burst and waits for it.
 pub async fn measure(run: &Run, target: &Target, report: &mut Report, count: u64) -> anyhow::Result<Burst> {
     let load = run.load("burst", target.router.partitions());
+    if run.arguments.keep_payloads {
+        let limits = v1::TopicLimits { history: Some(v1::HistoryLevel::Full.into()), ..Default::default() };
+        let request = v1::UpdateTopicRequest { name: load.topic.clone(), limits: Some(limits), ..Default::default() };
+        Caller::new(&target.endpoints)?.send(request).await?;
+    }
     let processes = run.arguments.executors.unwrap_or(4);
     let mut executors = run.executors(processes, &target.endpoints, &load).await?;
     let due_ms = store(run, target, &load, count).await?;

@@ -72,7 +72,9 @@ impl Run {
     }
 
     fn load(&self, topic: &str, partitions: u32) -> Arc<Load> {
-        Arc::new(Load::new(topic, self.arguments.seed, partitions, self.arguments.payload))
+        let mut load = Load::new(topic, self.arguments.seed, partitions, self.arguments.payload);
+        load.is_labelled = self.arguments.labelled;
+        Arc::new(load)
     }
 }
 
