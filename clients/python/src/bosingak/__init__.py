@@ -12,6 +12,7 @@ from ._errors import (
     BosingakError,
     ConfigurationError,
     ConflictError,
+    IncompleteListError,
     InvalidError,
     NotFoundError,
     PermissionDeniedError,
@@ -23,7 +24,21 @@ from ._errors import (
 )
 from ._interceptor import Call, Interceptor
 from ._links import Blocked, ChildCounts, Dependency, Progress
-from ._models import Debounced, Event, FencingToken, LocalTime, Receipt, RetryPolicy, Scheduled, State, Trigger
+from ._models import (
+    Debounced,
+    Event,
+    FailedAttempt,
+    FencingToken,
+    HistoryGap,
+    LocalTime,
+    Receipt,
+    RetryPolicy,
+    RunningAttempt,
+    Scheduled,
+    State,
+    Trigger,
+    TriggerHistory,
+)
 from ._requests import BulkFilter, Content, Filter, IfExists, LinkedContent
 from ._series import Occurrence, Rule, Series, SeriesRun
 from ._transaction import Transacted, Transaction
@@ -50,10 +65,13 @@ __all__ = [
     "Delivery",
     "Dependency",
     "Event",
+    "FailedAttempt",
     "FencingToken",
     "Filter",
     "GiveUp",
+    "HistoryGap",
     "IfExists",
+    "IncompleteListError",
     "Interceptor",
     "InvalidError",
     "LeaseLost",
@@ -68,6 +86,7 @@ __all__ = [
     "Retry",
     "RetryPolicy",
     "Rule",
+    "RunningAttempt",
     "Schedule",
     "Scheduled",
     "Series",
@@ -77,6 +96,7 @@ __all__ = [
     "Transacted",
     "Transaction",
     "Trigger",
+    "TriggerHistory",
     "UnauthenticatedError",
     "UnavailableError",
     "VersionMismatchError",

@@ -6,7 +6,7 @@ import os
 import re
 import ssl
 import time
-from collections.abc import Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Literal, Self, Unpack
 
@@ -14,10 +14,10 @@ from . import _access, _batch, _requests
 from ._batch import Schedule
 from ._calendars import CalendarCalls
 from ._dead_letters import DeadLetterCalls
-from ._errors import BosingakError, ConfigurationError, UnavailableError, invalid, of_problem
+from ._errors import BosingakError, ConfigurationError, UnavailableError, invalid, of_problem, require_complete
 from ._interceptor import Call, Interceptor, Interceptors, intercepted, only_topic
 from ._links import ChildCounts
-from ._models import Debounced, Duration, Event, Json, LocalTime, Receipt, Scheduled, Trigger
+from ._models import Debounced, Duration, Event, Json, LocalTime, Receipt, Scheduled, Trigger, moment
 from ._requests import Content, Filter, IfExists, LinkedContent, or_random, segment
 from ._series import SeriesCalls
 from ._transaction import Transacted, Transaction
@@ -138,9 +138,13 @@ class Client:
         return Debounced._read(self._create(Call("debounce", topic, id), path, body, or_random(request_id)))
 
     @intercepted("get")
-    def get(self, id: str) -> Trigger:
-        """Returns the current state of a trigger. Raises `NotFoundError` if there is none, or its retention is over."""
-        return Trigger._read(self._transport.call("GET", f"triggers/{segment('id', id)}"))
+    def get(self, id: str, *, with_history: bool = False) -> Trigger:
+        """Returns the current state of a trigger. Raises `NotFoundError` if there is none, or its retention is over.
+
+        `with_history` adds its `history`, and the content that it has kept after its end.
+        """
+        query = {"withHistory": _requests.flag(with_history)}
+        return Trigger._read(self._transport.call("GET", f"triggers/{segment('id', id)}", query=query))
 
     @intercepted("wait")
     def wait(self, id: str, *, timeout: Duration | None = None) -> Trigger:
@@ -153,10 +157,42 @@ class Client:
             pass
         return trigger
 
-    def list(self, *, page_size: int = 100, **filter: Unpack[Filter]) -> Iterator[Trigger]:
-        """Iterates over matching triggers by partition, topic, priority and due time. Pages are read as needed."""
-        query = {"pageSize": page_size, **_requests.query(filter)}
-        return map(Trigger._read, self._transport.pages("triggers", query, "triggers"))
+    def list(
+        self,
+        *,
+        page_size: int = 100,
+        with_history: bool = False,
+        running: bool = False,
+        newest_first: bool = False,
+        on_progress: Callable[[datetime | None], object] | None = None,
+        **filter: Unpack[Filter],
+    ) -> Iterator[Trigger]:
+        """Iterates over matching triggers by partition, topic, priority and due time. Pages are read as needed.
+
+        Args:
+            with_history: As for `get`. Labels then match ended triggers too. If the list may lack a match, it raises
+                `IncompleteListError` after its last trigger.
+            running: Selects the triggers that a worker holds now, in order of time. It implies `with_history`.
+            newest_first: Orders by time, with the latest first.
+            on_progress: Is called between pages. A list with history in order of time passes the time that it has
+                reached, and others pass None.
+        """
+        query = {
+            "pageSize": page_size,
+            "withHistory": _requests.flag(with_history),
+            "running": _requests.flag(running),
+            "order": "time_descending" if newest_first else None,
+            **_requests.query(filter),
+        }
+
+        def after_page(page: Json) -> None:
+            if page["nextPageToken"]:
+                if on_progress:
+                    on_progress(moment(page.get("coverage", {}).get("reached")))
+            elif with_history or running:
+                require_complete(page)
+
+        return map(Trigger._read, self._transport.pages("triggers", query, "triggers", after_page))
 
     @intercepted("cancel")
     def cancel(self, id: str, *, expected_generation: int | None = None, request_id: str | None = None) -> Receipt:

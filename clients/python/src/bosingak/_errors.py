@@ -1,6 +1,6 @@
 """The exceptions that calls raise."""
 
-from ._models import Json, Receipt, Trigger, seconds
+from ._models import HistoryGap, Json, Receipt, Trigger, seconds
 
 
 class BosingakError(Exception):
@@ -93,6 +93,18 @@ class WaitTimeoutError(BosingakError, TimeoutError):
     trigger: Trigger | None = None
 
 
+class IncompleteListError(BosingakError):
+    """A list has yielded all the triggers that it found, but others may match.
+
+    Attributes:
+        gaps: The ended triggers that a label cannot find.
+        new_leader: A partition has a new leader, which may not know all running triggers yet.
+    """
+
+    gaps: tuple[HistoryGap, ...] = ()
+    new_leader: bool = False
+
+
 _BY_REASON: dict[str, type[BosingakError]] = {
     "NOT_FOUND": NotFoundError,
     "ALREADY_EXISTS": AlreadyExistsError,
@@ -120,6 +132,20 @@ def of_problem(problem: Json) -> BosingakError:
         # An error without a reason comes from a proxy, which may have forwarded the request.
         error.outcome_unknown = error.reason in ("", "OUTCOME_UNKNOWN")
     return error
+
+
+def require_complete(last_page: Json) -> None:
+    """Raises `IncompleteListError` unless a list with history has searched all triggers."""
+    # A node that reports no coverage has searched the history of no topic.
+    coverage = last_page.get("coverage") or {"gaps": [{"topic": ""}], "newLeader": False}
+    gaps = tuple(map(HistoryGap._read, coverage["gaps"]))
+    if gaps or coverage["newLeader"]:
+        topics = ", ".join(gap.topic or "all topics" for gap in gaps)
+        cause = f"history is missing for {topics}" if gaps else "a partition has a new leader"
+        error = IncompleteListError(f"more triggers may match: {cause}")
+        error.gaps = gaps
+        error.new_leader = coverage["newLeader"]
+        raise error
 
 
 def is_transient(error: Exception) -> bool:

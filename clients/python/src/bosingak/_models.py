@@ -232,6 +232,80 @@ class Work:
 
 
 @dataclass(frozen=True, kw_only=True)
+class FailedAttempt:
+    """A failure of a trigger. `number` counts all its failures from 1, while `attempt` restarts after a requeue."""
+
+    number: int
+    attempt: int
+    time: datetime
+    executor: str
+    error: str
+    dead_lettered: bool
+
+    @classmethod
+    def _read(cls, answer: Json) -> Self:
+        return cls(
+            number=answer["number"],
+            attempt=answer["attempt"],
+            time=datetime.fromisoformat(answer["time"]),
+            executor=answer["executor"],
+            error=answer["error"],
+            dead_lettered=answer["deadLettered"],
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class RunningAttempt:
+    """An attempt that a worker has held at least `since` this time. Its handler may not have started yet."""
+
+    attempt: int
+    executor: str
+    since: datetime
+
+    @classmethod
+    def _read(cls, answer: Json) -> Self:
+        since = datetime.fromisoformat(answer["since"])
+        return cls(attempt=answer["attempt"], executor=answer["executor"], since=since)
+
+
+@dataclass(frozen=True, kw_only=True)
+class TriggerHistory:
+    """The failures of a trigger, and its running attempt.
+
+    Attributes:
+        kept: The content that the trigger's own fields have. It is "full" until the trigger ends.
+        failures: The first failure and the latest nine, oldest first.
+    """
+
+    kept: Literal["none", "labels", "full"]
+    failures: tuple[FailedAttempt, ...]
+    running: RunningAttempt | None
+
+    @classmethod
+    def _read(cls, answer: Json) -> Self:
+        return cls(
+            kept=short(answer["kept"], "HISTORY_LEVEL_"),
+            failures=tuple(map(FailedAttempt._read, answer["failures"])),
+            running=RunningAttempt._read(answer["running"]) if answer.get("running") else None,
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class HistoryGap:
+    """The ended triggers of a topic whose labels were not kept.
+
+    An empty `topic` means all topics. `ended_before` is None if no labels are kept now either.
+    """
+
+    topic: str
+    ended_before: datetime | None
+
+    @classmethod
+    def _read(cls, answer: Json) -> Self:
+        return cls(topic=answer["topic"], ended_before=moment(answer.get("endedBefore")))
+
+
+@dataclass(frozen=True, kw_only=True)
 class Trigger(Work):
     """A piece of work with a due time.
 
@@ -241,7 +315,7 @@ class Trigger(Work):
 
     `output` is set when the trigger completes, `progress` while an attempt runs, and `blocked` while its links keep it
     from firing. `blocks_others` marks a dead letter that other triggers wait for. The links have the names of the
-    arguments of `Client.schedule`.
+    arguments of `Client.schedule`. `history` is set only if the call asks for it.
     """
 
     state: State
@@ -267,6 +341,7 @@ class Trigger(Work):
     concurrency_key: str | None = None
     concurrency_limit: int | None = None
     strict: bool = False
+    history: TriggerHistory | None = None
 
     @property
     def output_text(self) -> str:
@@ -305,6 +380,7 @@ class Trigger(Work):
             concurrency_key=concurrency.get("key"),
             concurrency_limit=concurrency.get("limit"),
             strict=concurrency.get("strict", False),
+            history=TriggerHistory._read(answer["history"]) if answer.get("history") else None,
         )
 
 

@@ -255,6 +255,11 @@ def content(given: Mapping[str, Any], known: Collection[str] = Content.__annotat
     return body
 
 
+def flag(is_set: bool | None) -> str | None:
+    """Returns a query parameter that is omitted unless it is set, because older servers reject unknown ones."""
+    return "true" if is_set else None
+
+
 def query(given: Filter) -> Json:
     refuse_unknown(given, Filter.__annotations__)
     state, start, end = given.get("state") or [], given.get("due_from"), given.get("due_to")
@@ -267,7 +272,7 @@ def query(given: Filter) -> Json:
         "label": [f"{key}={value}" for key, value in labels.items()],
         "dueFrom": start and moment("due_from", start),
         "dueTo": end and moment("due_to", end),
-        "blocked": "true" if given.get("blocked") else None,
+        "blocked": flag(given.get("blocked")),
     }
 
 

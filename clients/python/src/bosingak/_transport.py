@@ -5,7 +5,7 @@ import os
 import random
 import ssl
 import time
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from typing import Any
 from urllib.parse import urlencode
 
@@ -97,11 +97,14 @@ class Transport:
         if self._node == node:
             self._node = (node + 1) % len(self._access.addresses)
 
-    def pages(self, path: str, query: Json, items: str) -> Iterator[Json]:
+    def pages(
+        self, path: str, query: Json, items: str, after_page: Callable[[Json], None] = lambda _: None
+    ) -> Iterator[Json]:
         """Yields the field `items` of every page of a list. An empty page may still have a next page."""
         while True:
             page = self.call("GET", path, query=query)
             yield from page[items]
+            after_page(page)
             if not page["nextPageToken"]:
                 return
             query = {**query, "pageToken": page["nextPageToken"]}
