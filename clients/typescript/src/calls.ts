@@ -4,11 +4,14 @@ import { randomUUID } from 'node:crypto';
 
 import { fields as checked, type Logger } from './checks.js';
 import type { Call, Interceptor } from './interceptor.js';
-import type { Receipt } from './models.js';
+import type { HistoryGap, Receipt } from './models.js';
 import { type CallOptions, CHANGE, type ChangeOptions } from './options.js';
 import { segment } from './requests.js';
 import { type Json, read } from './responses.js';
 import type { Transport } from './transport.js';
+
+/** The fields of a page beside its items. */
+export type Page = { nextPageToken: string; coverage?: { reached?: Date; gaps: HistoryGap[]; newLeader: boolean } };
 
 export class Calls {
   constructor(public transport: Transport, readonly log: Logger, readonly interceptors: readonly Interceptor[]) {}
@@ -41,10 +44,13 @@ export class Calls {
   }
 
   /** Iterates over the field `items` of all pages of a list. An empty page may still have a next one. */
-  async *list<T>(path: string, items: string, { signal, ...query }: Json & CallOptions): AsyncGenerator<T, void> {
+  async *list<T>(
+    path: string, items: string, { signal, ...query }: Json & CallOptions, afterPage?: (page: Page) => Promise<void>,
+  ): AsyncGenerator<T, void> {
     do {
-      const page = await this.transport.call({ method: 'GET', path, query, signal });
-      yield* read<T[]>(page[items]);
+      const page = read<Page & Json>(await this.transport.call({ method: 'GET', path, query, signal }));
+      yield* page[items] as T[];
+      await afterPage?.(page);
       query.pageToken = page.nextPageToken;
     } while (query.pageToken);
   }

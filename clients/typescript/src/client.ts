@@ -7,11 +7,11 @@ import { scheduleMany } from './batch.js';
 import { Calls } from './calls.js';
 import * as check from './checks.js';
 import { DeadLetterCalls } from './dead-letters.js';
-import type { BosingakError } from './errors.js';
+import { type BosingakError, IncompleteListError } from './errors.js';
 import { type Interceptor, onlyTopic } from './interceptor.js';
 import type { ChildCounts, Debounced, Receipt, Rescheduled, Scheduled, Transacted, Trigger } from './models.js';
 import type * as given from './options.js';
-import { CALL, CHANGE, DEBOUNCE, LIST, REPEATABLE, SCHEDULE, TRANSACT, WAIT, WHEN } from './options.js';
+import { CALL, CHANGE, DEBOUNCE, GET, LIST, REPEATABLE, SCHEDULE, TRANSACT, WAIT, WHEN } from './options.js';
 import { operation, schedule, segment, withContent, withWhen } from './requests.js';
 import { SeriesCalls } from './series.js';
 import { topicName, type TopicOrName } from './topic.js';
@@ -90,8 +90,8 @@ export class Client {
   }
 
   /** Returns the current state of a trigger. Throws a `NotFoundError` if there is none, or its retention is over. */
-  async get<Payload, Output = unknown>(trigger: Scheduled<Payload, Output> | string, options: given.CallOptions = {}) {
-    const [id, query] = [idOf(trigger), check.fields(CALL, options)];
+  async get<Payload, Output = unknown>(trigger: Scheduled<Payload, Output> | string, options: given.GetOptions = {}) {
+    const [id, query] = [idOf(trigger), check.fields(GET, options)];
     return this.calls.send<Trigger<Payload, Output>>({ operation: 'get', id }, 'GET', `triggers/${segment(id)}`, query);
   }
 
@@ -107,8 +107,17 @@ export class Client {
 
   /** Iterates over the triggers that match all conditions, by partition, topic, priority and due time. */
   list<Payload = unknown, Output = unknown>(options: given.ListOptions<Payload, Output> = {}) {
-    const { labels: label, ...filter } = check.fields(LIST, options);
-    return this.calls.list<Trigger<Payload, Output>>('triggers', 'triggers', { ...filter, label });
+    const { labels: label, newestFirst, onProgress, ...filter } = check.fields(LIST, options);
+    const query = { ...filter, label, order: newestFirst ? 'time_descending' : undefined };
+    return this.calls.list<Trigger<Payload, Output>>('triggers', 'triggers', query, async (page) => {
+      if (page.nextPageToken) {
+        await onProgress?.(page.coverage?.reached);
+      } else if (filter.withHistory || filter.running) {
+        // A node that reports no coverage has searched the history of no topic.
+        const { gaps, newLeader } = page.coverage ?? { gaps: [{ topic: '' }], newLeader: false };
+        if (gaps.length > 0 || newLeader) throw new IncompleteListError(gaps, newLeader);
+      }
+    });
   }
 
   /** Cancels a trigger. Throws an `AlreadyFiredError` or an `AlreadyEndedError` when it is too late. */

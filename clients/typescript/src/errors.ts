@@ -1,6 +1,6 @@
 /** The errors with which calls fail. */
 
-import type { Receipt, Trigger } from './models.js';
+import type { HistoryGap, Receipt, Trigger } from './models.js';
 import { read } from './responses.js';
 
 /** An error response in the format `application/problem+json`. */
@@ -76,6 +76,18 @@ export class WaitTimeoutError extends BosingakError {
   trigger: Trigger | undefined;
 }
 
+/** A list has yielded all the triggers that it found, but others may match. */
+export class IncompleteListError extends BosingakError {
+  /**
+   * @param gaps The ended triggers that a label cannot find.
+   * @param newLeader True if a partition has a new leader, which may not know all running triggers yet.
+   */
+  constructor(readonly gaps: HistoryGap[], readonly newLeader: boolean) {
+    const topics = gaps.map(({ topic }) => topic || 'all topics').join(', ');
+    super(`more triggers may match: ${topics ? `history is missing for ${topics}` : 'a partition has a new leader'}`);
+  }
+}
+
 /** Returns the result of `work`, or undefined if it throws. */
 export function safely<T>(work: () => T): T | undefined {
   try {
@@ -104,7 +116,7 @@ export function brand(classes: Record<string, { prototype: Error }>): void {
 brand({
   BosingakError, ConfigurationError, InvalidError, UnauthenticatedError, PermissionDeniedError, NotFoundError,
   ConflictError, AlreadyExistsError, AlreadyFiredError, AlreadyEndedError, VersionMismatchError, QuotaExceededError,
-  UnavailableError, WaitTimeoutError,
+  UnavailableError, WaitTimeoutError, IncompleteListError,
 });
 
 /** The class for a reason, or else for a status. */

@@ -4,13 +4,14 @@ export type { Logger } from './checks.js';
 export { Client, type ClientOptions } from './client.js';
 export {
   AlreadyEndedError, AlreadyExistsError, AlreadyFiredError, BosingakError, ConfigurationError, ConflictError,
-  InvalidError, NotFoundError, PermissionDeniedError, QuotaExceededError, UnauthenticatedError, UnavailableError,
-  VersionMismatchError, WaitTimeoutError,
+  IncompleteListError, InvalidError, NotFoundError, PermissionDeniedError, QuotaExceededError, UnauthenticatedError,
+  UnavailableError, VersionMismatchError, WaitTimeoutError,
 } from './errors.js';
 export type { Call, Interceptor } from './interceptor.js';
 export type * from './models.js';
 export type {
-  CallOptions, ChangeOptions, DebounceOptions, ListOptions, Operation, Schedule, ScheduleOptions, TransactOptions,
+  CallOptions, ChangeOptions, DebounceOptions, GetOptions, ListOptions, Operation, Schedule, ScheduleOptions,
+  TransactOptions,
 } from './options.js';
 export type { Series, SeriesOptions } from './series.js';
 export { type Schema, topic, type Topic } from './topic.js';

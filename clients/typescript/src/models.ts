@@ -74,7 +74,34 @@ export interface Template<Payload = unknown> {
   unreadable: boolean;
 }
 
-/** A job and its state. Once it has ended, it no longer has its payload and labels. */
+export interface FailedAttempt {
+  /** Counts all failures of the trigger from 1, while `attempt` restarts after a requeue. */
+  number: number;
+  attempt: number;
+  time: Date;
+  executor: string;
+  error: string;
+  deadLettered: boolean;
+}
+
+export interface TriggerHistory {
+  /** The content that the trigger's own fields have. It is `full` until the trigger ends. */
+  kept: 'none' | 'labels' | 'full';
+  /** The first failure and the latest nine, oldest first. */
+  failures: FailedAttempt[];
+  /** The attempt that a worker has held at least `since` this time. Its handler may not have started yet. */
+  running?: { attempt: number; executor: string; since: Date };
+}
+
+/** The ended triggers of a topic whose labels were not kept. */
+export interface HistoryGap {
+  /** Empty for all topics. */
+  topic: string;
+  /** Undefined if no labels are kept now either. */
+  endedBefore?: Date;
+}
+
+/** A job and its state. Once it has ended, only `withHistory` returns the labels and payload that it has kept. */
 export interface Trigger<Payload = unknown, Output = unknown> extends Template<Payload>, WithOutput<Output> {
   id: string;
   state: State;
@@ -98,6 +125,8 @@ export interface Trigger<Payload = unknown, Output = unknown> extends Template<P
   concurrency?: { key: string; limit: number; strict: boolean };
   /** The links that keep it from firing. */
   blocked?: { dependencies: string[]; children: boolean; keyHolders: string[] };
+  /** Set only if the call asks for it. */
+  history?: TriggerHistory;
 }
 
 declare const types: unique symbol;

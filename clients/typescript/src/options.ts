@@ -8,6 +8,8 @@ export const clockChange = check.oneOf('compatible', 'earlier', 'later', 'reject
 const LOCAL = { dateTime: check.text, timeZone: check.text, policy: clockChange };
 const children = check.object({ waitForDeadLetters: check.flag });
 const listedKey = check.matching(/^[^=]*$/, 'keys without "=", which a filter cannot express');
+/** Omits a query parameter that is false, because older servers reject unknown ones. */
+const onlyIfTrue = (field: string, value: boolean) => check.flag(field, value) || undefined;
 
 export const CALL = {
   /** Cancels the call, which may still take effect. */
@@ -96,6 +98,12 @@ export const TRANSACT = { ...REPEATABLE, traceparent: check.text };
 export const WAIT = { ...CALL, timeout: check.milliseconds };
 export const PAGES = { ...CALL, pageSize: check.whole(1, 1000) };
 
+export const GET = {
+  ...CALL,
+  /** Adds a trigger's `history`, and the content that it has kept after its end. */
+  withHistory: onlyIfTrue,
+};
+
 export const LIST = {
   ...PAGES,
   topic: topicName,
@@ -106,7 +114,18 @@ export const LIST = {
   /** Exclusive. */
   dueTo: check.moment,
   /** True selects the triggers that their links keep from firing. False is no condition. */
-  blocked: (field: string, value: boolean) => check.flag(field, value) || undefined,
+  blocked: onlyIfTrue,
+  /**
+   * As for `get`. Labels then match ended triggers too. If the list may lack a match, it throws an
+   * `IncompleteListError` after its last trigger.
+   */
+  withHistory: onlyIfTrue,
+  /** Selects the triggers that a worker holds now, in order of time. It implies `withHistory`. */
+  running: onlyIfTrue,
+  /** Orders by time, with the latest first. */
+  newestFirst: check.flag,
+  /** Is called between pages. A list with history in order of time passes the time that it has reached. */
+  onProgress: check.that<(reached: Date | undefined) => unknown>('a function', (one) => typeof one === 'function'),
 };
 
 /** A topic with a payload type needs `json` of that type. */
@@ -114,6 +133,7 @@ export type PayloadOf<Payload> = unknown extends Payload ? object : { json: NoIn
 type Of<Payload, Output> = { topic: TopicOrName<Payload, Output> };
 
 export type CallOptions = check.Given<typeof CALL>;
+export type GetOptions = check.Given<typeof GET>;
 export type WaitOptions = check.Given<typeof WAIT>;
 export type When = check.Given<typeof WHEN>;
 export type ChangeOptions = check.Given<typeof CHANGE>;

@@ -2,9 +2,12 @@
 
 export type Json = Record<string, unknown>;
 
-const DATES = new Set(['due', 'requestedDue', 'created', 'fired', 'decided', 'retryAt', 'deadline']);
-const ENUMS = /^(state|outcome|execution|priority|policy|clockChange|cronDialect|dayOff|missed|overlap)$/;
-const ENUM_PREFIX = /^([A-Z]+_STATE|LOCAL_TIME_POLICY|CRON_DIALECT|DAY_OFF|[A-Z]+)_/;
+const DATES = new Set([
+  'due', 'requestedDue', 'created', 'fired', 'decided', 'retryAt', 'deadline', 'time', 'since', 'reached',
+  'endedBefore',
+]);
+const ENUMS = /^(state|outcome|execution|priority|policy|clockChange|cronDialect|dayOff|missed|overlap|kept)$/;
+const ENUM_PREFIX = /^([A-Z]+_STATE|LOCAL_TIME_POLICY|CRON_DIALECT|DAY_OFF|HISTORY_LEVEL|[A-Z]+)_/;
 
 /** Parses a payload or an output. Some editors and libraries begin it with a byte order mark. */
 export function jsonOf(text: string): unknown {

@@ -199,3 +199,44 @@ test('an item that only the node rejects fails alone, and items of one id apply 
   assert.deepEqual(kinds, ['scheduled', 'InvalidError', 'InvalidError', 'scheduled', 'scheduled']);
   assert.equal((await client.get('twice')).text(), '2');
 });
+
+test('history has failures and running jobs, and a search reports its progress and its gaps', async (t) => {
+  const own = new bosingak.Client({ addresses: node.address, namespace: 'history', logger: recorder() });
+  const labels = { customer: '42' };
+  for (const [topic, history] of [['kept', 'full'], ['erased', 'none']]) {
+    await own.call('PATCH', `topics/${topic}`, { limits: { history } });
+    await own.cancel((await own.schedule(topic, { id: topic, after: '1h', labels })).id);
+  }
+  let running;
+  const worker = new bosingak.Worker(own, { name: 'mailer' }).handle('kept', async ({ attempt }) => {
+    if (attempt === 1) throw new bosingak.Retry('busy', { after: '1ms' });
+    running = (await own.list({ running: true, newestFirst: true }).next()).value;
+  });
+  worker.start();
+  t.after(() => worker.stop());
+  await own.schedule('kept', { id: 'sent', after: '0s', labels, payload: 'hello' });
+  has(await inState(own, 'sent', 'completed'), { labels: {}, history: undefined });
+
+  const sent = await own.get('sent', { withHistory: true });
+  assert.deepEqual([sent.labels, sent.text(), sent.history.kept], [labels, 'hello', 'full']);
+  has(sent.history.failures[0], { number: 1, executor: 'mailer', error: 'busy' });
+  has(running.history.running, { attempt: 2, executor: 'mailer' });
+
+  const onProgress = t.mock.fn();
+  const search = own.list({ labels, withHistory: true, newestFirst: true, pageSize: 1, onProgress });
+  for (const id of ['kept', 'sent']) has((await search.next()).value, { id });
+  assert.ok(onProgress.mock.calls[0].arguments[0] instanceof Date);
+  await assert.rejects(search.next(), { name: 'IncompleteListError', gaps: [{ topic: 'erased' }] });
+  assert.deepEqual(await idsOf(own.list({ topic: 'kept', labels, withHistory: true })), ['kept', 'sent']);
+  assert.deepEqual(await idsOf(own.list({ topic: 'erased', labels, state: 'cancelled' })), []);
+});
+
+test('a new leader or missing coverage is not an empty list, and unused options are not sent', async (t) => {
+  for (const [coverage, cause] of [[{ gaps: [], newLeader: true }, /new leader/], [undefined, /all topics/]]) {
+    const { address, requests } = await fake(t, () => ({ triggers: [], nextPageToken: '', coverage }));
+    const own = new bosingak.Client({ addresses: address });
+    await idsOf(own.list({ withHistory: false, running: false, newestFirst: false }));
+    assert.equal(String(requests[0].query), '');
+    await assert.rejects(idsOf(own.list({ running: true })), cause);
+  }
+});

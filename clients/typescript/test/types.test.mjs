@@ -15,6 +15,7 @@ const OPTIONS = { strict: true, target: ts.ScriptTarget.ES2022, lib: ['lib.es202
 const SCHEMA_OF = {
   Debounced: 'DebounceResponse',
   Delivery: 'Delivery',
+  HistoryGap: 'HistoryGap',
   Series: 'Series',
   Transacted: 'TransactResponse',
   Trigger: 'Trigger',
