@@ -102,6 +102,11 @@ public final class Bosingak {
         return context.get("get", "triggers/" + Checks.segment("id", id), Trigger.class);
     }
 
+    /** Like {@link #get}, but adds the trigger's history, and the content that it has kept after its end. */
+    public Trigger getWithHistory(String id) {
+        return context.get("get", "triggers/" + Checks.segment("id", id) + "?withHistory=true", Trigger.class);
+    }
+
     /**
      * Waits until a trigger has ended or become a dead letter, and returns it with its output. Check its {@code state}.
      * The wait outlasts changes of leader and outages.

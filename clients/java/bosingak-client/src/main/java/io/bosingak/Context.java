@@ -20,6 +20,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
@@ -82,11 +83,18 @@ record Context(
 
     /** Returns the field {@code items} of all pages, which are read as needed. An empty page may have a next one. */
     <T> Stream<T> list(String operation, String path, Map<String, Object> filter, String items, Class<T> type) {
-        return list(operation, path, filter, PAGE_SIZE, items, type);
+        return list(operation, path, filter, PAGE_SIZE, items, type, page -> {});
     }
 
+    /** Calls {@code afterPage} when the stream has passed on all items of a page. */
     <T> Stream<T> list(
-            String operation, String path, Map<String, Object> filter, int pageSize, String items, Class<T> type) {
+            String operation,
+            String path,
+            Map<String, Object> filter,
+            int pageSize,
+            String items,
+            Class<T> type,
+            Consumer<Map<String, Object>> afterPage) {
         StringBuilder query = new StringBuilder(path).append("?pageSize=").append(pageSize);
         filter.forEach((name, values) -> {
             for (Object value : values instanceof Collection<?> many ? many : Collections.singleton(values)) {
@@ -97,6 +105,7 @@ record Context(
             }
         });
         return Stream.iterate(call(operation, "GET", query.toString(), null, null), Objects::nonNull, page -> {
+                    afterPage.accept(page);
                     String token = (String) page.getOrDefault("nextPageToken", "");
                     return token.isEmpty()
                             ? null

@@ -1,13 +1,18 @@
 package io.bosingak;
 
+import io.bosingak.error.IncompleteListException;
 import io.bosingak.internal.Checks;
 import io.bosingak.json.Json;
+import io.bosingak.json.Records;
+import io.bosingak.model.HistoryGap;
 import io.bosingak.model.Trigger;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.function.Consumer;
 import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
 
 /** Selects triggers. All conditions must match. */
 public final class TriggerQuery {
@@ -15,6 +20,7 @@ public final class TriggerQuery {
     private final List<String> labels = new ArrayList<>();
     private final Map<String, Object> filter = Json.object("label", labels);
     private int pageSize = Context.PAGE_SIZE;
+    private Consumer<@Nullable Instant> onProgress = reached -> {};
 
     TriggerQuery(Context context) {
         this.context = context;
@@ -52,15 +58,64 @@ public final class TriggerQuery {
         return set("dueTo", to);
     }
 
+    /**
+     * Returns triggers as {@link Bosingak#getWithHistory} does. Labels then match ended triggers too. If the stream may
+     * lack a match, it throws {@link IncompleteListException} after its last trigger.
+     */
+    public TriggerQuery withHistory() {
+        return set("withHistory", true);
+    }
+
+    /** Selects the triggers that a worker holds now, in order of time. It implies {@link #withHistory}. */
+    public TriggerQuery running() {
+        return withHistory().set("running", true);
+    }
+
+    /** Orders by time, with the latest first. */
+    public TriggerQuery newestFirst() {
+        return set("order", "time_descending");
+    }
+
+    /**
+     * Sets a listener that is called between pages. A list with history in order of time passes the time that it has
+     * reached, and others pass null.
+     */
+    public TriggerQuery onProgress(Consumer<@Nullable Instant> listener) {
+        Checks.require(listener != null, "onProgress", "a listener", null);
+        onProgress = listener;
+        return this;
+    }
+
     /** Sets how many triggers one call reads: 1 to 1,000, and 100 by default. The stream still has all of them. */
     public TriggerQuery pageSize(int pageSize) {
         this.pageSize = Checks.range("pageSize", pageSize, 1, 1000);
         return this;
     }
 
-    /** Returns the triggers by partition, topic, priority and due time. Further pages are read as needed. */
+    /** Returns the triggers, by default by partition, topic, priority and due time. Pages are read as needed. */
     public Stream<Trigger> stream() {
-        return context.list("list", "triggers", filter, pageSize, "triggers", Trigger.class);
+        boolean hasHistory = filter.containsKey("withHistory");
+        return context.list("list", "triggers", filter, pageSize, "triggers", Trigger.class, page -> {
+            Map<String, Object> coverage = Json.asObject(page.get("coverage"));
+            if (!page.getOrDefault("nextPageToken", "").equals("")) {
+                onProgress.accept((Instant) Records.value(Instant.class, coverage.get("reached")));
+            } else if (hasHistory) {
+                requireComplete(coverage);
+            }
+        });
+    }
+
+    private static void requireComplete(Map<String, Object> coverage) {
+        // A node that reports no coverage has searched the history of no topic.
+        List<HistoryGap> gaps = coverage.isEmpty()
+                ? List.of(new HistoryGap("", null))
+                : Json.asObjects(coverage.get("gaps")).stream()
+                        .map(gap -> Records.read(HistoryGap.class, gap))
+                        .toList();
+        boolean newLeader = Boolean.TRUE.equals(coverage.get("newLeader"));
+        if (!gaps.isEmpty() || newLeader) {
+            throw new IncompleteListException(gaps, newLeader);
+        }
     }
 
     private TriggerQuery set(String field, Object value) {

@@ -11,7 +11,8 @@ import java.util.Map;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The current state of a trigger. Its payload and labels are empty once it has ended, except in a dead letter.
+ * The current state of a trigger. Its payload and labels are empty once it has ended, except in a dead letter. A call
+ * with history returns those that its topic keeps.
  *
  * @param delivered a worker holds the trigger now
  * @param unreadable the payload is empty, because it is encrypted with a key that the node lacks
@@ -26,6 +27,7 @@ import org.jspecify.annotations.Nullable;
  * @param childCounts set for a parent, until it ends
  * @param dependencies the results of its dependencies so far, in the order of {@code dependsOn}
  * @param blocksOthers it is a dead letter for which other triggers wait
+ * @param history set only if the call asks for it
  */
 public record Trigger(
         String namespace,
@@ -60,7 +62,80 @@ public record Trigger(
         @Nullable Blocked blocked,
         @Nullable ChildCounts childCounts,
         List<Dependency> dependencies,
-        boolean blocksOthers) {
+        boolean blocksOthers,
+        @Nullable History history) {
+    /** Creates a record with the components of releases 0.4.0 and 0.5.0. */
+    public Trigger(
+            String namespace,
+            String id,
+            String topic,
+            State state,
+            boolean delivered,
+            long generation,
+            Instant due,
+            Instant created,
+            byte[] payload,
+            boolean unreadable,
+            Map<String, String> labels,
+            String shardKey,
+            Priority priority,
+            int failures,
+            String lastError,
+            @Nullable Instant retryAt,
+            String traceparent,
+            @Nullable Receipt receipt,
+            @Nullable Instant requestedDue,
+            @Nullable Local localTime,
+            @Nullable RetryPolicy retry,
+            @Nullable LatePolicy late,
+            List<String> dependsOn,
+            boolean ignoreFailedDependencies,
+            String parent,
+            @Nullable Children children,
+            @Nullable Concurrency concurrency,
+            byte[] output,
+            @Nullable Progress progress,
+            @Nullable Blocked blocked,
+            @Nullable ChildCounts childCounts,
+            List<Dependency> dependencies,
+            boolean blocksOthers) {
+        this(
+                namespace,
+                id,
+                topic,
+                state,
+                delivered,
+                generation,
+                due,
+                created,
+                payload,
+                unreadable,
+                labels,
+                shardKey,
+                priority,
+                failures,
+                lastError,
+                retryAt,
+                traceparent,
+                receipt,
+                requestedDue,
+                localTime,
+                retry,
+                late,
+                dependsOn,
+                ignoreFailedDependencies,
+                parent,
+                children,
+                concurrency,
+                output,
+                progress,
+                blocked,
+                childCounts,
+                dependencies,
+                blocksOthers,
+                null);
+    }
+
     /** Creates a record with the components of release 0.3.0. */
     public Trigger(
             String namespace,
@@ -170,6 +245,29 @@ public record Trigger(
             return output;
         }
     }
+
+    /**
+     * The failures of a trigger, and its running attempt.
+     *
+     * @param kept the content that the trigger's own fields have, which is {@code FULL} until it ends
+     * @param failures the first failure and the latest nine, oldest first
+     */
+    public record History(HistoryLevel kept, List<FailedAttempt> failures, @Nullable RunningAttempt running) {}
+
+    /** The content that an ended trigger keeps. {@code LABELS} includes failures, and {@code FULL} adds the payload. */
+    public enum HistoryLevel {
+        NONE,
+        LABELS,
+        FULL,
+        UNRECOGNIZED
+    }
+
+    /** A failure. {@code number} counts all failures from 1, while {@code attempt} restarts after a requeue. */
+    public record FailedAttempt(
+            int number, int attempt, Instant time, String executor, String error, boolean deadLettered) {}
+
+    /** An attempt that a worker has held at least {@code since} this time. Its handler may not have started yet. */
+    public record RunningAttempt(int attempt, String executor, Instant since) {}
 
     /** Returns the output as UTF-8 text. */
     public String outputText() {

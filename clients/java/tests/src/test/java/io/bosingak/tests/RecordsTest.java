@@ -12,6 +12,7 @@ import io.bosingak.json.Records;
 import io.bosingak.model.Debounced;
 import io.bosingak.model.Gift;
 import io.bosingak.model.GiftEvent;
+import io.bosingak.model.HistoryGap;
 import io.bosingak.model.Order;
 import io.bosingak.model.OrderEvent;
 import io.bosingak.model.Payment;
@@ -110,7 +111,7 @@ class RecordsTest {
                 "ReserveResponse",
                 Delivery.Fields.class,
                 "Delivery"));
-        Stream.of(Trigger.class, Series.class, Sale.class, Wallet.class, Problem.class)
+        Stream.of(Trigger.class, HistoryGap.class, Series.class, Sale.class, Wallet.class, Problem.class)
                 .forEach(type -> responses.put(type, type.getSimpleName()));
         List<String> differences = new ArrayList<>();
         responses.forEach((type, name) -> compare(name, type, Json.asObject(SCHEMAS.get(name)), differences));
