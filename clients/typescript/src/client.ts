@@ -116,6 +116,8 @@ export class Client {
         // A node that reports no coverage has searched the history of no topic.
         const { gaps, newLeader } = page.coverage ?? { gaps: [{ topic: '' }], newLeader: false };
         if (gaps.length > 0 || newLeader) throw new IncompleteListError(gaps, newLeader);
+      } else if (page.coverage?.gaps.length) {
+        this.calls.log.warn(new IncompleteListError(page.coverage.gaps, page.coverage.newLeader).message);
       }
     });
   }

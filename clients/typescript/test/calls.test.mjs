@@ -201,7 +201,8 @@ test('an item that only the node rejects fails alone, and items of one id apply 
 });
 
 test('history has failures and running jobs, and a search reports its progress and its gaps', async (t) => {
-  const own = new bosingak.Client({ addresses: node.address, namespace: 'history', logger: recorder() });
+  const logger = { warn: t.mock.fn(), error: t.mock.fn() };
+  const own = new bosingak.Client({ addresses: node.address, namespace: 'history', logger });
   const labels = { customer: '42' };
   for (const [topic, history] of [['kept', 'full'], ['erased', 'none']]) {
     await own.call('PATCH', `topics/${topic}`, { limits: { history } });
@@ -228,7 +229,12 @@ test('history has failures and running jobs, and a search reports its progress a
   assert.ok(onProgress.mock.calls[0].arguments[0] instanceof Date);
   await assert.rejects(search.next(), { name: 'IncompleteListError', gaps: [{ topic: 'erased' }] });
   assert.deepEqual(await idsOf(own.list({ topic: 'kept', labels, withHistory: true })), ['kept', 'sent']);
+
+  logger.warn.mock.resetCalls();
+  assert.deepEqual(await idsOf(own.list({ topic: 'kept', labels, state: 'cancelled' })), ['kept']);
   assert.deepEqual(await idsOf(own.list({ topic: 'erased', labels, state: 'cancelled' })), []);
+  assert.equal(logger.warn.mock.callCount(), 1);
+  assert.match(logger.warn.mock.calls[0].arguments[0], /more triggers may match: history is missing for erased$/);
 });
 
 test('a new leader or missing coverage is not an empty list, and unused options are not sent', async (t) => {

@@ -14,9 +14,18 @@ from . import _access, _batch, _requests
 from ._batch import Schedule
 from ._calendars import CalendarCalls
 from ._dead_letters import DeadLetterCalls
-from ._errors import BosingakError, ConfigurationError, UnavailableError, invalid, of_problem, require_complete
+from ._errors import (
+    BosingakError,
+    ConfigurationError,
+    UnavailableError,
+    incomplete,
+    invalid,
+    of_problem,
+    require_complete,
+)
 from ._interceptor import Call, Interceptor, Interceptors, intercepted, only_topic
 from ._links import ChildCounts
+from ._log import log
 from ._models import Debounced, Duration, Event, Json, LocalTime, Receipt, Scheduled, Trigger, moment
 from ._requests import Content, Filter, IfExists, LinkedContent, or_random, segment
 from ._series import SeriesCalls
@@ -191,6 +200,8 @@ class Client:
                     on_progress(moment(page.get("coverage", {}).get("reached")))
             elif with_history or running:
                 require_complete(page)
+            elif page.get("coverage", {}).get("gaps"):
+                log.warning("%s", incomplete(page["coverage"]))
 
         return map(Trigger._read, self._transport.pages("triggers", query, "triggers", after_page))
 

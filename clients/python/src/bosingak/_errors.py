@@ -138,14 +138,18 @@ def require_complete(last_page: Json) -> None:
     """Raises `IncompleteListError` unless a list with history has searched all triggers."""
     # A node that reports no coverage has searched the history of no topic.
     coverage = last_page.get("coverage") or {"gaps": [{"topic": ""}], "newLeader": False}
+    if coverage["gaps"] or coverage["newLeader"]:
+        raise incomplete(coverage)
+
+
+def incomplete(coverage: Json) -> IncompleteListError:
     gaps = tuple(map(HistoryGap._read, coverage["gaps"]))
-    if gaps or coverage["newLeader"]:
-        topics = ", ".join(gap.topic or "all topics" for gap in gaps)
-        cause = f"history is missing for {topics}" if gaps else "a partition has a new leader"
-        error = IncompleteListError(f"more triggers may match: {cause}")
-        error.gaps = gaps
-        error.new_leader = coverage["newLeader"]
-        raise error
+    topics = ", ".join(gap.topic or "all topics" for gap in gaps)
+    cause = f"history is missing for {topics}" if gaps else "a partition has a new leader"
+    error = IncompleteListError(f"more triggers may match: {cause}")
+    error.gaps = gaps
+    error.new_leader = coverage["newLeader"]
+    return error
 
 
 def is_transient(error: Exception) -> bool:

@@ -13,9 +13,13 @@ import java.util.Map;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /** Selects triggers. All conditions must match. */
 public final class TriggerQuery {
+    private static final Logger LOG = LoggerFactory.getLogger(TriggerQuery.class);
+
     private final Context context;
     private final List<String> labels = new ArrayList<>();
     private final Map<String, Object> filter = Json.object("label", labels);
@@ -101,21 +105,32 @@ public final class TriggerQuery {
                 onProgress.accept((Instant) Records.value(Instant.class, coverage.get("reached")));
             } else if (hasHistory) {
                 requireComplete(coverage);
+            } else {
+                warnOfGaps(coverage);
             }
         });
     }
 
     private static void requireComplete(Map<String, Object> coverage) {
         // A node that reports no coverage has searched the history of no topic.
-        List<HistoryGap> gaps = coverage.isEmpty()
-                ? List.of(new HistoryGap("", null))
-                : Json.asObjects(coverage.get("gaps")).stream()
-                        .map(gap -> Records.read(HistoryGap.class, gap))
-                        .toList();
+        List<HistoryGap> gaps = coverage.isEmpty() ? List.of(new HistoryGap("", null)) : gapsOf(coverage);
         boolean newLeader = Boolean.TRUE.equals(coverage.get("newLeader"));
         if (!gaps.isEmpty() || newLeader) {
             throw new IncompleteListException(gaps, newLeader);
         }
+    }
+
+    private static void warnOfGaps(Map<String, Object> coverage) {
+        List<HistoryGap> gaps = gapsOf(coverage);
+        if (!gaps.isEmpty()) {
+            LOG.warn(new IncompleteListException(gaps, false).getMessage());
+        }
+    }
+
+    private static List<HistoryGap> gapsOf(Map<String, Object> coverage) {
+        return Json.asObjects(coverage.get("gaps")).stream()
+                .map(gap -> Records.read(HistoryGap.class, gap))
+                .toList();
     }
 
     private TriggerQuery set(String field, Object value) {
