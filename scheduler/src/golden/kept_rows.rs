@@ -49,8 +49,12 @@ pub(super) fn rows(golden: &mut Golden) {
         namespace_paused: false,
         share: None,
         former_lease_durations: Default::default(),
+        business_label_keys: Vec::new(),
         history_gap: Some(HistoryGap { ended_before_ms: 5_000, visible_until_ms: 9_000 }),
         lane_marks: Default::default(),
     };
-    golden.value("topic-with-history", topic, Topic::encode, |kept| Topic::decode(TopicId(7), &kept).unwrap());
+    let of_business = Topic { business_label_keys: vec!["gift".into()], ..topic.clone() };
+    for (name, topic) in [("topic-with-history", topic), ("topic-with-business-labels", of_business)] {
+        golden.value(name, topic, Topic::encode, |kept| Topic::decode(TopicId(7), &kept).unwrap());
+    }
 }

@@ -151,6 +151,7 @@ fn values_of_every_table(golden: &mut Golden) {
         namespace_paused: false,
         share: None,
         former_lease_durations: Default::default(),
+        business_label_keys: Vec::new(),
         history_gap: None,
         lane_marks: lanes,
     };
@@ -273,6 +274,7 @@ fn pauses(golden: &mut Golden) {
         namespace_paused: true,
         share: None,
         former_lease_durations: Default::default(),
+        business_label_keys: Vec::new(),
         history_gap: None,
         lane_marks: lanes,
     };
@@ -449,6 +451,7 @@ fn shares(golden: &mut Golden) {
         namespace_paused: false,
         share: Some(Box::new(share)),
         former_lease_durations: Default::default(),
+        business_label_keys: Vec::new(),
         history_gap: None,
         lane_marks: Default::default(),
     };
@@ -533,6 +536,7 @@ fn deletions(golden: &mut Golden) {
         namespace_paused: false,
         share: None,
         former_lease_durations: Default::default(),
+        business_label_keys: Vec::new(),
         history_gap: None,
         lane_marks: Default::default(),
     };

@@ -5,12 +5,14 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-use crate::command::HistoryLevel;
+use crate::command::{HistoryLevel, Label};
 use crate::keys;
 use crate::lane::{LaneId, Position, TopicId};
 use crate::read;
-use crate::record::history::{HistoryGap, reduce_row};
-use crate::record::{HistoryBlock, IdRecord, Topic, corrupt_row_error};
+use crate::record::history::{FailedAttempt, HistoryGap, reduce_row};
+use crate::record::{
+    HistoryBlock, IdRecord, Stage, Topic, Trigger, corrupt_row_error, decode_id_and_trigger, encode_trigger,
+};
 use crate::state::trigger_state;
 use crate::store::{StoreError, break_if, try_scan};
 use crate::time::Timestamp;
@@ -48,12 +50,30 @@ pub(super) fn is_kept(partition: &PartitionWriter<'_, '_>, lane: LaneId, id: &st
     Ok(topic_level(partition, lane)?.for_trigger(id) != HistoryLevel::None)
 }
 
+/// Lists a failure from before the topic kept history. Call it before the trigger's `attempt_history` is lost.
+pub(super) fn list_earlier_failure(
+    partition: &PartitionWriter<'_, '_>,
+    id: &str,
+    record: &IdRecord,
+    trigger: &mut Trigger,
+) -> Result<(), StoreError> {
+    if trigger.failures.is_empty() && is_kept(partition, record.lane, id)? {
+        trigger.failures.extend(FailedAttempt::inferred_from(trigger, record.stage == Stage::Dead));
+    }
+    Ok(())
+}
+
 /// Returns the kept row of a trigger that is about to end individually. It is empty if there is nothing to keep.
 pub(super) fn kept_row(partition: &PartitionWriter<'_, '_>, id: &str, record: &IdRecord) -> Result<Bytes, StoreError> {
     if !is_kept(partition, record.lane, id)? {
         return Ok(Bytes::new());
     }
-    let row = trigger_state::read_encoded_row(partition.buffered_store, record.lane, record.position)?;
+    let mut row = trigger_state::read_encoded_row(partition.buffered_store, record.lane, record.position)?;
+    if matches!(record.stage, Stage::Retry | Stage::Dead) {
+        let (_, mut trigger) = decode_id_and_trigger(&row)?;
+        list_earlier_failure(partition, id, record, &mut trigger)?;
+        row = encode_trigger(id, &trigger).into();
+    }
     Ok(reduce_row(&row, topic_level(partition, record.lane)?)?.unwrap_or_default().into_owned().into())
 }
 
@@ -131,7 +151,7 @@ pub(super) fn write_blocks(
 /// Records that the triggers that have ended in a topic so far have no history, so that searches can report it.
 pub(super) fn record_gap(partition: &mut PartitionWriter<'_, '_>, id: TopicId) -> Result<(), StoreError> {
     let Some(topic) = partition.topics.topic(id) else { return Ok(()) };
-    if read::any_ended_id(partition.buffered_store, id)?.is_some() {
+    if read::has_ended_rows(partition.buffered_store, id)? {
         let visible_until = trigger_state::visible_until(partition.now, topic.settings.retention_ms);
         let gap = HistoryGap {
             ended_before_ms: partition.now.next_millisecond().as_millis(),
@@ -153,4 +173,25 @@ pub(super) fn record_gap_if_none_is_kept(
         Some(topic) if topic.settings.history() == HistoryLevel::None => record_gap(partition, topic.id),
         _ => Ok(()),
     }
+}
+
+/// Records the label keys of a new trigger of a business, so that a search by those keys can report its topic.
+pub(super) fn record_business_labels(
+    partition: &mut PartitionWriter<'_, '_>,
+    lane: LaneId,
+    id: &str,
+    labels: &[Label],
+) -> Result<(), StoreError> {
+    if !partition.has(ApplyRule::KeepHistory) || HistoryLevel::Labels.for_trigger(id) != HistoryLevel::None {
+        return Ok(());
+    }
+    for label in labels {
+        let topic = partition.topic_of(lane)?;
+        if !topic.business_label_keys.contains(&label.key) {
+            let mut topic = topic.clone();
+            topic.business_label_keys.push(label.key.clone());
+            rewrite_topic(partition, topic);
+        }
+    }
+    Ok(())
 }

@@ -8,20 +8,18 @@ use crate::command::HistoryLevel;
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::record::history::{FailedAttempt, reduce_row};
-use crate::record::{
-    Run, Topic, Trigger, corrupt_row_error, decode_ended_details, decode_id_and_trigger, decode_trigger_id,
-};
+use crate::record::{Topic, Trigger, corrupt_row_error, decode_ended_details, decode_id_and_trigger};
 use crate::reply::TriggerStatus;
 use crate::state::topics::Topics;
-use crate::store::{Direction, Read, StoreError, first_row};
+use crate::store::{Direction, Read, StoreError};
 use crate::time::Timestamp;
 use crate::upgrade::ApplyRule;
 
 use super::chunk::{Table, visit_rows};
 use super::list::ListQuery;
-use super::meta;
 use super::scan::is_search;
 use super::view::{TriggerHistory, TriggerView};
+use super::{has_key_between, meta};
 
 /// A topic with ended triggers that a search cannot find.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,10 +60,7 @@ fn failures_before_end(trigger: &Trigger, state: TriggerStatus, level: HistoryLe
     if level != HistoryLevel::None && !trigger.failures.is_empty() {
         return trigger.failures.clone();
     }
-    // Without a list, the row still describes its latest failure, unless a snooze may have replaced that.
-    let is_dead = state == TriggerStatus::DeadLettered;
-    let latest = trigger.attempt_history.iter().filter(|attempts| is_dead || attempts.snoozes == 0);
-    latest.map(|attempts| FailedAttempt::latest_of(attempts, is_dead)).collect()
+    Vec::from_iter(FailedAttempt::inferred_from(trigger, state == TriggerStatus::DeadLettered))
 }
 
 /// Returns the kept row of an ended trigger, or its own row if that has not been removed yet.
@@ -101,26 +96,25 @@ pub fn search_gaps(store: &dyn Read, query: &ListQuery) -> Result<Vec<SearchGap>
     };
     let mut gaps = Vec::new();
     for topic in Topics::load(store)?.iter().filter(is_selected) {
-        // One id shows whether a business schedules the topic's triggers.
-        let Some(id) = any_ended_id(store, topic.id)? else { continue };
+        let may_match_business = query.labels.iter().all(|label| topic.business_label_keys.contains(&label.key));
         let ended_before = match topic.history_gap {
-            _ if topic_level(topic, meta.feature_level).for_trigger(&id) == HistoryLevel::None => None,
+            _ if may_match_business || topic_level(topic, meta.feature_level) == HistoryLevel::None => None,
             Some(gap) if gap.visible_until_ms > now_ms => Some(Timestamp::from_millis(gap.ended_before_ms)),
             _ => continue,
         };
-        gaps.push(SearchGap { topic: topic.name.clone(), ended_before });
+        if has_ended_rows(store, topic.id)? {
+            gaps.push(SearchGap { topic: topic.name.clone(), ended_before });
+        }
     }
     Ok(gaps)
 }
 
-/// Returns the id of one of a topic's ended triggers that has not been swept.
-pub(crate) fn any_ended_id(store: &dyn Read, topic: TopicId) -> Result<Option<String>, StoreError> {
+/// Returns whether a topic has ended triggers that have not been swept.
+pub(crate) fn has_ended_rows(store: &dyn Read, topic: TopicId) -> Result<bool, StoreError> {
     let first_lane = LaneId::new(topic, Class::High);
-    let end_of = |table| keys::first_key_after_lane(table, LaneId::new(topic, Class::LAST));
-    let from = keys::first_run_key_for(first_lane, Position::MIN);
-    if let Some(run) = first_row(store, &from, &end_of(keys::RUN), |_, value| Run::decode(value))? {
-        return Ok(run.groups_by_firing_entry.into_iter().flat_map(|group| group.ids).next());
-    }
-    let from = keys::individually_ended_index(first_lane, Position::MIN);
-    first_row(store, &from, &end_of(keys::INDIVIDUALLY_ENDED_INDEX), |_, row| decode_trigger_id(row).map(str::to_owned))
+    let has_rows = |from: &[u8], table| {
+        has_key_between(store, from, &keys::first_key_after_lane(table, LaneId::new(topic, Class::LAST)))
+    };
+    Ok(has_rows(&keys::first_run_key_for(first_lane, Position::MIN), keys::RUN)?
+        || has_rows(&keys::individually_ended_index(first_lane, Position::MIN), keys::INDIVIDUALLY_ENDED_INDEX)?)
 }

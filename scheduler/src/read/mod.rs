@@ -48,13 +48,13 @@ pub use counts::{
     minute_counts, minute_counts_between, retrying_trigger_count, topic_counts, unfinished_and_completed_counts,
     unfinished_count,
 };
+pub(crate) use dispatch::visit_completed_in_runs;
 pub use dispatch::{
     DueRow, DueRows, due_or_retrying_by_id_prefix, fired_unfinished_rows, ids_due_before, last_position_and_weight,
     positions_completed_in_runs, positions_in_range, rows_to_deliver,
 };
-pub(crate) use dispatch::visit_completed_in_runs;
 pub use failures::latest_failure;
-pub(crate) use history::any_ended_id;
+pub(crate) use history::has_ended_rows;
 pub use history::{SearchGap, add_history, search_gaps};
 pub use leased::visit_leased_rows;
 pub use links::Obstacles;

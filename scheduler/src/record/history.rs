@@ -7,7 +7,7 @@ use crate::command::{HistoryLevel, Label};
 use crate::store::StoreError;
 
 use super::trigger_ref::{FieldValue, next_field};
-use super::{AttemptHistory, corrupt_row_error, decode_trigger_id, encode_format_and_id};
+use super::{AttemptHistory, Trigger, corrupt_row_error, decode_trigger_id, encode_format_and_id};
 
 const FAILURES_MAX: usize = 10;
 const ERROR_BYTES_MAX: usize = 1_024;
@@ -58,6 +58,12 @@ impl FailedAttempt {
             error: attempts.error[..attempts.error.floor_char_boundary(ERROR_BYTES_MAX)].to_owned(),
             is_dead_lettered,
         }
+    }
+
+    /// Returns the latest failure of a trigger that has no list of them, unless a snooze may have replaced it.
+    pub(crate) fn inferred_from(trigger: &Trigger, is_dead: bool) -> Option<FailedAttempt> {
+        let attempts = trigger.attempt_history.as_ref().filter(|attempts| is_dead || attempts.snoozes == 0)?;
+        Some(FailedAttempt::latest_of(attempts, is_dead))
     }
 
     /// Appends this failure. A full list keeps its first failure, which often shows the cause, and the latest ones.

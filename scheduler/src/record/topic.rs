@@ -35,6 +35,8 @@ pub struct Topic {
     pub former_lease_durations: LeaseDurationHistory,
     /// Since feature level 6.
     pub history_gap: Option<HistoryGap>,
+    /// The label keys of the triggers that businesses schedule here, which keep no history. Since feature level 6.
+    pub business_label_keys: Vec<String>,
     /// Indexed by class.
     pub lane_marks: [LaneMarks; Class::COUNT],
 }
@@ -72,6 +74,8 @@ struct TopicRow {
     former_lease_durations: Vec<FormerLeaseDuration>,
     #[prost(message, optional, tag = "10")]
     history_gap: Option<HistoryGap>,
+    #[prost(string, repeated, tag = "11")]
+    business_label_keys: Vec<String>,
 }
 
 /// The topics outside `bosingak.*` that the server schedules into.
@@ -158,6 +162,7 @@ impl Topic {
             share: self.share.clone(),
             former_lease_durations: self.former_lease_durations.0.clone(),
             history_gap: self.history_gap,
+            business_label_keys: self.business_label_keys.clone(),
         };
         encode_message(&row)
     }
@@ -177,6 +182,7 @@ impl Topic {
             share: row.share,
             former_lease_durations: LeaseDurationHistory(row.former_lease_durations),
             history_gap: row.history_gap,
+            business_label_keys: row.business_label_keys,
             lane_marks: Default::default(),
         })
     }

@@ -206,6 +206,7 @@ mod tests {
             namespace_paused: false,
             share: None,
             former_lease_durations: Default::default(),
+            business_label_keys: Vec::new(),
             history_gap: None,
             lane_marks: lanes,
         }

@@ -142,7 +142,8 @@ fn the_triggers_of_businesses_leave_no_copy() {
         CommandKind::SetTopic(SetTopic { namespace: NAMESPACE.into(), topic: "mail".into(), version: 1, settings }),
     );
     let ids = ["bosingak.gift.{a}.1", "bosingak.gift.{a}.2", "bosingak.series.{s}.1"];
-    partition.at(1, ids.iter().map(|id| job(id, 1)).collect());
+    // Like the triggers of businesses, those in a Transact are applied as general commands.
+    partition.one(1, CommandKind::Transact(transact(ids.map(|id| job(id, 1)))));
     partition.at(1, vec![cancel(ids[1]), cancel(ids[2])]);
     partition.one(10, run(LANE, &[partition.get(ids[0]).unwrap().position]));
     assert_eq!(read::list_by_time(&partition.store, &search(1), None, 100).unwrap().items.len(), 1);
@@ -154,6 +155,8 @@ fn the_triggers_of_businesses_leave_no_copy() {
         [HistoryLevel::None, HistoryLevel::None, HistoryLevel::Full]
     );
     assert_eq!(read::search_gaps(&partition.store, &search(1)).unwrap().len(), 1);
+    let other_key = ListQuery { labels: vec![Label { key: "series".into(), value: "s".into() }], ..search(1) };
+    assert_eq!(read::search_gaps(&partition.store, &other_key).unwrap(), []);
 }
 
 #[test]
@@ -180,4 +183,19 @@ fn a_removal_covers_fewer_large_rows() {
     let all = Position::MIN..=Position::last_possible_at(Timestamp::from_millis(10));
     let found = read::last_position_and_weight(&partition.store, lane, all, 4_096).unwrap();
     assert_eq!(found, Some((partition.get("j127").unwrap().position, 4_096)));
+}
+
+#[test]
+fn a_failure_from_before_the_upgrade_is_kept() {
+    let mut partition = Partition::default();
+    let ids = ["completes", "fails-again", "requeued"];
+    partition.apply_bytes(1, entry_at_level(5, 10, ids.map(|id| job(id, 1)).into())).unwrap();
+    let [first, second, third] = ids.map(|id| partition.get(id).unwrap().generation);
+    let fail = CommandKind::Fail(Fail { delivery: report(ids[2], third, 1), error: "no".into() });
+    partition
+        .apply_bytes(2, entry_at_level(5, 10, vec![retry(ids[0], first, 1), retry(ids[1], second, 1), fail]))
+        .unwrap();
+    let requeue = Requeue { namespace: NAMESPACE.into(), id: ids[2].into(), ..Requeue::default() };
+    partition.at(5_000, vec![complete(ids[0], first, 2), retry(ids[1], second, 2), CommandKind::Requeue(requeue)]);
+    assert_eq!(ids.map(|id| history(&partition, id).failures.len()), [1, 2, 1]);
 }

@@ -62,6 +62,7 @@ pub(crate) fn find_or_create_topic(
         namespace_paused,
         share: None,
         former_lease_durations: Default::default(),
+        business_label_keys: Vec::new(),
         history_gap: None,
         lane_marks: Default::default(),
     };

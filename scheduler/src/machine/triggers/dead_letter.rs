@@ -5,7 +5,7 @@ use crate::lane::{Class, LaneId};
 use crate::machine::campaigns::CampaignCounterKind;
 use crate::machine::idempotency::RequestKind;
 use crate::machine::writer::IdRecordWithState;
-use crate::machine::{ApplyContext, CommandError, PartitionWriter};
+use crate::machine::{ApplyContext, CommandError, PartitionWriter, history};
 use crate::record::{AttemptHistory, EndedTriggerDetails, Trigger, corrupt_row_error};
 use crate::reply::{Receipt, Refusal, Reply, TriggerStatus};
 use crate::state::trigger_state::{self, TriggerState};
@@ -40,6 +40,7 @@ impl ApplyContext<'_, '_> {
             Precheck::ReplyEarly(original_receipt) => return Ok(Reply::Moved(original_receipt)),
         };
         let DeadLetter { lookup, id, mut trigger, first_attempt_lane: lane, .. } = letter;
+        history::list_earlier_failure(self.partition, &id, &lookup.record, &mut trigger)?;
         // The new due time is not the local date and time that the caller may once have requested.
         trigger.local_time = None;
         // The work is the same, so its deliveries must have the same idempotency key as before. The field keeps the

@@ -285,6 +285,7 @@ impl ApplyContext<'_, '_> {
         let FiredTrigger { id, mut trigger, first_attempt, failed_attempts, snoozes, expired_leases } = fired_trigger;
         let FirstAttempt { lane, due: first_due, fired } = first_attempt;
         let mut record = lookup.record;
+        history::list_earlier_failure(self.partition, &id, &record, &mut trigger)?;
         remember_first_generation_and_due(&mut record, first_due);
         if let Some(links) = &trigger.links {
             self.linker().record_failure(namespace, &id, links, stage)?;

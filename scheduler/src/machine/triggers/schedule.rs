@@ -14,7 +14,7 @@ use crate::machine::idempotency::OriginalReply;
 use crate::machine::topics::limits::TopicCreationLimits;
 use crate::machine::topics::numbers::find_or_create_topic;
 use crate::machine::writer::IdRecordWithState;
-use crate::machine::{ApplyContext, CommandError, PartitionWriter, SCHEDULING_HORIZON, check};
+use crate::machine::{ApplyContext, CommandError, PartitionWriter, SCHEDULING_HORIZON, check, history};
 use crate::record::{IdExtras, IdRecord, Stage, Trigger, campaign};
 use crate::reply::{Refusal, Reply};
 use crate::state::trigger_state::{creation_receipt, scheduled_receipt};
@@ -81,6 +81,7 @@ impl ApplyContext<'_, '_> {
         let due = resolve_due(self.partition.now, when)?;
         let topic = find_or_create_topic(self.partition, &command.namespace, &command.topic, limits)?;
         let lane = LaneId::new(topic, class);
+        history::record_business_labels(self.partition, lane, &command.id, &command.labels)?;
         let position = Position { due: due.time, generation: self.partition.command_generation() };
         let mut trigger = build_trigger(self.partition, &mut command, &due, self.partition.now);
         trigger.links = self.linker().link_new_trigger(&mut command, &trigger.payload)?;

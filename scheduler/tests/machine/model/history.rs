@@ -22,6 +22,15 @@ impl Model {
         }
     }
 
+    pub(super) fn list_earlier_failure(&self, trigger: &mut Trigger) {
+        if let State::Retrying { failure, .. } | State::Dead { failure } = &trigger.state
+            && trigger.failures.is_empty()
+            && self.topics[trigger.topic].1.settings.history() != HistoryLevel::None
+        {
+            trigger.failures.push(failure.clone());
+        }
+    }
+
     /// Panics unless reads and searches return the history of the model's triggers.
     pub fn assert_same_history(&self, store: &MemoryStore) {
         let query = ListQuery {

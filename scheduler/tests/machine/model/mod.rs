@@ -286,7 +286,8 @@ impl Model {
             CommandKind::SetTopic(command) => self.set_topic(command, generation),
             CommandKind::DeleteTopic(command) => self.delete_topic(command),
             CommandKind::Requeue(command) => {
-                let trigger = self.dead(&command.id, command.expected_generation)?;
+                let mut trigger = self.dead(&command.id, command.expected_generation)?;
+                self.list_earlier_failure(&mut trigger);
                 self.version(&command.id, trigger, self.now, generation)
             }
             CommandKind::Drop(command) => {
@@ -306,7 +307,7 @@ impl Model {
     }
 
     fn abort(&mut self, command: &Abort) -> Answer {
-        let trigger = self.get(&command.id).cloned().ok_or(Refusal::NotFound)?;
+        let mut trigger = self.get(&command.id).cloned().ok_or(Refusal::NotFound)?;
         expect(&trigger, command.expected_generation)?;
         let before = trigger.receipt();
         let (outcome, attempt) = match before.outcome {
@@ -325,6 +326,7 @@ impl Model {
             fencing_token: None,
             ..before
         };
+        self.list_earlier_failure(&mut trigger);
         let visible_until = self.now + self.topics[trigger.topic].1.settings.retention_ms;
         let place = (trigger.class, Position { due: ms(trigger.due), generation: trigger.generation });
         let state = State::Ended { receipt: receipt.clone(), visible_until };
@@ -506,6 +508,7 @@ impl Model {
             fencing_token: report.map_or(trigger.receipt().fencing_token, |report| report.fencing_token),
             ..trigger.receipt()
         };
+        self.list_earlier_failure(&mut trigger);
         let retention = self.topics[trigger.topic].1.settings.retention_ms;
         trigger.state = State::Ended { receipt: receipt.clone(), visible_until: self.now + retention };
         trigger.place = (trigger.class, Position { due: ms(trigger.due), generation: trigger.generation });
@@ -573,6 +576,7 @@ impl Model {
             attempt: report.attempt,
             fencing_token: report.fencing_token,
         };
+        self.list_earlier_failure(&mut trigger);
         trigger.place = (class, Position { due: ms(due), generation: trigger.generation });
         if self.topics[trigger.topic].1.settings.history() != HistoryLevel::None {
             trigger.failures.push(failure.clone());
