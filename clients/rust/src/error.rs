@@ -289,9 +289,26 @@ impl Error {
         if is_applied || !needs_release_0_4 {
             return Ok(());
         }
-        let message = "the node runs a release before 0.4.0, which cannot order by time or filter dead letters";
+        Err(Error::old_node("the node runs a release before 0.4.0, which cannot order by time or filter dead letters"))
+    }
+
+    /// Creates the error for a request of which a node of an older release has ignored a field.
+    pub(crate) fn old_node(message: &str) -> Error {
         let details = ErrorDetails::with_error_info(Reason::NoSuchCall.as_str(), "", []);
-        Err(Error::refused(Code::Unimplemented, message, &pb::Status::default(), details))
+        Error::refused(Code::Unimplemented, message, &pb::Status::default(), details)
+    }
+
+    /// Returns the error for a list that may lack a match, or `None` if its coverage is complete.
+    pub(crate) fn from_coverage(coverage: proto::v1::ListCoverage) -> Option<Error> {
+        let message = if coverage.new_leader {
+            "more triggers may be running: a partition has a new leader"
+        } else if !coverage.gaps.is_empty() {
+            "more triggers may match: some ended triggers have not kept their labels"
+        } else {
+            return None;
+        };
+        let details = ErrorDetails::with_error_info("INCOMPLETE_LIST", "", []);
+        Some(Error::refused(Code::FailedPrecondition, message, &pb::Status::default(), details))
     }
 
     fn refused(code: Code, message: &str, rpc_status: &pb::Status, details: ErrorDetails) -> Error {

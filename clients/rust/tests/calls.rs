@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use client::{Error, Reason};
 use fake::{Fault, Net, refusal};
+use futures::StreamExt;
 use proto::admin::v1::AdvanceClockRequest;
 use proto::v1::{
-    AbortRequest, CancelRequest, IfExists, RetryNowRequest, ScheduleRequest, TriggerFilter, WatchEventKind,
-    WatchRequest, WatchResponse,
+    AbortRequest, CancelRequest, HistoryGap, IfExists, ListCoverage, ListRequest, RetryNowRequest, ScheduleRequest,
+    TriggerFilter, WatchEventKind, WatchRequest, WatchResponse,
 };
 use tonic::Code;
 
@@ -265,5 +266,28 @@ async fn a_wait_ends_at_its_deadline_or_with_a_permanent_error() {
         let begun = tokio::time::Instant::now();
         let error = client.wait(Default::default(), Duration::from_secs(timeout)).await.unwrap_err();
         assert_eq!((begun.elapsed().as_secs(), error.to_string().as_str()), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_list_of_history_that_may_lack_a_match_ends_with_an_error() {
+    let net = Net::with(&["a:1"]);
+    let client = net.client(&["a:1"]).connect().await.unwrap();
+    let gap = ListCoverage { gaps: vec![HistoryGap::default()], ..Default::default() };
+    let new_leader = ListCoverage { new_leader: true, ..Default::default() };
+    for (with_history, coverage, expected) in [
+        (true, Some(ListCoverage::default()), "found"),
+        (true, Some(gap.clone()), "found INCOMPLETE_LIST"),
+        (true, Some(new_leader), "found INCOMPLETE_LIST"),
+        (true, None, "NO_SUCH_CALL"),
+        (false, Some(gap), "found"),
+        (false, None, "found"),
+    ] {
+        net.truth.lock().coverage = coverage;
+        let items = client.list_all(ListRequest { with_history, ..Default::default() }).map(|item| match item {
+            Ok(trigger) => trigger.id,
+            Err(error) => error.reason().unwrap().as_str().to_owned(),
+        });
+        assert_eq!(items.collect::<Vec<_>>().await.join(" "), expected);
     }
 }

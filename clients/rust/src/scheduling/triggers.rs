@@ -1,6 +1,6 @@
 //! Trigger calls.
 
-use futures::Stream;
+use futures::{Stream, StreamExt};
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::{
     AbortRequest, AbortResponse, CancelRequest, CancelResponse, DebounceRequest, DebounceResponse, ForecastRequest,
@@ -90,27 +90,50 @@ impl Client {
     }
 
     /// Returns a trigger, using a linearizable read. Fails with NOT_FOUND if the id is unknown or past its retention.
+    ///
+    /// `with_history` adds its failures, the executor that holds it, and the content that it has kept after its end.
+    /// A node of a release before 0.6.0 leaves `history` unset.
     pub async fn get(&self, request: GetRequest) -> Result<Trigger, Error> {
         Ok(self.send(request).await?.trigger.unwrap_or_default())
     }
 
     /// Returns one page of triggers. See also [`Client::list_all`]. Fails with NO_SUCH_CALL if a node of an older
-    /// release has ignored the order, or the conditions on dead letters.
+    /// release has ignored the order, the conditions on dead letters, `with_history` or `running`.
     pub async fn list(&self, request: ListRequest) -> Result<ListResponse, Error> {
         // An `order` of 0 is the default, one partition after another.
         let needs_release_0_4 =
             request.order != 0 || request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some());
+        let needs_history = request.with_history || request.running;
         let page = self.send(request).await?;
+        if needs_history && page.coverage.is_none() {
+            return Err(Error::old_node(
+                "the node runs a release before 0.6.0, which lists no history or running triggers",
+            ));
+        }
         Error::check_list_options_applied(needs_release_0_4, page.options_applied).map(|()| page)
     }
 
     /// Streams all matching triggers, fetching pages as needed. The stream ends after the first error.
+    ///
+    /// With `with_history` or `running`, a list that may lack a match ends with an error after its last trigger. The
+    /// reason is [`Other`](crate::Reason::Other) with the text `INCOMPLETE_LIST`. For the gaps and the progress of a
+    /// search, read the `coverage` that [`Client::list`] returns.
     pub fn list_all(&self, request: ListRequest) -> impl Stream<Item = Result<Trigger, Error>> {
+        let needs_history = request.with_history || request.running;
         self.stream_items_with_page_fetcher(
             request,
             |request, token| request.page_token = token,
-            |client, request| async move { client.list(request).await.map(|page| (page.triggers, page.next_page_token)) },
+            move |client, request| async move {
+                let page = client.list(request).await?;
+                let mut incomplete = page.coverage.and_then(Error::from_coverage);
+                if let Some(error) = incomplete.take_if(|_| !needs_history) {
+                    tracing::warn!("{error}");
+                }
+                let items: Vec<_> = page.triggers.into_iter().map(Ok).chain(incomplete.map(Err)).collect();
+                Ok((items, page.next_page_token))
+            },
         )
+        .map(Result::flatten)
     }
 
     /// Counts upcoming triggers by due time.

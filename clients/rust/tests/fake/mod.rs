@@ -54,6 +54,8 @@ pub struct Truth {
     pub stall_stream: bool,
     /// The time at which the trigger of every Wait ends. `None` means never.
     pub ends_at: Option<tokio::time::Instant>,
+    /// The coverage of every list.
+    pub coverage: Option<ListCoverage>,
 }
 
 /// A cluster of fake nodes.
@@ -206,6 +208,12 @@ impl SchedulerService for Fake {
             self.truth.lock().requests.push(request.request_id.clone());
         }
         self.suffer("schedule", || self.schedule_one(request)).await.map(Response::new)
+    }
+
+    async fn list(&self, _: Request<ListRequest>) -> Result<Response<ListResponse>, Status> {
+        let triggers = vec![Trigger { id: "found".into(), ..Default::default() }];
+        let coverage = self.truth.lock().coverage.clone();
+        Ok(Response::new(ListResponse { triggers, coverage, ..Default::default() }))
     }
 
     async fn batch_schedule(
