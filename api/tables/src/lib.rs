@@ -7,6 +7,7 @@
 //! - [`import`]: turns rows into requests, and compares them with what exists.
 //! - [`csv_file`]: the writer. [`orders`] has the columns of an export.
 //! - [`events`]: translates the texts in the stored histories of gifts and orders into plain English and Korean.
+//! - [`run_again`]: turns a trigger that has ended into the request for a new one.
 //! - [`text`]: shortens and escapes the text of a cell for a message.
 
 #[macro_use]
@@ -16,5 +17,6 @@ pub mod csv_file;
 pub mod events;
 pub mod import;
 pub mod orders;
+pub mod run_again;
 pub mod spreadsheet;
 pub mod text;

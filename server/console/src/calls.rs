@@ -27,7 +27,8 @@ const PANEL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long one call of a long change, such as an import, is retried, for example during an election.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(20);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
-/// How long a list keeps following pages that are short or empty. A search gets longer, because it has no next page.
+/// How long a list keeps following pages that are short or empty. A search for a customer gets longer, because it
+/// has no next page. So does a search by label, which has no index.
 const LIST_TIME_MAX: Duration = Duration::from_millis(500);
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
 const AUDIT_SUBJECT_CHARS_MAX: usize = 512;
@@ -56,14 +57,15 @@ impl Cx {
         &self,
         (mut token, count): (String, u32),
         build_request: impl Fn(String, u32) -> R + Send,
-        split_response: impl Fn(R::Response) -> (Vec<T>, String) + Send,
+        mut split_response: impl FnMut(R::Response) -> (Vec<T>, String) + Send,
     ) -> Result<(Vec<T>, String), Error> {
         // Audit only the first page, and only for a GET. A POST is a search, which has one audit entry for all its
         // lists.
         let mut items = Vec::new();
         let began = Instant::now();
         let mut is_audited = !self.is_post;
-        let time_limit = if self.is_post { SEARCH_TIME_MAX } else { LIST_TIME_MAX };
+        let is_search = self.is_post || self.has_non_empty_param("label");
+        let time_limit = if is_search { SEARCH_TIME_MAX } else { LIST_TIME_MAX };
         loop {
             let message = self.fill_and_encode(build_request(token, count - items.len() as u32));
             let (more, next_token) = split_response(decode(self.send(R::CALL.path, message, is_audited).await?)?);

@@ -13,6 +13,7 @@ use node::security::api_keys::DeniableRight;
 use pages::Language;
 use rpc::auth::caller::Caller;
 use rpc::gateway::Gateway;
+use tables::message::Audience;
 use tokio::sync::Semaphore;
 
 use crate::access;
@@ -91,6 +92,14 @@ impl Cx {
         match self.language {
             Language::Korean => korean,
             Language::English => english,
+        }
+    }
+
+    /// Returns the request's language, for the messages that the console shares with the CLI.
+    pub fn audience(&self) -> Audience {
+        match self.language {
+            Language::Korean => Audience::Korean,
+            Language::English => Audience::English,
         }
     }
 

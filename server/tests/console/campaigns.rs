@@ -32,6 +32,7 @@ async fn a_campaign_shows_its_progress_until_its_retention_has_passed() {
     let page = operator.open(url).await;
     page.assert_shows(&["7 of 15 sent (46%)", "Sent 7", "Failed 3", "Waiting 5", "In progress"], &["cannot be sent"]);
     operator.open(page.href("Waiting")).await.assert_shows(&["later-4"], &["now-", "other-"]);
+    operator.open(page.href("Sent")).await.assert_shows(&["7 triggers", "now-"], &["later-"]);
     operator.open(page.href("Failed")).await.assert_shows(&["now-"], &["later-"]);
     shop.api("POST topics/campaign.mail/pause", json!({})).await;
     let page = marketer.open(url).await;

@@ -4,6 +4,7 @@ mod bulk;
 mod campaigns;
 mod customers;
 mod frame;
+mod history;
 mod import;
 mod person;
 mod sales;

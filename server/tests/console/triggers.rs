@@ -15,7 +15,7 @@ fn fail(error: &str) -> Value {
 }
 
 /// Returns the ids of the triggers that a page links to, without their numbers.
-fn prefixes(page: &Page) -> Vec<&str> {
+pub fn prefixes(page: &Page) -> Vec<&str> {
     let ids = page.links.iter().filter(|(_, url)| url.starts_with("trigger?"));
     ids.map(|(id, _)| id.split('-').next().unwrap()).collect()
 }
@@ -58,7 +58,7 @@ async fn the_list_is_in_due_order_and_pages_in_both_directions() {
 
     let long = operator.open(&format!("{}{}", second.url, "&before=old".repeat(100))).await;
     assert_eq!(long.href("Next page").matches("before=").count(), 20);
-    for wrong in ["page=time-nothing", "state=LOST", "state=FIRED&error=x", "label=x"] {
+    for wrong in ["page=time-nothing", "state=LOST", "state=FIRED&error=x", "label=x", "order=x"] {
         let page = operator.open(&format!("triggers?{wrong}")).await;
         assert_eq!((page.status, prefixes(&page).len()), (400, 0), "{wrong}");
     }
@@ -193,7 +193,7 @@ async fn a_dead_payment_has_a_remedy_instead_of_a_requeue() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_triggers_page_shows_its_attempts_its_json_and_its_campaign() {
+async fn a_triggers_page_shows_its_timeline_its_json_and_its_campaign() {
     let shop = Shop::start().await;
     let payload = r#"{"z":9007199254740993,"a":["<b>"]}"#;
     let mut fields = due("mail", "0s");
@@ -201,15 +201,15 @@ async fn a_triggers_page_shows_its_attempts_its_json_and_its_campaign() {
     shop.schedule("job", 1, fields).await;
     let operator = shop.person("operator").await;
     let page = operator.open("trigger?id=job-0").await;
-    page.assert_shows(&[r#"{ "z": 9007199254740993, "a": [ "<b>" ] }"#], &["Attempts"]);
+    page.assert_shows(&[r#"{ "z": 9007199254740993, "a": [ "<b>" ] }"#], &["Failed"]);
     assert_eq!([page.href("spring"), page.href("mail")], ["campaigns?name=spring&topic=mail", "topic?topic=mail"]);
 
     let retry = |error: &str| json!({ "retry": { "error": error, "retryAfter": "600s" } });
     for (outcome, shown) in [
-        (retry("one"), "1 Failed 2027-02-13 12:00 KST test one 2 Waiting 2027-02-13 12:10 KST"),
-        (retry("two"), "1 Failed 2 Failed 2027-02-13 12:20 KST test two 3 Waiting"),
-        (json!({ "snooze": { "after": "600s" } }), "1–2 Failed Latest Failed or snoozed 2027-02-13 12:40 KST"),
-        (json!({ "success": {} }), "1–2 Failed 3 Completed 2027-02-13 13:00 KST test"),
+        (retry("one"), "12:00 KST Failed 1 test one 2027-02-13 12:10 KST Waiting 2"),
+        (retry("two"), "Failed 1 test one 2027-02-13 12:20 KST Failed 2 test two 2027-02-13 12:30 KST Waiting 3"),
+        (json!({ "snooze": { "after": "600s" } }), "Failed 2 test two 2027-02-13 12:50 KST Waiting 3 Snoozes 1"),
+        (json!({ "success": {} }), "Failed 2 test two 2027-02-13 13:00 KST Completed 3 test"),
     ] {
         shop.work("mail", 1, outcome).await;
         operator.open("trigger?id=job-0").await.assert_shows(&[shown], &[]);
@@ -231,7 +231,10 @@ async fn a_triggers_page_counts_its_expired_leases() {
     shop.work("mail", 1, fail("gone")).await;
     assert_eq!(shop.api("GET triggers/job-0", Value::Null).await["expiredLeases"], 1);
     let page = operator.open("trigger?id=job-0").await;
-    page.assert_shows(&["1 Failed 2 Failed", "Expired leases 1", "It is empty."], &["Snoozes", "keeps no payload"]);
+    page.assert_shows(
+        &["Failed 1 doomed", "Dead letter 2 test gone Expired leases 1", "It is empty."],
+        &["Snoozes", "not kept"],
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -49,7 +49,7 @@ await check('a sign-in needs the secret, holds on every node, and ends with its 
 
 await check('a role cannot post the forms of another, and no other site can post any', async () => {
   const forms = {
-    operator: ['pause', 'resume', 'rate', 'trigger-change', 'selected', 'series-change', 'settle'],
+    operator: ['pause', 'resume', 'rate', 'trigger-change', 'run-again', 'selected', 'series-change', 'series-run', 'settle'],
     marketer: ['bulk', 'campaign', 'sale-edit', 'sale-state', 'import'],
     support: ['customers', 'gift', 'gift-change', 'order-cancel', 'order-reissue'],
   };

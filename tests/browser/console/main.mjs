@@ -2,5 +2,5 @@
 
 import { finish } from './support.mjs';
 
-for (const cases of ['access', 'screens', 'operator', 'marketer', 'customers', 'links', 'frame']) await import(`./${cases}.mjs`);
+for (const cases of ['access', 'screens', 'operator', 'marketer', 'customers', 'links', 'history', 'frame']) await import(`./${cases}.mjs`);
 await finish();

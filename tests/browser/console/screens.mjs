@@ -1,5 +1,5 @@
 // Every screen in both languages: English on a desktop by day, and Korean on a phone by night. SCREENSHOTS adds the
-// other width of each language.
+// other width of each language. history.mjs has the lists of triggers and series, and a trigger's page.
 
 import assert from 'node:assert/strict';
 
@@ -7,8 +7,8 @@ import { PHONE, api, check, inspect, signIn, urlOf, visitor } from './support.mj
 
 const SCREENS = [
   'tonight', 'topic?topic=partner.webhook', 'gifts-today', 'pause?topic=points.expire', 'resume?all=yes', 'rate?topic=points.expire',
-  'triggers?topic=partner.webhook&state=UNSPECIFIED', 'trigger?id=points-expire-0001', 'trigger-change?id=points-expire-0001&action=move',
-  'bulk?topic=points.expire&action=later&by=30m', 'series', 'series-change?id=daily-report&action=pause',
+  'trigger-change?id=points-expire-0001&action=move',
+  'bulk?topic=points.expire&action=later&by=30m', 'series-change?id=daily-report&action=pause',
   'dead-letters?topic=partner.webhook', 'campaigns', 'campaigns?name=screens&topic=campaign.screens',
   'attention', 'settle?id=coffee-used', 'cluster', 'audit', 'settings',
   'sales', 'sale?id=concert', 'campaign', 'sale-edit?id=welcome', 'sale-state?id=welcome&to=closed', 'import',

@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use self::campaigns::{import, progress};
 use self::commerce::{customers, gift, manual_review, order, sale_edit, sale_forms, sales};
 use self::overview::{cluster, delivery_controls, tonight, topic};
-use self::triggers::{attention, bulk, dead_letters, list, selected_rows, series, trigger};
+use self::triggers::{attention, bulk, dead_letters, list, run_again, selected_rows, series, trigger};
 use crate::context::Cx;
 use crate::failure::no_such_error;
 use crate::view::{Page, ScreenResult};
@@ -40,8 +40,10 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         "campaigns" => progress::show(cx).boxed(),
         "trigger" => trigger::show(cx).boxed(),
         "trigger-change" => trigger::change_form(cx).boxed(),
+        "run-again" => run_again::show(cx).boxed(),
         "bulk" => bulk::show(cx).boxed(),
         "series" => series::show(cx).boxed(),
+        "series-run" => ready(Ok(series::run_now_form(cx))),
         "series-change" => series::pause_or_resume_form(cx).boxed(),
         // The list of dead letters, parents that are not closed, and gifts and orders that need manual review. "settle"
         // records the result of such a review.
@@ -77,7 +79,9 @@ pub fn submit(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         "rate" => delivery_controls::set_rate_and_target(cx).boxed(),
         "trigger-change" => trigger::submit_change(cx).boxed(),
         "selected" => selected_rows::submit(cx).boxed(),
+        "run-again" => run_again::submit(cx).boxed(),
         "bulk" => bulk::apply(cx).boxed(),
+        "series-run" => series::run_now(cx).boxed(),
         "series-change" => series::pause_or_resume(cx).boxed(),
         "settle" => manual_review::submit(cx).boxed(),
         "campaign" => sale_forms::create_coupon_campaign(cx).boxed(),

@@ -254,7 +254,7 @@ impl Cell {
         match self {
             Cell::Number(..) | Cell::NumberLink(_) | Cell::Actions(_) => "right",
             Cell::Text(text) | Cell::Flagged(_, text) if text.len() > 30 => "long",
-            Cell::Id(text) | Cell::Link(Link { text, .. }) if text.len() > 60 => "long",
+            Cell::Id(text) | Cell::Link(Link { text, .. }) if text.len() > 40 => "long",
             _ => "",
         }
     }

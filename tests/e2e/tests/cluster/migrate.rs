@@ -155,6 +155,7 @@ async fn check_console(cluster: &Cluster, id: u64) {
         ("tonight", "Tonight"),
         ("topic?topic=t", "Executors"),
         ("triggers?state=COMPLETED", "earliest first"),
+        ("triggers?state=UNSPECIFIED&label=customer%3D42&topic=unused", "During the upgrade"),
         ("dead-letters", "earliest first"),
         ("campaigns", "Campaign name"),
         ("attention", "Dead letters"),

@@ -147,7 +147,12 @@ fn campaign_page(cx: &Cx, campaign: &Campaign, topics: &[CampaignTopic]) -> Page
         }
     };
     let figures = Block::figures([
-        Figure::new(cx.t("발송 완료", "Sent"), format_with_commas(campaign.completed)),
+        Figure::new(cx.t("발송 완료", "Sent"), format_with_commas(campaign.completed)).link(trigger_list_link(
+            cx,
+            campaign,
+            campaign.completed,
+            "COMPLETED",
+        )),
         Figure::new(cx.t("실패", "Failed"), format_with_commas(campaign.failed))
             .remark(dropped)
             .link(failed_link(cx, campaign)),
@@ -212,13 +217,12 @@ fn waiting_link(cx: &Cx, campaign: &Campaign) -> Option<Link> {
     trigger_list_link(cx, campaign, campaign.waiting, "").filter(|_| campaign.waiting > 0)
 }
 
-/// Returns the link to the campaign's dead letters. Dropped ones cannot be listed, because an ended trigger loses its
-/// labels.
+/// Returns the link to the campaign's dead letters. That list leaves out dropped ones.
 fn failed_link(cx: &Cx, campaign: &Campaign) -> Option<Link> {
     trigger_list_link(cx, campaign, campaign.failed, "DEAD_LETTERED").filter(|_| campaign.dead_lettered > 0)
 }
 
-/// Returns `count` as a link to the campaign's triggers. An empty `state` sets no filter on the state.
+/// Returns `count` as a link to the campaign's triggers. An empty `state` selects those that have not ended.
 fn trigger_list_link(cx: &Cx, campaign: &Campaign, count: u64, state: &str) -> Option<Link> {
     let label = format!("campaign={}", campaign.name);
     cx.link_if_permitted(

@@ -6,7 +6,7 @@ use input::number::format_with_commas;
 use jiff::SignedDuration;
 use proto::v1::{
     ActivityStep, ErrorGroup, Finding, FindingKind, GetTopicActivityRequest, GetTopicActivityResponse, GetTopicRequest,
-    GetVerdictRequest, ListBacklogRequest, Topic, TopicBacklog, TopicExecutor,
+    GetVerdictRequest, HistoryLevel, ListBacklogRequest, Topic, TopicBacklog, TopicExecutor,
 };
 
 use super::counts::CountKind;
@@ -294,6 +294,12 @@ fn setting_facts(cx: &Cx, topic: &Topic) -> Block {
     let per_second = format_with_commas(rate);
     let initial_backoff = duration(retry.initial_backoff);
     let max_backoff = duration(retry.max_backoff);
+    let history = match limits.history() {
+        HistoryLevel::Unspecified => "",
+        HistoryLevel::None => cx.t("none: 결과만 보관", "none: only the outcome is kept"),
+        HistoryLevel::Labels => cx.t("labels: 레이블과 실패 보관", "labels: labels and failures are kept"),
+        HistoryLevel::Full => cx.t("full: 레이블, 실패, 페이로드 보관", "full: labels, failures and payloads are kept"),
+    };
     Block::non_empty_facts([
         (cx.t("속도 제한", "Rate limit"), limit(rate, tr!(cx, "초당 {per_second}개", "{per_second} a second"))),
         (cx.t("동시 실행 제한", "Concurrency limit"), limit(concurrency, format_with_commas(concurrency))),
@@ -313,5 +319,6 @@ fn setting_facts(cx: &Cx, topic: &Topic) -> Block {
             limit(duration_ms(limits.max_run_time), duration(limits.max_run_time)),
         ),
         (cx.t("보존 기간", "Retention"), Cell::Text(duration(limits.retention))),
+        (cx.t("이력 수준", "History level"), Cell::text(history)),
     ])
 }

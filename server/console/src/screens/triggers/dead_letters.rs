@@ -4,7 +4,7 @@
 use input::number::format_with_commas;
 use node::error::Error;
 use proto::v1::{
-    DeadLetterFilter, ErrorGroup, ListDeadLettersRequest, ListDeadLettersResponse, ListOrder,
+    DeadLetterFilter, ErrorGroup, ListDeadLettersRequest, ListDeadLettersResponse, ListOrder, ListResponse,
     SummarizeDeadLettersRequest, Trigger,
 };
 
@@ -123,8 +123,13 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
         with_total,
         ..Default::default()
     };
-    let split_response = |page: ListDeadLettersResponse| (page.triggers, page.next_page_token, page.total);
-    let trigger_page = TriggerPage::read(cx, request, split_response).await?;
+    let to_list_response = |ListDeadLettersResponse { triggers, next_page_token, total, .. }| ListResponse {
+        triggers,
+        next_page_token,
+        total,
+        ..Default::default()
+    };
+    let trigger_page = TriggerPage::read(cx, request, to_list_response).await?;
     let row = |trigger: &Trigger| {
         let error = input::text::truncate_to_code_points(&trigger.last_error, ERROR_CHARS_SHOWN).to_owned();
         let cells = [
@@ -160,5 +165,5 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
     }
     let bulk_links = filter::requeue_and_drop_links(cx, &cx.current_params_named(&FILTER_PARAMS))
         .map(|link| link.filter(|_| !trigger_page.is_whole_list_empty(cx)));
-    Ok(Section::new(title, blocks).note(trigger_page.total_count_text(cx)).actions(bulk_links))
+    Ok(Section::new(title, blocks).note(trigger_page.total_count_text(cx, ListOrder::Time)).actions(bulk_links))
 }

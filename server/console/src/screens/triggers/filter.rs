@@ -14,13 +14,15 @@ use crate::format::{OptionalTime, from_proto_time};
 use crate::view::{Field, Link};
 
 /// The URL parameters of a filter. `from` and `to` limit the due time, and `died-from` and `died-to` the time of
-/// dead-lettering.
-pub const PARAMS: [&str; 10] =
-    ["topic", "label", "from", "to", "blocked", "state", "error", "group", "died-from", "died-to"];
+/// dead-lettering. `order` only sorts the list.
+pub const PARAMS: [&str; 11] =
+    ["topic", "label", "from", "to", "blocked", "state", "error", "group", "died-from", "died-to", "order"];
 /// The parameters that select only dead letters. A `group` is an error text with `*` in place of ids and the like.
 const DEAD_LETTER_PARAMS: [&str; 4] = ["error", "group", "died-from", "died-to"];
 /// The value of `state` for the triggers that have not ended.
 pub const NOT_ENDED: &str = "OPEN";
+/// The value of `state` for the triggers that executors hold.
+pub const RUNNING: &str = "RUNNING";
 const DEAD_LETTERED: &str = "DEAD_LETTERED";
 const ERROR_CHARS_MAX: usize = 1_024;
 /// The topics whose dead letters cannot be requeued, because they move money or send a gift.
@@ -68,6 +70,7 @@ pub fn selected_state(cx: &Cx) -> Result<Option<TriggerState>, Error> {
         "" | "UNSPECIFIED" | DEAD_LETTERED if has_dead_letter_params(cx) => Ok(Some(TriggerState::DeadLettered)),
         _ if has_dead_letter_params(cx) => Err(invalid()),
         "" | "UNSPECIFIED" | NOT_ENDED => Ok(None),
+        RUNNING => Ok(Some(TriggerState::Fired)),
         name => TriggerState::from_str_name(&format!("TRIGGER_STATE_{name}")).map(Some).ok_or_else(invalid),
     }
 }

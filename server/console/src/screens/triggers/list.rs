@@ -1,17 +1,24 @@
-//! Triggers: the list, in the order in which they are due.
+//! Triggers: the list, ordered by their times.
 
 use node::error::Error;
-use proto::v1::{ListOrder, ListRequest, ListResponse, Trigger, TriggerState};
+use proto::v1::{HistoryLevel, ListOrder, ListRequest, RunningAttempt, Trigger, TriggerState};
+use scheduler::upgrade::LEVEL_0_6;
 
 use super::pager::{self, Paging, TriggerPage};
 use super::{filter, selected_rows, trigger_links};
 use crate::context::Cx;
-use crate::view::{Block, Cell, Page, ScreenResult, Section};
+use crate::view::{Block, Cell, Notice, NoticeLine, Page, ScreenResult, Section, Tone};
 
 const STATES: [TriggerState; 7] = {
     use TriggerState::*;
     [Unspecified, Scheduled, Fired, Completed, DeadLettered, Cancelled, Aborted]
 };
+
+/// Returns the parameters that list triggers in any state, newest first. That order needs feature level 6.
+pub fn history_params(cx: &Cx) -> [(&'static str, &'static str); 2] {
+    let is_upgraded = cx.node().partitions()[0].local_replica_feature_level() >= LEVEL_0_6;
+    [("state", "UNSPECIFIED"), ("order", if is_upgraded { "newest" } else { "" })]
+}
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let (form, results) = tokio::join!(form(cx), results(cx));
@@ -21,10 +28,12 @@ pub async fn show(cx: &Cx) -> ScreenResult {
 
 async fn form(cx: &Cx) -> Section {
     let value = |state: TriggerState| state.as_str_name().trim_start_matches("TRIGGER_STATE_");
-    let not_ended = [("", cx.t("미완료", "Not ended"))];
+    let not_ended = [("", cx.t("미완료", "Not ended")), (filter::RUNNING, cx.t("실행 중", "Running"))];
     let options = [&not_ended[..], &STATES.map(|state| (value(state), cx.state_name(state)))].concat();
     let states = cx.select_field("state", cx.t("상태", "State"), &options);
-    let fields = filter::form_fields(cx).await.into_iter().chain([states]);
+    let orders = [("", cx.t("시간순", "Earliest first")), ("newest", cx.t("최신순", "Newest first"))];
+    let order = cx.select_field("order", cx.t("정렬", "Order"), &orders);
+    let fields = filter::form_fields(cx).await.into_iter().chain([states, order]);
     // The arguments are the screen that the form opens, its hidden fields, and the text of its button.
     let form = cx.new_filter_form("triggers", &[], cx.t("조회", "Filter")).fields(fields);
     let by_id = cx
@@ -42,40 +51,65 @@ async fn results(cx: &Cx) -> Result<Option<Section>, Error> {
     let title = cx.t("결과", "Results");
     let mut conditions = filter::from_request(cx)?;
     let mut params = cx.current_params_named(&filter::PARAMS);
+    let order = match cx.param("order") {
+        "" => ListOrder::Time,
+        "newest" => ListOrder::TimeDescending,
+        _ => return Err(cx.invalid_field("order", "정렬을 다시 선택하세요.", "Choose the order again.")),
+    };
+    let mut blocks = Vec::new();
     // By default, list the triggers that have not ended. `UNSPECIFIED` is the choice "Any".
     if conditions.states.is_empty() && cx.param("state") != "UNSPECIFIED" {
         conditions.states = vec![TriggerState::Scheduled.into(), TriggerState::Fired.into()];
         params.retain(|(name, _)| *name != "state");
         params.push(("state", filter::NOT_ENDED));
+        blocks.extend(cx.has_non_empty_param("label").then(|| ended_triggers_hint(cx)));
     }
     if conditions.states().eq([TriggerState::DeadLettered]) {
         // A dead-letter filter, even an empty one, excludes dropped dead letters.
         conditions.dead_letters.get_or_insert_default();
     }
     let request = |Paging { page_token, page_size, with_total }| ListRequest {
-        with_history: false,
-        running: false,
         filter: Some(conditions.clone()),
         page_token,
         page_size,
-        order: ListOrder::Time.into(),
+        order: order.into(),
+        with_history: true,
+        running: lists_running(cx),
         with_total,
         ..Default::default()
     };
-    let split_response = |page: ListResponse| (page.triggers, page.next_page_token, page.total);
-    let trigger_page = TriggerPage::read(cx, request, split_response).await?;
+    let trigger_page = TriggerPage::read(cx, request, |response| response).await?;
     let table = selected_rows::make_selectable(cx, "triggers", table(cx, &trigger_page), &trigger_page.triggers);
     let bulk = filter::bulk_change_link(cx, cx.t("이 조건으로 일괄 변경", "Change all that match"), &params);
-    let section =
-        Section::new(title, vec![table, pager::navigation_links(cx, &trigger_page.next_page_token, &filter::PARAMS)]);
+    blocks.extend(trigger_page.coverage_notice(cx));
+    blocks.extend([table, pager::navigation_links(cx, &trigger_page.next_page_token, &filter::PARAMS)]);
     Ok(Some(
-        section
-            .note(trigger_page.total_count_text(cx))
+        Section::new(title, blocks)
+            .note(trigger_page.total_count_text(cx, order))
             .actions([bulk.filter(|_| !trigger_page.is_whole_list_empty(cx))]),
     ))
 }
 
-pub fn labels_text(trigger: &Trigger) -> String {
+fn lists_running(cx: &Cx) -> bool {
+    cx.param("state") == filter::RUNNING
+}
+
+/// Keeps a search with the default state from suggesting that nothing was ever sent.
+fn ended_triggers_hint(cx: &Cx) -> Block {
+    let params = [cx.current_params_named(&["topic", "label", "from", "to"]), history_params(cx).into()].concat();
+    let link = cx.link_if_permitted(cx.t("함께 검색", "Search them too"), "triggers", &params);
+    let text = tr!(
+        cx,
+        "종료된 트리거와 데드 레터는 검색하지 않았습니다.",
+        "Ended triggers and dead letters were not searched."
+    );
+    Notice::new(Tone::Info, "", [NoticeLine::new(text, link)]).into()
+}
+
+pub fn labels_text(cx: &Cx, trigger: &Trigger) -> String {
+    if trigger.history.as_ref().is_some_and(|history| history.kept() == HistoryLevel::None) {
+        return tr!(cx, "(보관되지 않음)", "(not kept)");
+    }
     let mut labels: Vec<String> = trigger.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
     labels.sort();
     labels.join(", ")
@@ -87,7 +121,7 @@ fn table(cx: &Cx, trigger_page: &TriggerPage) -> Block {
         cx.t("상태", "State"),
         cx.t("토픽", "Topic"),
         cx.t("예정 시각", "Due"),
-        cx.t("지금부터", "From now"),
+        if lists_running(cx) { cx.t("실행기", "Executor") } else { cx.t("지금부터", "From now") },
         cx.t("레이블", "Labels"),
     ];
     Block::table(
@@ -100,7 +134,7 @@ fn table(cx: &Cx, trigger_page: &TriggerPage) -> Block {
 
 /// Returns the key that identifies the row in a selection, and its cells.
 fn trigger_row(cx: &Cx, trigger: &Trigger) -> (String, [Cell; 6]) {
-    // This column has the time by which the list is ordered.
+    // Unless the trigger is running, this column has the time by which the list is ordered.
     let relative_time = match (trigger.retry_at, &trigger.receipt) {
         (Some(_), _) => format!("{} {}", cx.t("재시도", "retry"), cx.format_relative_time(trigger.retry_at)),
         (_, Some(receipt)) if trigger.state() == TriggerState::DeadLettered && !trigger.dropped => {
@@ -108,13 +142,18 @@ fn trigger_row(cx: &Cx, trigger: &Trigger) -> (String, [Cell; 6]) {
         }
         _ => cx.format_relative_time(trigger.due),
     };
+    let running = trigger.history.as_ref().and_then(|history| history.running.as_ref());
+    let holder = running.map(|RunningAttempt { executor, since, .. }| {
+        let since = cx.format_time(*since);
+        Cell::Text(tr!(cx, "{executor}, {since}부터", "{executor}, since {since}"))
+    });
     let cells = [
         trigger_links::linked_id_cell(cx, &trigger.id),
-        trigger_links::detailed_state_badge(cx, trigger),
+        cx.state_badge(trigger),
         cx.topic_cell(&trigger.topic),
         cx.time_cell(trigger.due),
-        Cell::NoWrap(relative_time),
-        Cell::Text(labels_text(trigger)),
+        holder.unwrap_or(Cell::NoWrap(relative_time)),
+        Cell::Text(labels_text(cx, trigger)),
     ];
     (selected_rows::row_key(trigger), cells)
 }

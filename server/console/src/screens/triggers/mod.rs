@@ -7,7 +7,6 @@
 //! - `trigger_links`: shows what blocks a trigger, what it is linked to, and its children.
 
 mod actions;
-mod attempts;
 pub mod attention;
 pub mod bulk;
 pub mod dead_letters;
@@ -15,7 +14,9 @@ mod earlier_shifts;
 mod filter;
 pub mod list;
 mod pager;
+pub mod run_again;
 pub mod selected_rows;
 pub mod series;
+mod timeline;
 pub mod trigger;
 mod trigger_links;

@@ -4,10 +4,10 @@ use std::sync::OnceLock;
 
 use node::error::Error;
 use proto::calls::Request;
-use proto::v1::{ListTotal, Trigger};
+use proto::v1::{HistoryGap, ListCoverage, ListOrder, ListResponse, ListTotal, Trigger};
 
 use crate::context::Cx;
-use crate::view::{Block, PAGE_SIZE};
+use crate::view::{Block, Notice, PAGE_SIZE, Tone};
 
 /// The parameters that select a page.
 pub const PAGING_PARAMS: [&str; 2] = ["page", "before"];
@@ -56,28 +56,62 @@ pub struct TriggerPage {
     pub triggers: Vec<Trigger>,
     pub next_page_token: String,
     total: ListTotal,
+    coverage: ListCoverage,
 }
 
 impl TriggerPage {
-    /// Reads the page that the URL selects. `request` builds the API request, which must ask for the order by time.
-    /// `split_response` returns a response's triggers, its next page token and the list's total.
+    /// Reads the page that the URL selects. `request` builds the API request, which must ask for an order by time.
     pub async fn read<R: Request>(
         cx: &Cx,
         request: impl Fn(Paging) -> R + Send + Sync,
-        split_response: impl Fn(R::Response) -> (Vec<Trigger>, String, Option<ListTotal>) + Send + Sync,
+        to_list_response: impl Fn(R::Response) -> ListResponse + Send + Sync,
     ) -> Result<TriggerPage, Error> {
         // Nodes of release 0.5.0 add this prefix in their links.
         let token = cx.param("page").trim_start_matches("time-").to_owned();
         let total = OnceLock::new();
         let request =
             |page_token, page_size| request(Paging { page_token, page_size, with_total: total.get().is_none() });
+        let mut coverage = ListCoverage::default();
         let split_response = |response| {
-            let (triggers, next_token, counted) = split_response(response);
-            total.get_or_init(|| counted.unwrap_or_default());
-            (triggers, next_token)
+            let page = to_list_response(response);
+            total.get_or_init(|| page.total.unwrap_or_default());
+            coverage = page.coverage.unwrap_or_default();
+            (page.triggers, page.next_page_token)
         };
-        let (triggers, next_token) = cx.read_items_across_pages((token, PAGE_SIZE), request, split_response).await?;
-        Ok(TriggerPage { triggers, next_page_token: next_token, total: total.into_inner().unwrap_or_default() })
+        let (triggers, next_page_token) =
+            cx.read_items_across_pages((token, PAGE_SIZE), request, split_response).await?;
+        Ok(TriggerPage { triggers, next_page_token, total: total.into_inner().unwrap_or_default(), coverage })
+    }
+
+    /// Returns whether triggers may match that no page of the list has.
+    fn may_miss_triggers(&self) -> bool {
+        self.coverage.new_leader || !self.coverage.gaps.is_empty()
+    }
+
+    /// Returns the progress of an unfinished search by label, or the reasons why triggers may be missing.
+    pub fn coverage_notice(&self, cx: &Cx) -> Option<Block> {
+        if !self.next_page_token.is_empty() && cx.has_non_empty_param("label") {
+            // The time stands still within a burst, so the page number shows progress too.
+            let page = match cx.param_values("before").len() {
+                earlier @ ..EARLIER_PAGES_MAX => (earlier + 1).to_string(),
+                _ => format!("{EARLIER_PAGES_MAX}+"),
+            };
+            let reached = cx.format_time(self.coverage.reached);
+            let line = tr!(
+                cx,
+                "{page}페이지에서 {reached}까지 찾았습니다. 다음 페이지에서 계속 찾습니다.",
+                "Page {page} has searched as far as {reached}. The next page continues."
+            );
+            return Some(
+                Notice::new(Tone::Info, cx.t("검색이 끝나지 않았습니다", "The search is unfinished"), [line]).into(),
+            );
+        }
+        let new_leader = self.coverage.new_leader.then(|| {
+            tr!(cx, "새 리더가 실행 중인 작업을 파악하고 있습니다.", "A new leader is still learning what is running.")
+        });
+        let lines = self.coverage.gaps.iter().map(|gap| gap_text(cx, gap)).chain(new_leader);
+        let title = cx.t("빠진 트리거가 있을 수 있습니다", "Triggers may be missing");
+        self.may_miss_triggers().then(|| Notice::new(Tone::Warning, title, lines).into())
     }
 
     pub fn is_whole_list_empty(&self, cx: &Cx) -> bool {
@@ -85,10 +119,13 @@ impl TriggerPage {
     }
 
     /// Returns a text with the length of the whole list.
-    pub fn total_count_text(&self, cx: &Cx) -> String {
+    pub fn total_count_text(&self, cx: &Cx, order: ListOrder) -> String {
         let count = cx.format_trigger_count(self.total.count.max(self.triggers.len() as u64));
-        match self.total.at_least {
+        let is_only_page = self.next_page_token.is_empty() && !cx.has_non_empty_param("page");
+        match self.total.at_least && !is_only_page || self.may_miss_triggers() {
+            true if self.triggers.is_empty() => String::new(),
             true => tr!(cx, "{count} 이상 (끝까지 세지 않음)", "At least {count}; the rest were not counted"),
+            false if order == ListOrder::TimeDescending => tr!(cx, "{count}, 최신순", "{count}, newest first"),
             false => tr!(cx, "{count}, 시간순", "{count}, earliest first"),
         }
     }
@@ -96,12 +133,30 @@ impl TriggerPage {
     /// Returns the text for a page without rows.
     pub fn empty_text(&self, cx: &Cx) -> &'static str {
         match self.next_page_token.is_empty() {
+            true if self.may_miss_triggers() => {
+                cx.t("검색할 수 있는 범위에서는 찾지 못했습니다.", "No match in the part that could be searched.")
+            }
             true if cx.has_non_empty_param("page") => cx.t("더 이상 없습니다.", "There are no more."),
             true => cx.t("조건에 맞는 트리거가 없습니다.", "No trigger matches."),
             false => cx.t(
                 "아직 찾지 못했습니다. 다음 페이지에서 계속 찾습니다.",
                 "No match so far. The next page continues the search.",
             ),
+        }
+    }
+}
+
+fn gap_text(cx: &Cx, gap: &HistoryGap) -> String {
+    let topic = if gap.topic.is_empty() { cx.t("업그레이드 중", "During the upgrade") } else { &gap.topic };
+    let time = cx.format_time(gap.ended_before);
+    match gap.ended_before {
+        Some(_) => tr!(
+            cx,
+            "{topic}: {time} 전에 종료된 트리거에는 레이블이 없습니다.",
+            "{topic}: triggers that ended before {time} have no labels."
+        ),
+        None => {
+            tr!(cx, "{topic}: 종료된 트리거의 레이블을 보관하지 않습니다.", "{topic}: ended triggers keep no labels.")
         }
     }
 }

@@ -123,7 +123,7 @@ fn confirmation(cx: &Cx, action: TriggerAction, chosen: &[Trigger]) -> Vec<Block
     let row = |trigger: &Trigger| {
         [
             trigger_links::linked_id_cell(cx, &trigger.id),
-            trigger_links::detailed_state_badge(cx, trigger),
+            cx.state_badge(trigger),
             Cell::Id(trigger.topic.clone()),
             cx.time_cell(trigger.due),
         ]

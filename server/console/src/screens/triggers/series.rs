@@ -1,14 +1,18 @@
-//! Series (recurring schedules): their list, and the form that pauses or resumes one.
+//! Series (recurring schedules): their list, and the forms that pause, resume and run one.
 
 use input::number::format_with_commas;
 use node::call::CallContext;
+use node::concurrent::join_all;
 use node::error::Error;
 use node::peers::series_revision::{self, SeriesRevision};
-use proto::series::v1::{ListSeriesRequest, PauseSeriesRequest, ResumeSeriesRequest, Series, SeriesState};
+use proto::series::v1::{
+    ListSeriesRequest, PauseSeriesRequest, ResumeSeriesRequest, RunNowResult, RunSeriesNowRequest, Series, SeriesState,
+};
 
-use super::pager;
+use super::{list, pager, trigger_links};
 use crate::context::Cx;
-use crate::view::{Block, Cell, Notice, PAGE_SIZE, Page, ScreenResult, Section, Tone};
+use crate::labels::BadgeState;
+use crate::view::{Block, Cell, Link, Notice, NoticeLine, PAGE_SIZE, Page, Reply, ScreenResult, Section, Tone};
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let request = |page_token, page_size| ListSeriesRequest { page_size, page_token, ..Default::default() };
@@ -17,13 +21,16 @@ pub async fn show(cx: &Cx) -> ScreenResult {
             (page.series, page.next_page_token)
         })
         .await?;
+    let lookups: Vec<_> = series.iter().map(|series| last_result(cx, series)).collect();
+    let last_results = join_all(lookups).await;
     let headers = [
         "ID",
         cx.t("상태", "State"),
+        cx.t("최근 결과", "Last result"),
         cx.t("토픽", "Topic"),
         cx.t("규칙", "Rule"),
         cx.t("다음 실행", "Next"),
-        cx.t("실행 횟수", "Runs"),
+        cx.t("정기 실행", "Scheduled runs"),
         cx.t("실행하지 않음", "Left out"),
         cx.t("작업", "Actions"),
     ];
@@ -31,7 +38,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let table = Block::table(
         title,
         headers,
-        series.iter().map(|series| series_row(cx, series)),
+        series.iter().zip(last_results).map(|(series, last_result)| series_row(cx, series, last_result)),
         cx.t("시리즈가 없습니다.", "There are no series."),
     );
     // The links to other pages keep no filter parameters.
@@ -40,7 +47,24 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     Ok(cx.auto_refreshing_page(Page::new(title, vec![Section::new("", blocks.collect()).refresh_id("series")])))
 }
 
-fn series_row(cx: &Cx, series: &Series) -> [Cell; 8] {
+/// Returns the state of the series' newest trigger, as a link to it.
+async fn last_result(cx: &Cx, series: &Series) -> Cell {
+    let id = series.status.as_ref().map_or("", |status| &status.last_trigger_id);
+    if id.is_empty() {
+        return Cell::text(cx.t("실행 전", "No run yet"));
+    }
+    match trigger_links::find_trigger(cx, id).await {
+        Ok(Some(trigger)) => {
+            let (tone, korean, english) = trigger.tone_and_names();
+            let text = format!("{}, {}", cx.t(korean, english), cx.format_relative_time(trigger.due));
+            Cell::Link(Link { tone, ..Link::new(text, cx.url("trigger", &[("id", id)])) })
+        }
+        Ok(None) => Cell::text(cx.t("보존 기간 지남", "Past its retention")),
+        Err(error) => Cell::Text(cx.error_notice(&error).title),
+    }
+}
+
+fn series_row(cx: &Cx, series: &Series, last_result: Cell) -> [Cell; 9] {
     let id = series.id.as_str();
     let status = series.status.clone().unwrap_or_default();
     let change = |text, action| cx.link_if_permitted(text, "series-change", &[("id", id), ("action", action)]);
@@ -67,15 +91,19 @@ fn series_row(cx: &Cx, series: &Series) -> [Cell; 8] {
         .filter(|(count, _)| *count > 0)
         .map(|(count, why)| format!("{why} {}", format_with_commas(*count)))
         .collect();
+    let label = format!("series={id}");
+    let runs_url = cx.url("triggers", &[&[("label", label.as_str())][..], &list::history_params(cx)].concat());
+    let run_now = cx.link_if_permitted(cx.t("지금 실행", "Run now"), "series-run", &[("id", id)]);
     [
-        cx.linked_id_cell(id, "triggers", &[("label", &format!("series={id}"))]),
+        Cell::Link(Link::new(id, runs_url.clone())),
         state,
+        last_result,
         cx.topic_cell(series.trigger.as_ref().map_or("", |template| &template.topic)),
         Cell::Text(format!("{} {}", status.description, series.time_zone)),
         cx.time_cell(status.next.and_then(|next| next.due)),
-        Cell::number(counts.ran),
+        Cell::NumberLink(Link::new(format_with_commas(counts.ran), runs_url)),
         Cell::Text(skipped.join(", ")),
-        Cell::row_action_buttons(id, [action]),
+        Cell::row_action_buttons(id, [run_now, action]),
     ]
 }
 
@@ -144,4 +172,35 @@ pub async fn pause_or_resume(cx: &Cx) -> ScreenResult {
         tr!(cx, "{id} 일정을 재개했습니다.", "Resumed {id}.")
     };
     Ok(cx.redirect_with_notice(notice, "series", &[]))
+}
+
+pub fn run_now_form(cx: &Cx) -> Reply {
+    let id = cx.param("id");
+    let title = tr!(cx, "{id} 지금 실행", "Run {id} now");
+    let text = tr!(
+        cx,
+        "작업을 한 번 실행합니다. 일정은 바뀌지 않습니다.",
+        "Its work runs once. The schedule does not change."
+    );
+    let form = cx.new_post_form("series-run", &[("id", id)], &title);
+    cx.form_page(title, vec![Block::Text(text)], form, cx.url("series", &[]))
+}
+
+pub async fn run_now(cx: &Cx) -> ScreenResult {
+    let response = cx.call(RunSeriesNowRequest { id: cx.read_required_text("id")?, ..Default::default() }).await?;
+    // This is the new run if it has started, and otherwise the previous one.
+    let trigger = [("id", response.trigger_id.as_str())];
+    let notice = match response.result() {
+        RunNowResult::Started => cx.t("실행을 시작했습니다.", "The run has started."),
+        RunNowResult::Buffered => {
+            cx.t("이 실행이 끝나면 새로 시작합니다.", "The new run starts when this one has ended.")
+        }
+        _ => {
+            let text = tr!(cx, "이전 실행이 아직 끝나지 않았습니다.", "The previous run has not ended.");
+            let line = NoticeLine::new(text, cx.link_if_permitted(cx.t("열기", "Open"), "trigger", &trigger));
+            let section = Section::new("", vec![Notice::new(Tone::Warning, "", [line]).into()]).without_border();
+            return Ok(Page::new(cx.t("실행하지 않았습니다", "Nothing was started"), vec![section]).into());
+        }
+    };
+    Ok(cx.redirect_with_notice(notice, "trigger", &trigger))
 }

@@ -2,17 +2,19 @@
 
 use input::number::format_with_commas;
 use node::error::Error;
-use proto::v1::{GetRequest, GetTopicRequest, ListBacklogRequest, Progress, Trigger, TriggerState};
+use proto::v1::{GetRequest, GetTopicRequest, HistoryLevel, ListBacklogRequest, Progress, Trigger, TriggerState};
 
 use super::actions::{TriggerAction, is_application_trigger, owning_record_link};
 use super::list::labels_text;
-use super::{attempts, trigger_links};
+use super::{run_again, timeline, trigger_links};
 use crate::context::Cx;
 use crate::format::from_proto_time;
 use crate::view::{Block, Cell, Link, Notice, NoticeLine, Page, ScreenResult, Section, Tone};
 
-async fn get_trigger(cx: &Cx) -> Result<Trigger, Error> {
-    Ok(cx.call(GetRequest { id: cx.param("id").into(), ..Default::default() }).await?.trigger.unwrap_or_default())
+/// Returns the trigger that the request names, with its history.
+pub async fn get_trigger(cx: &Cx) -> Result<Trigger, Error> {
+    let request = GetRequest { id: cx.param("id").into(), with_history: true, ..Default::default() };
+    Ok(cx.call(request).await?.trigger.unwrap_or_default())
 }
 
 pub async fn show(cx: &Cx) -> ScreenResult {
@@ -43,21 +45,18 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     }
     sections.extend(trigger_links::sections(cx, &trigger));
     sections.push(Section::new(cx.t("상세", "Details"), vec![details(cx, &trigger)]));
-    sections.extend(attempts::section(cx, &trigger));
+    sections.push(timeline::section(cx, &trigger));
+    sections.push(Section::new(cx.t("페이로드", "Payload"), vec![payload_block(cx, &trigger)]));
     // `unreadable` means that the output is encrypted, and this node lacks the key.
     if trigger.state() == TriggerState::Completed && (trigger.unreadable || !trigger.output.is_empty()) {
         sections
             .push(Section::new(cx.t("출력", "Output"), vec![payload_or_output_block(cx, &trigger, &trigger.output)]));
-    } else {
-        sections.push(Section::new(
-            cx.t("페이로드", "Payload"),
-            vec![payload_or_output_block(cx, &trigger, &trigger.payload)],
-        ));
     }
     let actions = [TriggerAction::Reschedule]
         .into_iter()
         .chain(TriggerAction::MULTI_ROW_ACTIONS)
-        .map(|action| action.form_link_if_applicable(cx, &trigger));
+        .map(|action| action.form_link_if_applicable(cx, &trigger))
+        .chain([run_again::link(cx, &trigger)]);
     Ok(cx.auto_refreshing_page(Page::new(&trigger.id, sections).actions(actions)))
 }
 
@@ -68,17 +67,15 @@ fn details(cx: &Cx, trigger: &Trigger) -> Block {
     let campaign =
         campaign.map(|name| cx.linked_id_cell(name, "campaigns", &[("name", name), ("topic", &trigger.topic)]));
     Block::non_empty_facts([
-        (cx.t("상태", "State"), trigger_links::detailed_state_badge(cx, trigger)),
+        (cx.t("상태", "State"), cx.state_badge(trigger)),
         (cx.t("토픽", "Topic"), cx.topic_cell(&trigger.topic)),
         (cx.t("캠페인", "Campaign"), campaign.unwrap_or_else(|| Cell::text(""))),
         (cx.t("소속", "Belongs to"), owning_record_link(cx, &trigger.id).map_or_else(|| Cell::text(""), Cell::Link)),
         (cx.t("예정 시각", "Due"), Cell::Text(cx.format_long_time(trigger.due))),
         // Set only if `due` is later than requested: the time had passed, or links delayed the trigger.
         (cx.t("요청한 시각", "Requested time"), cx.time_cell(trigger.requested_due)),
-        (cx.t("생성", "Created"), cx.time_cell(trigger.created)),
-        (cx.t("레이블", "Labels"), Cell::Id(labels_text(trigger))),
+        (cx.t("레이블", "Labels"), Cell::Id(labels_text(cx, trigger))),
         (cx.t("최근 오류", "Last error"), Cell::text(&trigger.last_error)),
-        (cx.t("발동", "Fired"), cx.time_cell(receipt.fired)),
         (cx.t("최근 결정", "Last decision"), cx.time_cell(receipt.decided)),
         (
             cx.t("영수증", "Receipt"),
@@ -90,12 +87,25 @@ fn details(cx: &Cx, trigger: &Trigger) -> Block {
     ])
 }
 
+fn payload_block(cx: &Cx, trigger: &Trigger) -> Block {
+    // During an upgrade, a trigger may come without its history.
+    let keeps_payload = match (&trigger.history, trigger.state()) {
+        (Some(history), _) => history.kept() == HistoryLevel::Full,
+        (None, TriggerState::DeadLettered) => !trigger.dropped,
+        (None, state) => matches!(state, TriggerState::Scheduled | TriggerState::Fired),
+    };
+    if keeps_payload || !is_application_trigger(&trigger.id) {
+        return payload_or_output_block(cx, trigger, &trigger.payload);
+    }
+    Block::Text(tr!(
+        cx,
+        "보관되지 않았습니다. 이력 수준이 full인 토픽만 종료된 트리거의 페이로드를 보관합니다.",
+        "It was not kept. Only a topic with the history level full keeps the payloads of ended triggers."
+    ))
+}
+
 /// Shows the payload or the output of a trigger.
 fn payload_or_output_block(cx: &Cx, trigger: &Trigger, bytes: &[u8]) -> Block {
-    let keeps_payload = match trigger.state() {
-        TriggerState::DeadLettered => !trigger.dropped,
-        state => matches!(state, TriggerState::Scheduled | TriggerState::Fired),
-    };
     let remark = match std::str::from_utf8(bytes) {
         // The trigger belongs to a gift, an order or the server, so its payload may hold personal data.
         _ if !is_application_trigger(&trigger.id) => cx.t(
@@ -105,11 +115,7 @@ fn payload_or_output_block(cx: &Cx, trigger: &Trigger, bytes: &[u8]) -> Block {
         Ok("") if trigger.unreadable => {
             cx.t("암호화되어 있고, 이 노드에 키가 없습니다.", "It is encrypted, and this node lacks the key.")
         }
-        Ok("") if keeps_payload => cx.t("비어 있습니다.", "It is empty."),
-        Ok("") => cx.t(
-            "비어 있습니다. 종료된 트리거는 페이로드를 보관하지 않습니다.",
-            "It is empty. A trigger that has ended keeps no payload.",
-        ),
+        Ok("") => cx.t("비어 있습니다.", "It is empty."),
         Ok(text) if !text.contains(|c: char| c.is_control() && !c.is_whitespace()) => {
             return Block::json_tree_or_text(text);
         }
@@ -179,18 +185,23 @@ pub async fn explain_waiting(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error
     Ok(Notice::new(if lines.is_empty() { Tone::Info } else { Tone::Warning }, title, lines))
 }
 
+/// Returns the facts that identify a trigger above a form.
+pub fn summary(cx: &Cx, trigger: &Trigger) -> Block {
+    Block::non_empty_facts([
+        ("ID", Cell::Id(trigger.id.clone())),
+        (cx.t("상태", "State"), cx.state_badge(trigger)),
+        (cx.t("토픽", "Topic"), Cell::Id(trigger.topic.clone())),
+        (cx.t("예정 시각", "Due"), Cell::Text(cx.format_long_time(trigger.due))),
+        (cx.t("최근 오류", "Last error"), Cell::text(&trigger.last_error)),
+    ])
+}
+
 pub async fn change_form(cx: &Cx) -> ScreenResult {
     let action = TriggerAction::from_request(cx)?;
     let trigger = get_trigger(cx).await?;
     let title = action.button_text(cx);
     let back = cx.url("trigger", &[("id", &trigger.id)]);
-    let facts = Block::non_empty_facts([
-        ("ID", Cell::Id(trigger.id.clone())),
-        (cx.t("상태", "State"), trigger_links::detailed_state_badge(cx, &trigger)),
-        (cx.t("토픽", "Topic"), Cell::Id(trigger.topic.clone())),
-        (cx.t("예정 시각", "Due"), Cell::Text(cx.format_long_time(trigger.due))),
-        (cx.t("최근 오류", "Last error"), Cell::text(&trigger.last_error)),
-    ]);
+    let facts = summary(cx, &trigger);
     if let Some(line) = action.why_not_applicable(cx, &trigger) {
         let notice = Notice::new(Tone::Warning, cx.t("이 트리거에는 할 수 없습니다", "This is not possible"), [line]);
         let blocks = vec![facts, notice.into(), Block::links([Some(Link::new(cx.t("돌아가기", "Back"), back))])];

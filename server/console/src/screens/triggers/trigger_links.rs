@@ -31,17 +31,6 @@ pub fn linked_id_cell(cx: &Cx, id: &str) -> Cell {
     cx.linked_id_cell(id, "trigger", &[("id", id)])
 }
 
-/// Returns the state badge of a trigger. Blocked triggers have their own badge, and so do dead letters that were
-/// dropped or that block others.
-pub fn detailed_state_badge(cx: &Cx, trigger: &Trigger) -> Cell {
-    match trigger.blocked {
-        Some(_) => cx.badge(Tone::Warning, "차단됨", "Blocked"),
-        None if trigger.dropped => cx.badge(Tone::Muted, "폐기됨", "Dropped"),
-        None if trigger.blocks_others => cx.badge(Tone::Bad, "데드 레터, 다른 작업 차단", "Dead letter, blocks others"),
-        None => cx.state_badge(trigger.state()),
-    }
-}
-
 /// Returns the button that closes a parent to further children, if it is still open.
 pub fn close_parent_link(cx: &Cx, trigger: &Trigger) -> Option<Link> {
     TriggerAction::CloseChildren
@@ -67,7 +56,7 @@ pub async fn explain_blocking(cx: &Cx, trigger: &Trigger) -> Result<Vec<Section>
             true => cx.t("선행 트리거", "Dependency"),
             false => cx.t("동시 실행 키 사용 중", "Holds the concurrency key"),
         };
-        Some([linked_id_cell(cx, id), Cell::text(kind), detailed_state_badge(cx, other)])
+        Some([linked_id_cell(cx, id), Cell::text(kind), cx.state_badge(other)])
     };
     let rows: Vec<_> = obstacles(trigger).filter_map(row).collect();
     let truncated_at = chain.last().filter(|_| !is_complete).map(|last| last.id.clone());
@@ -177,13 +166,13 @@ pub fn sections(cx: &Cx, trigger: &Trigger) -> Vec<Section> {
     let mut sections = Vec::new();
     if let Some(counts) = trigger.child_counts {
         let label = format!("parent={}", trigger.id);
-        // The figure supplies the text of its hyperlink. An empty `state` lists children in any state.
+        // The figure supplies the text of its hyperlink. An empty `state` lists those that have not ended.
         let list = |state| cx.link_if_permitted("", "triggers", &[("label", &label), ("state", state)]);
-        // Children that have ended no longer have the label, so no list has them.
+        // The last count includes aborted children, and a list has only one state.
         let figures = [
-            (cx.t("전체", "Total"), counts.total, None),
+            (cx.t("전체", "Total"), counts.total, list("UNSPECIFIED")),
             (cx.t("미완료", "Pending"), counts.pending, list("")),
-            (cx.t("완료", "Completed"), counts.completed, None),
+            (cx.t("완료", "Completed"), counts.completed, list("COMPLETED")),
             (cx.t("실패", "Failed"), counts.failed, list("DEAD_LETTERED")),
             (cx.t("취소", "Cancelled"), counts.cancelled, None),
         ];

@@ -19,7 +19,7 @@ use tables::import::entry::{
 use tables::import::sending::{BatchResults, BatchSender, send_rows};
 use tables::import::triggers::TriggerImport;
 
-use super::form::{allowed_topics, message_audience, translate_message};
+use super::form::{allowed_topics, translate_message};
 use super::rows::{ImportFile, ImportRows};
 use crate::cache;
 use crate::calls::{error_reason, none_if_not_found, retry_idempotent_call};
@@ -147,7 +147,7 @@ fn result_for_existing(cx: &Cx, stored: &Trigger, request: &ScheduleRequest, due
     let difference = TriggerImport::first_differing_field(stored, request, due);
     let state = stored.state();
     let campaign = stored.labels.get("campaign");
-    let why = match (difference.as_ref().map(|field| field.text(message_audience(cx))), campaign) {
+    let why = match (difference.as_ref().map(|field| field.text(cx.audience())), campaign) {
         // Do not advise cancelling a trigger without a campaign: no import created it.
         (_, None) if state == TriggerState::Scheduled => tr!(
             cx,

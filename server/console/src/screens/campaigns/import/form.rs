@@ -1,10 +1,9 @@
 //! The form of an import. The error messages of the crate `tables` quote the labels of its fields, so keep them equal.
 
 use node::error::Error;
-use pages::Language;
 use tables::import::columns::{self, Field};
 use tables::import::{ImportSettings, parse_date_order};
-use tables::message::{Audience, LocalizedMessage};
+use tables::message::LocalizedMessage;
 use tables::spreadsheet::{ReadOptions, cell};
 
 use crate::cache;
@@ -106,16 +105,9 @@ pub fn allowed_topics(cx: &Cx) -> &[String] {
         .unwrap_or_default()
 }
 
-pub fn message_audience(cx: &Cx) -> Audience {
-    match cx.language {
-        Language::Korean => Audience::Korean,
-        Language::English => Audience::English,
-    }
-}
-
 /// Returns a message in the person's language, with a final period.
 pub fn translate_message(cx: &Cx, message: &LocalizedMessage) -> String {
-    let text = message.sentence(message_audience(cx));
+    let text = message.sentence(cx.audience());
     let short = input::text::truncate_to_code_points(&text, MESSAGE_CHARS_MAX);
     if short.len() < text.len() { format!("{short}...") } else { text }
 }
@@ -170,7 +162,7 @@ pub fn read_settings(cx: &Cx) -> Result<ImportSettings, Error> {
         id_prefix: cx.param("id-prefix").to_owned(),
         date_order: parse_date_order(cx.param("date-order")).ok(),
         default_time_of_day: optional_text("time").map(time).transpose()?,
-        audience: message_audience(cx),
+        audience: cx.audience(),
     })
 }
 

@@ -1,0 +1,103 @@
+//! The timeline of a trigger: its creation, its firing, its stored failures, and its present state.
+
+use proto::v1::{Trigger, TriggerState};
+
+use crate::context::Cx;
+use crate::format::{OptionalTime, from_proto_time};
+use crate::view::{Block, Cell, Section, Tone};
+
+struct Event {
+    time: OptionalTime,
+    badge: Cell,
+    /// 0 if the event is not an attempt.
+    attempt: u32,
+    executor: String,
+    error: String,
+}
+
+impl Event {
+    fn new(time: OptionalTime, badge: Cell) -> Event {
+        Event { time, badge, attempt: 0, executor: String::new(), error: String::new() }
+    }
+}
+
+/// Returns the timeline of a trigger that was read with its history.
+pub fn section(cx: &Cx, trigger: &Trigger) -> Section {
+    let rows = events(cx, trigger).into_iter().enumerate().map(|(index, event)| {
+        let attempt = Cell::Text(if event.attempt == 0 { String::new() } else { event.attempt.to_string() });
+        let time = cx.time_cell(event.time);
+        (index.to_string(), [time, event.badge, attempt, Cell::Text(event.executor), Cell::Text(event.error)])
+    });
+    let title = cx.t("이력", "Timeline");
+    let headers = [
+        cx.t("시각", "Time"),
+        cx.t("구분", "Event"),
+        cx.t("회차", "Attempt"),
+        cx.t("실행기", "Executor"),
+        cx.t("오류", "Error"),
+    ];
+    // "" is the text for a table without rows, which cannot occur here.
+    let mut blocks = vec![Block::table(title, headers, rows, "")];
+    let counts = [
+        (cx.t("보관되지 않은 실패", "Failures not kept"), failures_not_kept(trigger)),
+        (cx.t("응답 없이 만료된 시도", "Expired leases"), trigger.expired_leases),
+        (cx.t("연기된 횟수", "Snoozes"), trigger.snoozes),
+    ];
+    if counts.iter().any(|(_, count)| *count > 0) {
+        let counts = counts.into_iter().filter(|(_, count)| *count > 0);
+        blocks.push(Block::non_empty_facts(counts.map(|(name, count)| (name, Cell::number(count)))));
+    }
+    Section::new(title, blocks)
+}
+
+fn events(cx: &Cx, trigger: &Trigger) -> Vec<Event> {
+    let history = trigger.history.clone().unwrap_or_default();
+    let receipt = trigger.receipt.clone().unwrap_or_default();
+    let has_final_failure = history.failures.last().is_some_and(|failure| failure.dead_lettered);
+
+    let mut events = vec![
+        Event::new(trigger.created, cx.badge(Tone::Muted, "생성", "Created")),
+        Event::new(receipt.fired, cx.badge(Tone::Muted, "발동", "Fired")),
+    ];
+    events.extend(history.failures.into_iter().map(|failure| Event {
+        time: failure.time,
+        badge: match failure.dead_lettered {
+            true => cx.state_badge(TriggerState::DeadLettered),
+            false => cx.badge(Tone::Bad, "실패", "Failed"),
+        },
+        attempt: failure.attempt,
+        executor: failure.executor,
+        error: failure.error,
+    }));
+    events.retain(|event| event.time.is_some());
+    // A requeued trigger fires again after its earlier failures.
+    events.sort_by_key(|event| from_proto_time(event.time));
+
+    let present_state = |time| Event::new(time, cx.state_badge(trigger));
+    // `trigger.attempt` is the number of failed attempts.
+    let attempt = trigger.attempt + 1;
+    events.push(match trigger.state() {
+        _ if trigger.delivered => {
+            let running = history.running.unwrap_or_default();
+            Event { attempt, executor: running.executor, ..present_state(running.since) }
+        }
+        TriggerState::Scheduled => present_state(trigger.due),
+        TriggerState::Fired => {
+            Event { attempt, ..Event::new(trigger.retry_at, cx.badge(Tone::Muted, "대기 중", "Waiting")) }
+        }
+        TriggerState::Completed => Event { attempt, executor: receipt.executor, ..present_state(receipt.decided) },
+        TriggerState::DeadLettered if has_final_failure && !trigger.dropped => return events,
+        _ => present_state(receipt.decided),
+    });
+    events
+}
+
+fn failures_not_kept(trigger: &Trigger) -> u32 {
+    let failures = trigger.history.as_ref().map_or(&[][..], |history| &history.failures);
+    match failures.last() {
+        Some(last) => last.number.saturating_sub(failures.len() as u32),
+        // The count of an aborted trigger may include a snooze, which is not a failure.
+        None if trigger.state() == TriggerState::Aborted => 0,
+        None => trigger.attempt,
+    }
+}

@@ -1,0 +1,143 @@
+//! What happened to a job: searches among ended triggers, running work, failures, "Run again" and the runs of a series.
+
+use serde_json::{Value, json};
+
+use super::shop::Shop;
+use super::triggers::prefixes;
+use crate::support::until;
+
+fn job(topic: &str, customer: &str, after: &str) -> Value {
+    json!({ "topic": topic, "labels": { "customer": customer }, "payloadText": "hello", "when": { "after": after } })
+}
+
+async fn complete(shop: &Shop, prefix: &str, count: usize, topic: &str, customer: &str) {
+    shop.schedule(prefix, count, job(topic, customer, "0s")).await;
+    shop.work(topic, count, json!({ "success": {} })).await;
+    shop.world.advance(60).await;
+}
+
+async fn keep(shop: &Shop, topic: &str, level: &str) {
+    let limits = json!({ "history": format!("HISTORY_LEVEL_{level}") });
+    shop.api(&format!("PATCH topics/{topic}"), json!({ "limits": limits })).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_search_by_label_finds_ended_triggers_and_names_what_it_has_not_searched() {
+    let shop = Shop::start().await;
+    complete(&shop, "old", 50, "mail", "<b>42").await;
+    complete(&shop, "other", 1, "mail", "43").await;
+    complete(&shop, "new", 2, "mail", "<b>42").await;
+    shop.schedule("future", 1, job("mail", "<b>42", "1h")).await;
+    let operator = shop.person("operator").await;
+    let pending = operator.open("triggers?label=customer%3D%3Cb%3E42").await;
+    assert_eq!(prefixes(&pending), ["future"]);
+
+    let first = operator.open(pending.href("Search them too")).await;
+    assert_eq!(prefixes(&first), [vec!["future", "new", "new"], vec!["old"; 47]].concat());
+    first.assert_shows(&["53 triggers, newest first", "Page 1 has searched as far as 2027-02-13 12:00"], &[]);
+    let last = operator.open(first.href("Next page")).await;
+    assert_eq!(prefixes(&last), ["old"; 3]);
+    last.assert_shows(&["customer=<b>42"], &["unfinished", "may be missing", "not searched"]);
+    assert!(!last.html.contains("<b>"));
+    let bulk = operator.open(first.href("Change all")).await.get_form("bulk").with("action", "abort");
+    operator.submit(&bulk).await.assert_shows(&["This changes 1 trigger"], &["old-", "new-"]);
+
+    let search = "triggers?label=customer%3D44&state=UNSPECIFIED";
+    operator.open(search).await.assert_shows(&["No trigger matches"], &["may be missing"]);
+    keep(&shop, "push", "NONE").await;
+    complete(&shop, "lost", 1, "push", "44").await;
+    let none = ["No trigger matches", "0 triggers"];
+    operator.open(search).await.assert_shows(&["may be missing", "push: ended triggers keep no labels"], &none);
+    operator.open("trigger?id=lost-0").await.assert_shows(&["Labels (not kept)"], &[]);
+    keep(&shop, "push", "LABELS").await;
+    operator.open(search).await.assert_shows(&["push: triggers that ended before 2027-02-13 12:04"], &["No trigger m"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failures_outlast_a_requeue_and_running_work_names_its_executor() {
+    let shop = Shop::start().await;
+    shop.schedule("job", 1, job("mail", "42", "0s")).await;
+    for round in 1..=12 {
+        shop.work("mail", 1, json!({ "fail": { "error": format!("<b>error {round}.") } })).await;
+        shop.world.advance(60).await;
+        shop.api("POST dead-letters/job-0/requeue", json!({})).await;
+    }
+    let poll = json!({ "executor": "mailer-7", "topics": ["mail"], "max": 1, "wait": "0.2s" });
+    until(async || shop.api("POST work/poll", poll.clone()).await["deliveries"].get(0).cloned()).await;
+    shop.schedule("waiting", 1, job("mail", "42", "0s")).await;
+
+    let operator = shop.person("operator").await;
+    let list = operator.open("triggers?topic=mail&state=RUNNING").await;
+    list.assert_shows(&["job-0 Running", "mailer-7, since 2027-02-13 12:12"], &["waiting-0", "Change all"]);
+    let page = operator.open(list.href("job-0")).await;
+    let first = "12:00 KST Dead letter 1 test <b>error 1. 2027-02-13 12:03 KST Dead letter 1 test <b>error 4.";
+    let last = "error 12. 2027-02-13 12:12 KST Fired 2027-02-13 12:12 KST Running 1 mailer-7 Failures not kept 2";
+    page.assert_shows(&[first, last], &["Run again"]);
+    assert!(!page.html.contains("<b>"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trigger_runs_again_once_for_each_form_if_its_payload_was_kept() {
+    let shop = Shop::start().await;
+    keep(&shop, "mail", "FULL").await;
+    complete(&shop, "job", 1, "mail", "42").await;
+    let operator = shop.person("operator").await;
+    operator.open("topic?topic=mail").await.assert_shows(&["History level full"], &[]);
+    let page = operator.open("trigger?id=job-0").await;
+    page.assert_shows(&["Payload hello"], &[]);
+    let form = operator.open(page.href("Run again")).await.post_form("run-again");
+    let copy = operator.submit(&form).await;
+    copy.assert_shows(&["{job-0}-again-", "customer=42", "Payload hello"], &["Run again"]);
+    shop.work("mail", 1, json!({ "success": {} })).await;
+    // A further field makes the node run the form again, as another node would.
+    assert_eq!(operator.submit(&form.and("again", "yes")).await.url, copy.url);
+
+    let form = operator.open(page.href("Run again")).await.post_form("run-again");
+    operator.submit(&form.clone().with("generation", "1")).await.assert_shows(&["changed meanwhile"], &[]);
+    keep(&shop, "mail", "LABELS").await;
+    operator.open(&page.url).await.assert_shows(&["It was not kept", "customer=42"], &["Run again", "hello"]);
+    operator.submit(&form).await.assert_shows(&["The payload was not kept"], &[]);
+    operator.open("triggers?topic=mail&state=UNSPECIFIED").await.assert_shows(&["2 triggers"], &[]);
+    operator.submit(&form.and("lang", "ko")).await.assert_shows(&["페이로드가 보관되지 않았습니다"], &[]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_series_shows_its_last_result_and_leads_to_its_runs() {
+    let shop = Shop::start().await;
+    shop.api("PATCH topics/mail", json!({ "limits": { "retention": "3600s" } })).await;
+    let mut series = json!({ "cron": "0 0 1 1 *", "timeZone": "Asia/Seoul", "trigger": { "topic": "mail" } });
+    shop.api("PUT series/yearly", series.clone()).await;
+    let operator = shop.person("operator").await;
+    let list = operator.open("series").await;
+    list.assert_shows(&["Active No run yet"], &[]);
+    let new_form = async || operator.open(list.href("Run now")).await.post_form("series-run");
+
+    let form = new_form().await;
+    let first = operator.submit(&form).await;
+    first.assert_shows(&["The run has started"], &[]);
+    let skipped = operator.submit(&new_form().await).await;
+    skipped.assert_shows(&["Nothing was started"], &[]);
+    assert_eq!(skipped.href("Open"), first.url);
+    shop.work("mail", 1, json!({ "retry": { "error": "busy", "retryAfter": "30s" } })).await;
+    assert_eq!(operator.open("series").await.href("Retrying"), first.url);
+    shop.world.advance(60).await;
+    shop.work("mail", 1, json!({ "fail": { "error": "broken" } })).await;
+    assert_eq!(operator.submit(&form.and("again", "yes")).await.url, first.url);
+    assert_eq!(operator.open("series").await.href("Dead letter"), first.url);
+
+    shop.world.advance(60).await;
+    let second = operator.submit(&new_form().await).await;
+    shop.work("mail", 1, json!({ "success": {} })).await;
+    assert_eq!(operator.open("series").await.href("Completed"), second.url);
+    let runs = operator.open(list.href("yearly")).await;
+    let urls: Vec<_> = runs.links.iter().map(|(_, url)| url).filter(|url| url.starts_with("trigger?")).collect();
+    assert_eq!(urls, [&second.url, &first.url]);
+    shop.world.advance(2 * 3_600).await;
+    operator.until_shows("series", "Past its retention").await;
+
+    series["overlap"] = json!("OVERLAP_BUFFER_ONE");
+    shop.api("PUT series/yearly", series).await;
+    for notice in ["The run has started", "starts when this one has ended"] {
+        operator.submit(&new_form().await).await.assert_shows(&[notice], &[]);
+    }
+}
