@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use futures::StreamExt;
 use proto::v1::{
-    DeleteTopicRequest, GetTopicRequest, ListTopicsRequest, PauseDeliveryRequest, PauseTopicRequest,
+    DeleteTopicRequest, GetTopicRequest, HistoryLevel, ListTopicsRequest, PauseDeliveryRequest, PauseTopicRequest,
     ResumeTopicRequest, RetryPolicy, SetTopicTargetRequest, Topic, TopicLimits, UpdateTopicRequest,
 };
 use tonic::Code;
@@ -88,12 +88,35 @@ pub struct UpdateOptions {
     /// How long a trigger can be read after it has ended: 1s to 400d.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     retention: Option<Duration>,
+    /// The content that an ended trigger keeps for the retention. A new topic keeps labels.
+    #[arg(long, value_enum, ignore_case = true, value_name = "LEVEL")]
+    history: Option<HistoryOption>,
     /// The lateness target: alerts count deliveries that are later than this. 0s restores the default.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     target: Option<Duration>,
     /// Fails if the topic has another version; 0 skips the check.
     #[arg(long, default_value_t = 0, value_name = "VERSION")]
     expected: u64,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum HistoryOption {
+    /// Only its receipt and its output.
+    None,
+    /// Also its labels and failures.
+    Labels,
+    /// Also its payload and options, which `trigger run-again` needs.
+    Full,
+}
+
+impl From<HistoryOption> for i32 {
+    fn from(level: HistoryOption) -> i32 {
+        match level {
+            HistoryOption::None => HistoryLevel::None.into(),
+            HistoryOption::Labels => HistoryLevel::Labels.into(),
+            HistoryOption::Full => HistoryLevel::Full.into(),
+        }
+    }
 }
 
 pub async fn run(context: &mut Context, subcommand: TopicSubcommand) -> Result<u8, Failure> {
@@ -225,13 +248,13 @@ impl UpdateOptions {
         UpdateTopicRequest {
             name: self.name,
             limits: Some(TopicLimits {
-                history: None,
                 max_run_time: self.max_run_time.map(duration::to_proto),
                 lease: self.lease.map(duration::to_proto),
                 retry,
                 rate_per_second: self.rate,
                 max_concurrency: self.max_concurrency,
                 retention: self.retention.map(duration::to_proto),
+                history: self.history.map(i32::from),
             }),
             expected_version: self.expected,
             ..UpdateTopicRequest::default()
@@ -315,6 +338,7 @@ fn format_concurrency_limit(configured: u32, effective: u32) -> String {
 
 fn detail_rows(topic: &Topic) -> Vec<(&'static str, String)> {
     let limits = topic.limits.unwrap_or_default();
+    let history = limits.history.map(|_| limits.history().as_str_name().trim_start_matches("HISTORY_LEVEL_"));
     let mut rows = vec![
         ("NAME", escape_controls(&topic.name)),
         ("NAMESPACE", escape_controls(&topic.namespace)),
@@ -325,6 +349,7 @@ fn detail_rows(topic: &Topic) -> Vec<(&'static str, String)> {
         ("MAX RUN TIME", format_duration(limits.max_run_time)),
         ("TARGET", format_duration(topic.target)),
         ("RETENTION", format_duration(limits.retention)),
+        ("HISTORY", history.unwrap_or_default().to_lowercase()),
         ("RATE", format_rate_limit(limits.rate_per_second)),
         (
             "MAX CONCURRENCY",

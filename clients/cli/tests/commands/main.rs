@@ -8,6 +8,7 @@ mod every_command;
 mod executor;
 mod failures;
 mod fake;
+mod history;
 mod links;
 mod lists;
 mod operations;

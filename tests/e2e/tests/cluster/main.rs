@@ -5,7 +5,7 @@
 //! - Faults: `failover`, `restart`, `load_limits`, `memory_cap`, `data_directory`, `blocked_log`.
 //! - Monitoring: `health`, `canary`, `late`, `idle`, `top`.
 //! - Operations: `setup`, `membership`, `scaling`, `upgrade`, `migrate`, `reload`, `rerun`, `stop`.
-//! - Clients and tools: `cli`, `links_cli`, `output`, `python`, `loadtest`.
+//! - Clients and tools: `cli`, `links_cli`, `history_cli`, `output`, `python`, `loadtest`.
 //! - Commands in the docs: `tutorial`, `manual`.
 
 mod blocked_log;
@@ -14,6 +14,7 @@ mod cli;
 mod data_directory;
 mod failover;
 mod health;
+mod history_cli;
 mod idle;
 mod late;
 mod links_cli;

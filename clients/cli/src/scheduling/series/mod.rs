@@ -23,7 +23,7 @@ pub enum SeriesSubcommand {
     ///
     /// An omitted setting is reset to its default. On a terminal, the command asks first.
     Put(Box<options::PutOptions>),
-    /// Shows a series, and its latest occurrences that did not run.
+    /// Shows a series, its last result, and its latest occurrences that did not run.
     Get {
         /// The id of the series.
         id: String,
@@ -125,7 +125,7 @@ pub async fn run(context: &mut Context, subcommand: SeriesSubcommand) -> Result<
         }
         SeriesSubcommand::Get { id } => {
             let response = client.send(GetSeriesRequest { id, ..Default::default() }).await?;
-            show::print_details(&mut context.out, &response.series.unwrap_or_default())?;
+            show::print_details(context, &response.series.unwrap_or_default()).await?;
         }
         SeriesSubcommand::List { limit } => list(context, paging::unlimited_if_zero(limit)).await?,
         SeriesSubcommand::Pause { id } => {

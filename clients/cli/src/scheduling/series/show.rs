@@ -8,8 +8,8 @@ use proto::series::v1::{
 use crate::common::failure::Failure;
 use crate::common::output::{Output, print_note, warn};
 use crate::common::table::{Table, escape_controls, truncate_to_width};
-use crate::common::timestamp;
-use crate::scheduling::trigger::{UNDECRYPTABLE_PLACEHOLDER, format_payload};
+use crate::common::{Context, timestamp};
+use crate::scheduling::trigger::{UNDECRYPTABLE_PLACEHOLDER, format_payload, history};
 
 /// Describes the state of a series in one line.
 pub fn describe_state(series: &Series) -> String {
@@ -75,7 +75,8 @@ pub fn print_preview(out: &mut Output, response: &PreviewSeriesResponse) -> Resu
     print_warnings(out, &response.warnings)
 }
 
-pub fn print_details(out: &mut Output, series: &Series) -> Result<(), Failure> {
+pub async fn print_details(context: &mut Context, series: &Series) -> Result<(), Failure> {
+    let Context { client, namespace, out, .. } = context;
     if out.is_json() {
         return out.write_as_json(series);
     }
@@ -91,6 +92,15 @@ pub fn print_details(out: &mut Output, series: &Series) -> Result<(), Failure> {
         0 => String::new(),
         count => format!("{count} in a row, because earlier work had not ended"),
     };
+    let last_result = match status.last_trigger_id.as_str() {
+        "" => String::new(),
+        id => history::fetch_result(client, id.to_owned()).await,
+    };
+    let runs_command = format!(
+        "bosingak -n {namespace} trigger list --history --topic {} -l 'series={}'",
+        trigger_template.topic,
+        series.id.replace('\'', r"'\''")
+    );
     let rows = [
         ("ID", series.id.clone()),
         ("STATE", cli_spelling(status.state().as_str_name(), "SERIES_STATE_")),
@@ -121,6 +131,8 @@ pub fn print_details(out: &mut Output, series: &Series) -> Result<(), Failure> {
         ("WAITING", status.waiting.as_ref().map(format_occurrence).unwrap_or_default()),
         ("EXCLUDED", status.excluded.join(" ")),
         ("LAST TRIGGER", status.last_trigger_id),
+        ("LAST RESULT", last_result),
+        ("RUNS", runs_command),
         ("RAN", status.counts.unwrap_or_default().ran.to_string()),
         ("DID NOT RUN", describe_not_run_counts(status.counts.unwrap_or_default())),
         ("SKIPPED", skipped),

@@ -10,7 +10,7 @@ use proto::v1::{
     Trigger, TriggerFilter, TriggerState,
 };
 
-use super::links;
+use super::{LookupOptions, format_labels, history, links};
 use crate::common::failure::Failure;
 use crate::common::{Context, timestamp};
 use crate::scheduling::backlog::{Finding, start_executor_command};
@@ -20,13 +20,14 @@ use crate::scheduling::pause;
 const BLOCKER_CHAIN_MAX: usize = 20;
 
 /// Prints the findings for a trigger, and returns the exit code.
-pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
+pub async fn run(context: &mut Context, options: LookupOptions) -> Result<u8, Failure> {
     let client = &context.client;
-    let mut next = Some(client.get(GetRequest { id, ..Default::default() }).await?);
+    let mut next = Some(options.fetch(context).await?);
     let mut findings = Vec::new();
     while let Some(trigger) = next.take() {
         let Some(blockers) = links::describe_blockers(&trigger) else {
             findings.extend(explain_unblocked(client, &trigger).await?);
+            findings.extend(describe_history(&trigger));
             break;
         };
         if findings.len() == BLOCKER_CHAIN_MAX {
@@ -57,10 +58,11 @@ pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
 
 /// Returns a trigger that a blocked one waits for: a dependency, a holder of its concurrency key, or a child.
 async fn first_blocker(client: &Client, trigger: &Trigger) -> Result<Option<Trigger>, client::Error> {
+    let get = |id| client.get(GetRequest { id, with_history: trigger.history.is_some(), ..Default::default() });
     let mut blocker_ids =
         trigger.blocked.iter().flat_map(|blocked| blocked.dependencies.iter().chain(&blocked.key_holders));
     if let Some(id) = blocker_ids.next() {
-        return client.get(GetRequest { id: id.clone(), ..Default::default() }).await.map(Some);
+        return get(id.clone()).await.map(Some);
     }
     if trigger.child_counts.is_none_or(|counts| counts.pending == 0) {
         return Ok(None);
@@ -76,10 +78,21 @@ async fn first_blocker(client: &Client, trigger: &Trigger) -> Result<Option<Trig
     let mut children = std::pin::pin!(futures::stream::iter(lists).flatten());
     // `total` is the time limit of a call with all its retries.
     let timeout = client.policy().total;
-    tokio::time::timeout(timeout, children.next())
-        .await
-        .map_err(|_| client::Error::TimedOut { after: timeout })?
-        .transpose()
+    match tokio::time::timeout(timeout, children.next()).await {
+        // The list asks for no history, because that would fail on a node of an older release.
+        Ok(Some(child)) => get(child?.id).await.map(Some),
+        Ok(None) => Ok(None),
+        Err(_) => Err(client::Error::TimedOut { after: timeout }),
+    }
+}
+
+/// Returns the labels and failures of a trigger, if it was read with its history.
+fn describe_history(trigger: &Trigger) -> impl Iterator<Item = Finding> {
+    let has_labels = trigger.history.is_some() && !trigger.labels.is_empty();
+    let labels = has_labels.then(|| format!("its labels are {}", format_labels(trigger)));
+    let failures =
+        history::failures(trigger).iter().map(|failure| format!("failure {}", history::describe_failure(failure)));
+    labels.into_iter().chain(failures).map(|text| Finding { text, remedy_command: String::new() })
 }
 
 /// Returns the findings for a trigger that no other one blocks.
@@ -179,7 +192,8 @@ fn describe_state(trigger: &Trigger, is_due: bool) -> Finding {
         _ if trigger.delivered => {
             let progress =
                 trigger.progress.as_ref().map(|progress| format!(", at {}", links::describe_progress(progress)));
-            format!("{id} is with an executor, in attempt {}{}", attempt + 1, progress.unwrap_or_default())
+            let holder = history::describe_holder(trigger).unwrap_or_else(|| "an executor".to_owned());
+            format!("{id} is with {holder}, in attempt {}{}", attempt + 1, progress.unwrap_or_default())
         }
         _ if *attempt > 0 || trigger.retry_at.is_some() => {
             // A snooze, with which the handler postpones the work, does not count as an attempt.

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use proto::v1::{ListOrder, ListRequest, Trigger, TriggerFilter, TriggerState};
+use proto::v1::{ListOrder, ListRequest, ListResponse, Trigger, TriggerFilter, TriggerState};
 
 use crate::common::failure::Failure;
-use crate::common::output::{Format, print_note};
-use crate::common::table::{Table, truncate_to_width};
+use crate::common::output::{Format, print_note, warn};
+use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Context, json, timestamp, when};
+use crate::scheduling::trigger::coverage::{self, ProgressLine};
 use crate::scheduling::trigger::dead_letter_conditions::DeadLetterConditions;
-use crate::scheduling::trigger::{format_payload_of, format_state};
+use crate::scheduling::trigger::{format_payload_of, format_state, history};
 
 /// The maximum number of triggers in one call.
 const PAGE_SIZE_MAX: u32 = 1_000;
@@ -41,10 +42,16 @@ pub struct ListOptions {
     /// Only triggers that wait for dependencies, children or a slot of a concurrency key.
     #[arg(long)]
     blocked: bool,
+    /// Only triggers that an executor holds now, with its name and the time.
+    #[arg(long, conflicts_with = "blocked")]
+    running: bool,
+    /// Lets labels match ended triggers, and shows their labels and failures. The default order is then newest.
+    #[arg(long)]
+    history: bool,
     #[command(flatten)]
     conditions: DeadLetterConditions,
     /// The order of the list.
-    #[arg(long, value_enum, ignore_case = true, default_value_t)]
+    #[arg(long, value_enum, ignore_case = true, default_value_t, default_value_if("history", "true", "newest"))]
     order: OrderOption,
     /// The maximum number of results; 0 means no limit.
     #[arg(long, default_value_t = 1_000, value_name = "N")]
@@ -65,6 +72,8 @@ pub enum OrderOption {
     Partition,
     /// By the due time, the time of the next retry, or the time at which a trigger was dead-lettered.
     Time,
+    /// The reverse of time.
+    Newest,
 }
 
 impl From<OrderOption> for i32 {
@@ -72,6 +81,7 @@ impl From<OrderOption> for i32 {
         match order {
             OrderOption::Partition => ListOrder::Unspecified.into(),
             OrderOption::Time => ListOrder::Time.into(),
+            OrderOption::Newest => ListOrder::TimeDescending.into(),
         }
     }
 }
@@ -144,28 +154,32 @@ impl FilterOptions {
 pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Failure> {
     let dead_letters = options.conditions.to_proto()?;
     let mut request = ListRequest {
-        with_history: false,
-        running: false,
         filter: Some(TriggerFilter { blocked: options.blocked, dead_letters, ..options.filter.to_proto()? }),
         order: options.order.into(),
         page_token: options.page_token,
+        with_history: options.history,
+        running: options.running,
         ..ListRequest::default()
     };
     let mut triggers: Vec<Trigger> = Vec::new();
     let mut received = 0u32;
+    let mut pages = 0;
+    let mut progress_line = None;
     // Pages end where the limit does, so that the token continues right after what was printed.
-    loop {
+    let last_page = loop {
         request.page_size = match options.limit {
             0 => PAGE_SIZE_MAX,
             limit => limit.saturating_sub(received).clamp(1, PAGE_SIZE_MAX),
         };
         let mut page = context.client.list(request.clone()).await?;
+        drop(progress_line);
+        pages += 1;
         // Releases before 0.4.0 ignore the `blocked` filter. Apply it here too, because the ids may be piped into
         // `trigger cancel`.
         page.triggers.retain(|trigger| !options.blocked || trigger.blocked.is_some());
         received = received.saturating_add(u32::try_from(page.triggers.len()).unwrap_or(u32::MAX));
-        triggers.extend(page.triggers);
-        request.page_token = page.next_page_token;
+        triggers.append(&mut page.triggers);
+        request.page_token.clone_from(&page.next_page_token);
         let is_at_limit = options.limit > 0 && received >= options.limit;
         // Stream the lines of a long list, without waiting for its end.
         if context.out.format == Format::Jsonl && !options.quiet {
@@ -174,20 +188,37 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
             }
         }
         if is_at_limit || request.page_token.is_empty() {
-            break;
+            break page;
         }
-    }
+        progress_line = page.coverage.and_then(|coverage| ProgressLine::show(&coverage, pages, received));
+    };
+
+    let warnings = coverage::warnings(&request, &last_page);
+    let is_search = last_page.coverage.is_some();
     let next_page_token = Some(request.page_token.as_str()).filter(|token| !token.is_empty());
     if options.quiet {
         for trigger in &triggers {
             context.out.write_line(&trigger.id)?;
         }
+    } else if context.out.format == Format::Json && (options.history || options.running) {
+        context.out.write_as_json(&ListResponse { triggers, ..last_page })?;
     } else if context.out.format == Format::Json {
         context.out.write_json_list("triggers", json::to_values(&triggers)?, next_page_token)?;
     } else if context.out.format == Format::Table {
-        context.out.write_table(&table(&triggers))?;
+        let table = if options.running {
+            history::running_table(&triggers)
+        } else if options.history {
+            history::table(&triggers)
+        } else {
+            table(&triggers)
+        };
+        context.out.write_table(&table)?;
     }
-    if let Some(token) = next_page_token {
+
+    context.out.flush()?;
+    warnings.iter().for_each(|warning| warn(context.out.format, &escape_controls(warning)));
+    // A search has its token in a warning.
+    if let Some(token) = next_page_token.filter(|_| !is_search) {
         let text = format!("there are more: --limit 0 for all, or --page-token {token}");
         print_note(context.out.format, &text);
     }

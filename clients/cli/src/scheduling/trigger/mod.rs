@@ -2,15 +2,18 @@
 //!
 //! Most child modules implement the subcommand of their name. `batch` has the commands that take many triggers, `links`
 //! the options and descriptions of dependencies, parents and concurrency keys, and `dead_letter_conditions` the options
-//! that select dead letters.
+//! that select dead letters. `history` describes failures and running attempts, and `coverage` the extent of a search.
 
 mod abort;
 mod batch;
+mod coverage;
 pub mod dead_letter_conditions;
 mod debounce;
 mod explain;
+pub mod history;
 mod links;
 pub mod list;
+mod run_again;
 pub mod schedule;
 mod transact;
 mod wait;
@@ -37,12 +40,9 @@ pub enum TriggerSubcommand {
     Debounce(Box<debounce::DebounceOptions>),
     /// Changes up to 32 triggers atomically. Their ids must have the same {tag}.
     Transact(transact::TransactOptions),
-    /// Shows a trigger.
+    /// Shows a trigger, its failures, and the executor that holds it.
     #[command(visible_alias = "describe")]
-    Get {
-        /// The id of the trigger.
-        id: String,
-    },
+    Get(LookupOptions),
     /// Waits until a trigger has ended or is a dead letter, and prints its output.
     ///
     /// A pipe or a file gets the output unchanged. With -o json, the whole trigger is printed.
@@ -57,15 +57,12 @@ pub enum TriggerSubcommand {
         #[arg(long, default_value_t = 0, value_name = "GENERATION")]
         expected: u64,
     },
-    /// Lists triggers in order of partition, topic, priority and due time.
+    /// Lists triggers, by default in order of partition, topic, priority and due time.
     List(list::ListOptions),
     /// Explains why a trigger is waiting, and suggests what to do.
     ///
     /// If other triggers block it, they are followed to the first one that is not blocked.
-    Explain {
-        /// The id of the trigger.
-        id: String,
-    },
+    Explain(LookupOptions),
     /// Cancels triggers that have not fired.
     Cancel(batch::TriggerIds),
     /// Stops triggers that have fired: waiting, retrying or running. Cancels those that have not fired.
@@ -101,6 +98,24 @@ pub enum TriggerSubcommand {
         #[arg(long, default_value_t = 0, value_name = "GENERATION")]
         expected: u64,
     },
+    /// Runs a copy of an ended trigger now, with a new id. Its topic must have kept the payload.
+    RunAgain(run_again::RunAgainOptions),
+}
+
+#[derive(clap::Args)]
+pub struct LookupOptions {
+    /// The id of the trigger.
+    id: String,
+    /// Adds the trigger's history to JSON output. Text always has it.
+    #[arg(long)]
+    history: bool,
+}
+
+impl LookupOptions {
+    async fn fetch(self, context: &Context) -> Result<Trigger, client::Error> {
+        let with_history = self.history || !context.out.is_json();
+        context.client.get(GetRequest { id: self.id, with_history, ..GetRequest::default() }).await
+    }
 }
 
 pub async fn run(context: &mut Context, subcommand: TriggerSubcommand) -> Result<u8, Failure> {
@@ -108,7 +123,7 @@ pub async fn run(context: &mut Context, subcommand: TriggerSubcommand) -> Result
         TriggerSubcommand::Schedule(options) => schedule::run(context, *options).await,
         TriggerSubcommand::Debounce(options) => debounce::run(context, *options).await,
         TriggerSubcommand::Transact(options) => transact::run(context, options).await,
-        TriggerSubcommand::Get { id } => get(context, id).await,
+        TriggerSubcommand::Get(options) => get(context, options).await,
         TriggerSubcommand::Wait(options) => wait::run(context, options).await,
         TriggerSubcommand::CloseChildren { id, expected } => {
             let request = CloseChildrenRequest { id: id.clone(), expected_generation: expected, ..Default::default() };
@@ -117,7 +132,7 @@ pub async fn run(context: &mut Context, subcommand: TriggerSubcommand) -> Result
             context.out.print_json_or_line(&response, &format!("{}: {text}", escape_controls(&id)))?;
             Ok(0)
         }
-        TriggerSubcommand::Explain { id } => explain::run(context, id).await,
+        TriggerSubcommand::Explain(options) => explain::run(context, options).await,
         TriggerSubcommand::List(options) => list::run(context, options).await,
         TriggerSubcommand::Cancel(options) => batch::cancel(context, options).await,
         TriggerSubcommand::Abort(ids) => abort::run(context, ids).await,
@@ -145,6 +160,7 @@ pub async fn run(context: &mut Context, subcommand: TriggerSubcommand) -> Result
             )?;
             Ok(0)
         }
+        TriggerSubcommand::RunAgain(options) => run_again::run(context, options).await,
         TriggerSubcommand::Watch(options) => watch::run(context, options).await,
         TriggerSubcommand::RunNow { id, expected } => {
             let request = RunNowRequest { id: id.clone(), expected_generation: expected, ..RunNowRequest::default() };
@@ -164,8 +180,8 @@ pub async fn run(context: &mut Context, subcommand: TriggerSubcommand) -> Result
     }
 }
 
-async fn get(context: &mut Context, id: String) -> Result<u8, Failure> {
-    let trigger = context.client.get(GetRequest { id, ..GetRequest::default() }).await?;
+async fn get(context: &mut Context, options: LookupOptions) -> Result<u8, Failure> {
+    let trigger = options.fetch(context).await?;
     context.out.print_json_or_fields(&trigger, &detail_rows(&trigger))?;
     Ok(0)
 }
@@ -195,9 +211,12 @@ fn format_payload_of(trigger: &Trigger) -> String {
     if trigger.unreadable { UNDECRYPTABLE_PLACEHOLDER.to_owned() } else { format_payload(&trigger.payload) }
 }
 
+fn format_labels(trigger: &Trigger) -> String {
+    let labels: Vec<String> = trigger.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    escape_controls(&labels.join(" "))
+}
+
 fn detail_rows(trigger: &Trigger) -> Vec<(&'static str, String)> {
-    let labels: Vec<String> =
-        trigger.labels.iter().map(|(key, value)| escape_controls(&format!("{key}={value}"))).collect();
     let local = trigger
         .local_time
         .as_ref()
@@ -226,7 +245,7 @@ fn detail_rows(trigger: &Trigger) -> Vec<(&'static str, String)> {
         ("GENERATION", trigger.generation.to_string()),
         ("PRIORITY", priority.to_owned()),
         ("SHARD KEY", escape_controls(&trigger.shard_key)),
-        ("LABELS", labels.join(" ")),
+        ("LABELS", format_labels(trigger)),
         ("SKIP LATE", lateness_limit.map(duration::format).unwrap_or_default()),
         ("FAILED", failed_attempts),
         ("LAST ERROR", escape_controls(&trigger.last_error)),
@@ -235,12 +254,11 @@ fn detail_rows(trigger: &Trigger) -> Vec<(&'static str, String)> {
         ("TRACEPARENT", escape_controls(&trigger.traceparent)),
     ];
     rows.extend(links::detail_rows(trigger));
-    // A completed trigger has an output and no payload.
-    rows.push(match trigger.state() {
-        TriggerState::Completed if trigger.unreadable => ("OUTPUT", UNDECRYPTABLE_PLACEHOLDER.to_owned()),
-        TriggerState::Completed => ("OUTPUT", format_payload(&trigger.output)),
-        _ => ("PAYLOAD", format_payload_of(trigger)),
-    });
+    if trigger.state() == TriggerState::Completed && trigger.unreadable {
+        rows.push(("OUTPUT", UNDECRYPTABLE_PLACEHOLDER.to_owned()));
+    } else {
+        rows.extend([("PAYLOAD", format_payload_of(trigger)), ("OUTPUT", format_payload(&trigger.output))]);
+    }
     if let Some(receipt) = &trigger.receipt {
         let outcome = receipt.outcome().as_str_name().trim_start_matches("OUTCOME_").to_owned();
         rows.push(("FIRED", timestamp::format_with_relative(receipt.fired)));
@@ -250,5 +268,6 @@ fn detail_rows(trigger: &Trigger) -> Vec<(&'static str, String)> {
         rows.push(("EXECUTOR", escape_controls(&receipt.executor)));
         rows.push(("RECEIPT", format!("partition {}, log index {}", receipt.partition, receipt.log_index)));
     }
+    rows.extend(history::detail_rows(trigger));
     rows
 }

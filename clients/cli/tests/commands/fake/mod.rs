@@ -181,7 +181,11 @@ impl TopicService for Fake {
 
     async fn update_topic(&self, request: Request<UpdateTopicRequest>) -> Answer<UpdateTopicResponse> {
         let request = request.into_inner();
-        let topic = Topic { limits: request.limits, ..topic(&request.name).unwrap_or_default() };
+        // The node of the topic "old" ignores the setting `history`.
+        let limits = request
+            .limits
+            .map(|limits| TopicLimits { history: limits.history.filter(|_| request.name != "old"), ..limits });
+        let topic = Topic { limits, ..topic(&request.name).unwrap_or_default() };
         ok(UpdateTopicResponse { topic: Some(topic) })
     }
 

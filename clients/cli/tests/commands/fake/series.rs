@@ -23,8 +23,12 @@ impl SeriesService for Fake {
         ok(PutSeriesResponse { series: request.into_inner().series, replayed: false })
     }
 
-    async fn get_series(&self, _: Request<GetSeriesRequest>) -> Answer<GetSeriesResponse> {
-        ok(GetSeriesResponse { series: nightly() })
+    /// The last trigger has the requested id, so that a test can choose it.
+    async fn get_series(&self, request: Request<GetSeriesRequest>) -> Answer<GetSeriesResponse> {
+        let mut series = nightly();
+        let status = series.as_mut().and_then(|series| series.status.as_mut()).expect("a status");
+        status.last_trigger_id = request.into_inner().id;
+        ok(GetSeriesResponse { series })
     }
 
     async fn list_series(&self, _: Request<ListSeriesRequest>) -> Answer<ListSeriesResponse> {

@@ -22,6 +22,37 @@ fn trigger(id: &str) -> Trigger {
     }
 }
 
+/// Returns a trigger that has failed once. Its error and its executor's name have control characters.
+fn with_history(id: &str, state: TriggerState) -> Trigger {
+    let text = || "a\r\u{1b}[2J".to_owned();
+    let delivered = state == TriggerState::Fired;
+    let history = TriggerHistory {
+        kept: HistoryLevel::Full.into(),
+        failures: vec![FailedAttempt { number: 1, executor: text(), error: text(), ..Default::default() }],
+        running: delivered.then(|| RunningAttempt { attempt: 2, executor: text(), since: timestamp(1_802_530_800) }),
+    };
+    Trigger { state: state.into(), delivered, history: Some(history), ..trigger(id) }
+}
+
+/// Returns a page of a search: first an empty one, then one with a trigger, and then one with the gaps.
+fn search_page(request: &ListRequest) -> ListResponse {
+    let time = timestamp(1_802_530_800);
+    let progress = ListCoverage { reached: time, ..Default::default() };
+    let gaps = vec![HistoryGap { topic: "mail".into(), ended_before: time }, HistoryGap::default()];
+    let (triggers, token, coverage) = match request.page_token.as_str() {
+        "" => (vec![], "second", progress),
+        "second" => (vec![with_history("found", TriggerState::Fired)], "last", progress),
+        _ => (vec![], "", ListCoverage { reached: None, gaps, new_leader: request.running }),
+    };
+    ListResponse {
+        triggers,
+        next_page_token: token.into(),
+        coverage: Some(coverage),
+        options_applied: true,
+        total: None,
+    }
+}
+
 #[tonic::async_trait]
 impl SchedulerService for Fake {
     async fn schedule(&self, request: Request<ScheduleRequest>) -> Answer<ScheduleResponse> {
@@ -128,7 +159,12 @@ impl SchedulerService for Fake {
         // `link-N` depends on `link-N+1`, without end.
         let next = id.strip_prefix("link-").and_then(|number| number.parse::<u32>().ok());
         let blocked = next.map(|n| Blocked { dependencies: vec![format!("link-{}", n + 1)], ..Blocked::default() });
-        ok(GetResponse { trigger: Some(Trigger { blocked, ..trigger(&id) }) })
+        let trigger = match id.as_str() {
+            "failing" => with_history(&id, TriggerState::Fired),
+            _ if id.starts_with("ended") => with_history(&id, TriggerState::Completed),
+            _ => Trigger { blocked, ..trigger(&id) },
+        };
+        ok(GetResponse { trigger: Some(trigger) })
     }
 
     async fn wait(&self, request: Request<WaitRequest>) -> Answer<WaitResponse> {
@@ -149,9 +185,12 @@ impl SchedulerService for Fake {
         ok(CloseChildrenResponse { child_counts: Some(counts) })
     }
 
-    /// Lists five triggers in pages.
+    /// Lists five triggers in pages, as an old release does. Only the topic "searched" has history.
     async fn list(&self, request: Request<ListRequest>) -> Answer<ListResponse> {
         let request = request.into_inner();
+        if request.filter.as_ref().is_some_and(|filter| filter.topic == "searched") {
+            return ok(search_page(&request));
+        }
         let from: u32 = request.page_token.parse().unwrap_or(0);
         let to = (from + request.page_size.min(3)).min(5);
         let next = if to < 5 { to.to_string() } else { String::new() };

@@ -1,0 +1,69 @@
+//! Reports how much `trigger list` has searched, so that an empty list is not mistaken for proof that nothing matches.
+
+use std::io::{IsTerminal, Write};
+
+use proto::v1::{HistoryGap, ListCoverage, ListRequest, ListResponse, TriggerFilter, TriggerState};
+
+use crate::common::timestamp;
+
+/// The progress of a search on standard error. Dropping it erases the line.
+pub struct ProgressLine;
+
+impl ProgressLine {
+    /// Shows the line, if standard error is a terminal.
+    pub fn show(coverage: &ListCoverage, pages: u64, found: u32) -> Option<Self> {
+        std::io::stderr().is_terminal().then(|| {
+            let reached = coverage.reached.map(|time| format!(", at {}", timestamp::format(Some(time))));
+            // A failed write to stderr cannot be reported anywhere.
+            let _ = write!(logging::Stderr, "searching: page {pages}, {found} found{}", reached.unwrap_or_default());
+            ProgressLine
+        })
+    }
+}
+
+impl Drop for ProgressLine {
+    fn drop(&mut self) {
+        let _ = write!(logging::Stderr, "\r\x1b[K");
+    }
+}
+
+/// Returns the reasons why a list that stops with `last_page` may lack matching triggers.
+pub fn warnings(request: &ListRequest, last_page: &ListResponse) -> Vec<String> {
+    let Some(coverage) = &last_page.coverage else {
+        return request.filter.iter().filter_map(why_ended_triggers_are_missing).map(str::to_owned).collect();
+    };
+    let mut warnings: Vec<String> = coverage.gaps.iter().map(describe_gap).collect();
+    if request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some()) {
+        warnings.push("only dead letters were searched, because the filter is on their errors or times".to_owned());
+    }
+    if coverage.new_leader {
+        warnings.push("a new leader may not know all running triggers yet; repeat the command".to_owned());
+    }
+    let token = &last_page.next_page_token;
+    if !token.is_empty() {
+        warnings.push(format!("the search is unfinished: --limit 0 for all, or --page-token {token}"));
+    }
+    warnings
+}
+
+/// Explains the result of a filter whose labels the server has not compared with those of ended triggers.
+fn why_ended_triggers_are_missing(filter: &TriggerFilter) -> Option<&'static str> {
+    // The label `parent` finds ended triggers without history.
+    if filter.labels.keys().all(|key| key == "parent") || filter.blocked || filter.dead_letters.is_some() {
+        return None;
+    }
+    // Dropped dead letters have ended too.
+    if filter.states.is_empty() || filter.states().any(|state| state == TriggerState::DeadLettered) {
+        return Some("triggers that have ended were not searched; add --history");
+    }
+    filter
+        .states()
+        .any(|state| matches!(state, TriggerState::Completed | TriggerState::Cancelled | TriggerState::Aborted))
+        .then_some("the node runs a release before 0.6.0, which cannot find ended triggers by label")
+}
+
+fn describe_gap(HistoryGap { topic, ended_before }: &HistoryGap) -> String {
+    let topic = if topic.is_empty() { "all topics" } else { topic };
+    let period = ended_before.map(|time| format!(" before {}", timestamp::format(Some(time)))).unwrap_or_default();
+    format!("triggers of {topic} that ended{period} were not searched: their labels were not kept")
+}

@@ -1,0 +1,97 @@
+//! Reads and describes the history of triggers: their failures, and the executors that hold them.
+
+use client::Client;
+use proto::v1::{FailedAttempt, GetRequest, HistoryLevel, RunningAttempt, Trigger};
+
+use super::{format_labels, format_payload_of, format_state};
+use crate::common::failure::none_if_not_found;
+use crate::common::table::{Table, escape_controls, truncate_to_width};
+use crate::common::timestamp;
+
+pub async fn get(client: &Client, id: String) -> Result<Trigger, client::Error> {
+    client.get(GetRequest { id, with_history: true, ..Default::default() }).await
+}
+
+/// Describes in one line what has become of a trigger, or why that is unknown.
+pub async fn fetch_result(client: &Client, id: String) -> String {
+    match none_if_not_found(get(client, id).await) {
+        Ok(Some(trigger)) => {
+            let failure = last_failure(&trigger).map(|failure| format!("; failure {}", describe_failure(failure)));
+            format!(
+                "{}, due {}{}",
+                format_state(&trigger),
+                timestamp::format_with_relative(trigger.due),
+                failure.unwrap_or_default()
+            )
+        }
+        Ok(None) => "unknown: the trigger is past its retention".to_owned(),
+        Err(error) => format!("unknown: {error}"),
+    }
+}
+
+pub fn failures(trigger: &Trigger) -> &[FailedAttempt] {
+    trigger.history.as_ref().map_or(&[], |history| &history.failures)
+}
+
+fn last_failure(trigger: &Trigger) -> Option<&FailedAttempt> {
+    failures(trigger).last()
+}
+
+fn running_attempt(trigger: &Trigger) -> Option<&RunningAttempt> {
+    trigger.history.as_ref()?.running.as_ref()
+}
+
+/// Describes a failure, starting with its number.
+pub fn describe_failure(FailedAttempt { number, time, executor, error, dead_lettered, .. }: &FailedAttempt) -> String {
+    let place = if executor.is_empty() { String::new() } else { format!(" on {executor}") };
+    let effect = if *dead_lettered { " (dead-lettered)" } else { "" };
+    format!("{number} at {}{place}{effect}: {error}", timestamp::format(*time))
+}
+
+/// Names the executor that holds a trigger, and since when.
+pub fn describe_holder(trigger: &Trigger) -> Option<String> {
+    let RunningAttempt { executor, since, .. } = running_attempt(trigger)?;
+    Some(format!("{executor} since at least {}", timestamp::format_with_relative(*since)))
+}
+
+/// Returns the rows of `trigger get`. Those that do not apply are empty.
+pub fn detail_rows(trigger: &Trigger) -> impl Iterator<Item = (&'static str, String)> {
+    let not_kept = match trigger.history.as_ref().map(|history| history.kept()) {
+        Some(HistoryLevel::None) => "labels, failures and payload",
+        Some(HistoryLevel::Labels) => "payload",
+        _ => "",
+    };
+    [("HELD BY", describe_holder(trigger).unwrap_or_default()), ("NOT KEPT", not_kept.to_owned())]
+        .into_iter()
+        .chain(failures(trigger).iter().map(|failure| ("FAILURE", describe_failure(failure))))
+        .map(|(label, text)| (label, escape_controls(&text)))
+}
+
+pub fn table(triggers: &[Trigger]) -> Table {
+    let mut table = Table::new(&["ID", "TOPIC", "STATE", "DUE", "FAILED", "LABELS", "PAYLOAD", "LAST ERROR"]);
+    for trigger in triggers {
+        let failure = last_failure(trigger);
+        table.add_row([
+            trigger.id.clone(),
+            trigger.topic.clone(),
+            format_state(trigger),
+            timestamp::format(trigger.due),
+            // Unlike `attempt`, the number includes the failures before a requeue.
+            failure.map_or(trigger.attempt, |failure| failure.number).to_string(),
+            truncate_to_width(&format_labels(trigger), 40),
+            truncate_to_width(&format_payload_of(trigger), 40),
+            truncate_to_width(failure.map_or(&trigger.last_error, |failure| &failure.error), 60),
+        ]);
+    }
+    table
+}
+
+pub fn running_table(triggers: &[Trigger]) -> Table {
+    let mut table = Table::new(&["ID", "TOPIC", "ATTEMPT", "EXECUTOR", "HELD SINCE"]);
+    for trigger in triggers {
+        let RunningAttempt { attempt, executor, since } = running_attempt(trigger).cloned().unwrap_or_default();
+        let since = timestamp::format_with_relative(since);
+        table.add_row([trigger.id.clone(), trigger.topic.clone(), attempt.to_string(), executor, since]);
+    }
+    table
+}
