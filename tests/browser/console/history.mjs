@@ -56,5 +56,9 @@ for (const [locale, options, words] of LANGUAGES) {
     await shows(page, 'tbody tr', new RegExp(`${words.running}.*mailer-7`));
     await inspect(page, `${locale}-history-running`);
     assert.equal(await hiddenTableWidth(page), 0);
+
+    // The virtual clock does not advance while an executor holds work.
+    const [{ id: copy, generation, attempt, token }] = deliveries;
+    await api('POST', 'work/complete', { executor: 'mailer-7', outcomes: [{ id: copy, generation, attempt, token, success: {} }] });
   });
 }
