@@ -68,7 +68,7 @@ pub const INJECTED: [InjectedBug; 56] = [
     ideal(Bug::WithdrawsCancelledGift, "withdraws-cancelled-gift", &[SENT], 312),
     ideal(Bug::KeepsOldCode, "keeps-old-code", &[ISSUED], 56),
     ideal(Bug::TakesSilenceForAbsence, "takes-silence-for-absence", &[MONEY], 8),
-    ideal(Bug::SendsAgainUnseen, "sends-again-unseen", &[SENT], 216),
+    ideal(Bug::SendsAgainUnseen, "sends-again-unseen", &[SENT], 16),
     ideal(Bug::RetriesMissingChannel, "retries-missing-channel", &[stranded::PROMISE], 264),
     ideal(Bug::ForgetsTimeOut, "forgets-time-out", &[SEARCH], 26),
     ideal(Bug::CountsForNextWheel, "counts-for-next-wheel", &[CORE], 33),
