@@ -1,4 +1,4 @@
-//! What happened to a job: searches among ended triggers, running work, failures, "Run again" and the runs of a series.
+//! Job history: searches among ended triggers, running work, failures, "Run again" and the runs of a series.
 
 use serde_json::{Value, json};
 

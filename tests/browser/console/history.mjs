@@ -1,4 +1,4 @@
-// What happened to a job: from the row of a series to its runs, a timeline, "Run again" and the running copy.
+// Job history: from the row of a series to its runs, a timeline, "Run again" and the running copy.
 
 import assert from 'node:assert/strict';
 
