@@ -119,7 +119,7 @@ impl Delivery {
     /// Returns `true` if no earlier delivery of the trigger can have had an effect: this is the first one, or the
     /// earlier ones were released before they started or called [`Delivery::mark_no_effect`]. `false` implies nothing.
     pub fn has_no_earlier_effect(&self) -> bool {
-        self.proto.first || self.proto.no_earlier_effect
+        self.proto.first || self.proto.no_earlier_effect || self.proto.untouched
     }
 
     /// Sets the trigger's output, which is stored if the handler then succeeds. It replaces an earlier one. Fails if it

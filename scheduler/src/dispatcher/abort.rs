@@ -6,7 +6,6 @@ use super::leases::Lease;
 use super::types::{ExecutorLeaseRef, OutcomeReporterId, RowLocation, RowSource};
 use crate::command::{Abort, CommandKind};
 use crate::lane::{Generation, LaneId, Position};
-use crate::record::Meta;
 use crate::store::StoreError;
 
 impl Dispatcher {
@@ -40,11 +39,7 @@ impl Dispatcher {
 
     /// Returns true only if neither this leader nor an earlier one can have delivered the row.
     pub(super) fn was_never_delivered(&self, row: &RowLocation) -> bool {
-        // The cluster that a backup came from may have delivered a trigger that fires only now in the restored one.
-        let is_restored_from_backup = self.term.epoch > Meta::initial().epoch;
-        let deliverable_since_index =
-            if is_restored_from_backup { row.position.generation.log_index() } else { row.firing_entry.index };
-        deliverable_since_index >= self.term.first_index
+        !self.term.was_deliverable_earlier(row.position.generation, row.firing_entry)
             && self.leases.get(row.position.generation).is_none()
             && self.topics.lane(row.lane).is_some_and(|lane| lane.is_first_attempt_never_taken_back(row.position))
     }

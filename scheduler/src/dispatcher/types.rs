@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::late::LateCause;
 use crate::command::{CommandKind, FencingToken, TopicSettings};
 use crate::lane::{Generation, LaneId, Position, TopicId};
-use crate::record::AttemptHistory;
+use crate::record::{AttemptHistory, Meta};
 use crate::reply::{FiringEntry, Receipt, Refusal, Reply};
 use crate::store::StoreError;
 use crate::time::{Delay, Timestamp};
@@ -103,6 +103,17 @@ pub struct TermStart {
     pub first_index: u64,
     /// The watermark at the start of the term.
     pub watermark_at_start: Timestamp,
+}
+
+impl TermStart {
+    /// Returns whether an earlier leader can have delivered a first attempt. That includes the leaders of the cluster
+    /// that a backup came from, where a trigger may have fired that fires only now in the restored one.
+    pub(super) fn was_deliverable_earlier(&self, generation: Generation, firing_entry: FiringEntry) -> bool {
+        let is_from_backup =
+            self.epoch > Meta::initial().epoch && generation.log_index() <= Meta::log_index_before_epoch(self.epoch);
+        let deliverable_since_index = if is_from_backup { generation.log_index() } else { firing_entry.index };
+        deliverable_since_index < self.first_index
+    }
 }
 
 /// A topic of the partition.
@@ -491,6 +502,8 @@ pub struct Delivery {
     pub in_doubt: bool,
     /// True if that holds for a delivery that this leader has made or adopted.
     pub in_doubt_from_this_term: bool,
+    /// True if only its age puts the row in doubt, and no earlier leader can have delivered it.
+    pub is_untouched: bool,
     /// True if the loss of the lease uses no attempt until the executor [claims](super::Dispatcher::claim_offers) it.
     /// So a job that waits for a handler keeps its last attempt if another job crashes the executor.
     pub is_offer: bool,

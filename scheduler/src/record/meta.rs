@@ -55,6 +55,13 @@ impl Meta {
         Meta { epoch: 1, ..Meta::default() }
     }
 
+    /// Returns the index after which the log of a restored cluster continues. Its epoch is a time in seconds.
+    pub fn log_index_before_epoch(epoch: u64) -> u64 {
+        /// No partition commits so many entries in a second, so the new log begins beyond every index of the lost one.
+        const ENTRIES_PER_SECOND_MAX: u64 = 100_000;
+        epoch * ENTRIES_PER_SECOND_MAX
+    }
+
     /// Returns the time of the latest applied entry.
     pub fn watermark(&self) -> Timestamp {
         Timestamp::from_millis(self.watermark_ms)

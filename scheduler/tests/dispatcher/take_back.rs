@@ -2,7 +2,7 @@
 
 use scheduler::dispatcher::{Config, Delivery, Hello, OutcomeVerdict, SessionId, WorkResult};
 use scheduler::lane::{Class, LaneId};
-use scheduler::record::AttemptHistory;
+use scheduler::record::{AttemptHistory, Meta};
 
 use super::world::{World, held, ids, nothing, of, release};
 
@@ -42,7 +42,7 @@ fn released_work_keeps_its_attempt_and_its_place_in_the_shard() {
 fn in_doubt(deliveries: &[Delivery]) -> Vec<&str> {
     let doubtful =
         deliveries.iter().filter(|delivery| !delivery.is_certainly_first && !delivery.has_no_earlier_effect(None));
-    doubtful.map(|delivery| &*delivery.row.id).collect()
+    doubtful.filter(|delivery| !delivery.is_untouched).map(|delivery| &*delivery.row.id).collect()
 }
 
 /// Releases deliveries with the guarantee, and returns all that follow.
@@ -84,6 +84,27 @@ fn a_release_does_not_lift_the_doubt_of_a_lost_stream_or_an_earlier_leader() {
         let session = w.open_with(hello).session;
         let delivered = of(&w.poll(), session);
         assert_eq!(in_doubt(&release_all(&mut w, session, &delivered)), ["a"]);
+    }
+}
+
+#[test]
+fn a_new_leader_doubts_only_work_that_fired_earlier_or_came_from_a_backup() {
+    for (epoch, expected) in [(1, vec!["fired"]), (2, vec!["fired", "old"])] {
+        let mut w = World::new(Config::default());
+        let topic = w.topic("shop", "send");
+        w.schedule(topic, Class::Normal, 3_000, "old", "one-shard");
+        w.store.index = Meta::log_index_before_epoch(2);
+        w.new_term_in_epoch(epoch);
+        w.schedule(topic, Class::Normal, 2_000, "fired", "one-shard");
+        w.schedule(topic, Class::Normal, 3_000, "new", "one-shard");
+        w.advance(2_000);
+        w.new_term_in_epoch(epoch);
+        w.advance(3_000);
+        let session = w.open("e", "shop", &["send"], 5);
+        let delivered = of(&w.poll(), session);
+        assert_eq!((delivered.len(), in_doubt(&delivered)), (3, expected));
+        w.report(session, &delivered[2..], WorkResult::Release { no_effect: false });
+        assert!(in_doubt(&release_all(&mut w, session, &delivered[..2])).contains(&"new"));
     }
 }
 

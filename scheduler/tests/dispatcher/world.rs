@@ -68,12 +68,16 @@ impl World {
 
     /// Starts a new leader, which knows only the replicated state.
     pub fn new_term(&mut self) {
+        self.new_term_in_epoch(EPOCH);
+    }
+
+    pub fn new_term_in_epoch(&mut self, epoch: u64) {
         self.term += 1;
         self.store.index += 1;
         self.proposals.clear();
         self.decisions.clear();
         let first_index = self.store.index + 1;
-        let term = TermStart { epoch: EPOCH, term: self.term, first_index, watermark_at_start: self.store.watermark };
+        let term = TermStart { epoch, term: self.term, first_index, watermark_at_start: self.store.watermark };
         self.d = Dispatcher::new(self.config.clone(), term, self.now());
         for topic in &self.store.topics {
             self.d.set_topic(self.now(), topic.clone());

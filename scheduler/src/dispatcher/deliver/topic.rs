@@ -315,6 +315,9 @@ impl Dispatcher {
         let in_doubt_from_this_term =
             lane.effect_of_taken_back_delivery(row.position) == Some(DeliverySideEffect::PossibleEffect);
         let in_doubt = predates_this_term || in_doubt_from_this_term;
+        let is_untouched = predates_this_term
+            && !in_doubt_from_this_term
+            && !self.term.was_deliverable_earlier(row.position.generation, row.firing_entry);
         let delivered_before = lane.previous_delivery_time(row.position);
         Some(Delivery {
             topic: topic.info.clone(),
@@ -326,6 +329,7 @@ impl Dispatcher {
             is_certainly_first,
             in_doubt,
             in_doubt_from_this_term,
+            is_untouched,
             is_offer,
             previous_delivery_time: delivered_before,
             late_cause: None,

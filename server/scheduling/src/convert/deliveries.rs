@@ -81,6 +81,7 @@ fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
         created: Some(timestamp_to_proto(Timestamp::from_millis(record.created_ms))),
         no_earlier_effect,
         inherited,
+        untouched: delivery.is_untouched,
         child_counts: counts,
         dependencies,
     }

@@ -98,6 +98,7 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
         created: Some(moment(Timestamp::from_millis(record.created_ms))),
         no_earlier_effect,
         inherited,
+        untouched: delivery.is_untouched,
         child_counts,
         dependencies,
     }

@@ -320,7 +320,7 @@ impl World {
         let snooze = snoozes.then(|| Duration::from_millis(self.rng.between(1, 2_000)));
         let early = injected_bugs::is_enabled(Bug::ReportsBeforeEffect) && outcome == Outcome::Success && !snoozes;
         let (generation, is_untouched) = (delivery.generation, delivery.first || delivery.no_earlier_effect);
-        if delivery.no_earlier_effect && self.handovers.has_earlier_effect(delivery) {
+        if (delivery.no_earlier_effect || delivery.untouched) && self.handovers.has_earlier_effect(delivery) {
             self.broke(format!("{} was delivered as having had no effect, but it had one", delivery.id));
         }
         let working =

@@ -78,7 +78,9 @@ class RecordsTest {
             Map.entry(Voucher.class, "forfeitedWon refundedWon"),
             Map.entry(Voucher.Owned.class, "number startsAt"),
             Map.entry(Voucher.Result.class, "receipt"),
-            Map.entry(Delivery.Fields.class, "drain inherited noEarlierEffect offer payloadJson payloadText shard"));
+            Map.entry(
+                    Delivery.Fields.class,
+                    "drain inherited noEarlierEffect offer payloadJson payloadText shard untouched"));
 
     @Test
     void timestampsAndDurationsAreReadAsTheJdkReadsThem() {
