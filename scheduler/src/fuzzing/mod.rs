@@ -89,7 +89,8 @@ fn fuzz_values(bytes: &[u8]) -> bool {
         campaign::Campaign::from_value(&encoded)
     });
     if let Ok(block) = HistoryBlock::decode(bytes) {
-        assert_eq!(block.encode(), bytes);
+        let encoded = encode_history_block(block.visible_until, &Vec::from_iter(block.kept_rows()));
+        assert_eq!(HistoryBlock::decode(&encoded), Ok(block));
         is_decoded = true;
     }
     if let Ok(Some(kept_row)) = history::reduce_row(bytes, HistoryLevel::Labels) {

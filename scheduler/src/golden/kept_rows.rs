@@ -26,12 +26,13 @@ pub(super) fn rows(golden: &mut Golden) {
     assert_eq!(decode_ended_details(&stored.into()), Ok(details));
 
     let upper = Position::from_due_ms_and_generation(5_000, 4_097);
-    let block = HistoryBlock {
-        visible_until: at(9_000),
-        kept_rows: vec![(upper.previous_possible(), &row[..]), (upper, &kept_row[..])],
-    };
-    let stored = golden.assert_matches_and_read("history-block", &block.encode());
-    assert_eq!(HistoryBlock::decode(&stored), Ok(block));
+    let earlier_with_higher_generation = Position::from_due_ms_and_generation(4_000, 9_000);
+    let rows = [(earlier_with_higher_generation, &row[..]), (upper.previous_possible(), &row), (upper, &kept_row)];
+    let stored =
+        golden.assert_matches_and_read("history-block-of-differences", &encode_history_block(at(9_000), &rows));
+    let block = HistoryBlock::decode(&stored).unwrap();
+    assert_eq!(block.visible_until, at(9_000));
+    assert_eq!(Vec::from_iter(block.kept_rows()), rows);
     let key = golden
         .assert_matches_and_read("key-history-block", &keys::history_block(LaneId::new(TopicId(7), Class::Low), upper));
     let expiry =

@@ -11,7 +11,7 @@ use crate::lane::{LaneId, Position, TopicId};
 use crate::read;
 use crate::record::history::{FailedAttempt, HistoryGap, reduce_row};
 use crate::record::{
-    HistoryBlock, IdRecord, Stage, Topic, Trigger, corrupt_row_error, decode_id_and_trigger, encode_trigger,
+    IdRecord, Stage, Topic, Trigger, corrupt_row_error, decode_id_and_trigger, encode_history_block, encode_trigger,
 };
 use crate::state::trigger_state;
 use crate::store::{StoreError, break_if, try_scan};
@@ -129,19 +129,21 @@ pub(super) fn write_blocks(
     )?;
     let blocks_before = |position| existing_ends.partition_point(|end| *end < position);
 
-    let mut block = HistoryBlock::new(now);
+    let mut block = Vec::new();
+    let mut block_visible_until = now;
     let mut block_bytes = 0;
     for (index, &(position, kept_row, visible_until)) in retained.iter().enumerate() {
-        block.kept_rows.push((position, kept_row));
-        block.visible_until = block.visible_until.max(visible_until);
+        block.push((position, kept_row));
+        block_visible_until = block_visible_until.max(visible_until);
         block_bytes += kept_row.len();
         let can_continue =
             retained.get(index + 1).is_some_and(|&(next, ..)| blocks_before(next) == blocks_before(position));
         if !can_continue || block_bytes >= BLOCK_BYTES {
             let key = keys::history_block(lane, position);
-            partition.buffered_store.put(&key, block.encode());
-            partition.buffered_store.put(&keys::history_block_expiry(block.visible_until, &key), Vec::new());
-            block = HistoryBlock::new(now);
+            partition.buffered_store.put(&key, encode_history_block(block_visible_until, &block));
+            partition.buffered_store.put(&keys::history_block_expiry(block_visible_until, &key), Vec::new());
+            block.clear();
+            block_visible_until = now;
             block_bytes = 0;
         }
     }

@@ -176,12 +176,13 @@ fn visit_kept_rows(
     let lane_end = keys::first_key_after_lane(keys::HISTORY_BLOCK, lane);
     let to = first_row(store, &keys::history_block(lane, range.end), &lane_end, |key, _| Ok([key, &[0]].concat()))?;
     try_scan_in(direction, store, &keys::history_block(lane, range.start), &to.unwrap_or(lane_end), |_, value| {
-        let mut rows = HistoryBlock::decode(value)?.kept_rows;
-        rows.retain(|(position, _)| range.contains(position));
-        if direction == Direction::Descending {
-            rows.reverse();
-        }
-        Ok(rows.into_iter().try_for_each(|(position, row)| visit(position, row)))
+        let block = HistoryBlock::decode(value)?;
+        let mut rows = block.kept_rows().filter(|(position, _)| range.contains(position));
+        let visit_row = |(position, row)| visit(position, row);
+        Ok(match direction {
+            Direction::Ascending => rows.try_for_each(visit_row),
+            Direction::Descending => rows.rev().try_for_each(visit_row),
+        })
     })
 }
 

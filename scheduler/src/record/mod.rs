@@ -28,7 +28,7 @@ mod trigger_ref;
 
 pub use error_group::error_group;
 pub use former_leases::LeaseDurationHistory;
-pub(crate) use history_block::HistoryBlock;
+pub(crate) use history_block::{HistoryBlock, encode_history_block};
 pub use id::{FirstVersion, IdExtras, IdRecord, PastRequestAndReply, Stage};
 pub use meta::{Meta, SweepProgress};
 pub(crate) use meta::{

@@ -13,7 +13,7 @@ use crate::read;
 use crate::record::retention::{self, RetentionMarks};
 use crate::record::{
     HistoryBlock, IdRecord, Run, RunGroup, Stage, Topic, corrupt_row_error, decode_campaign_name, decode_links,
-    decode_trigger_id,
+    decode_trigger_id, encode_history_block,
 };
 use crate::reply::TriggerStatus;
 use crate::store::{Read, StoreError};
@@ -119,18 +119,19 @@ impl TriggerDivider {
 
     pub fn divide_history_blocks(&self, split: &mut Split<'_>) -> Result<(), StoreError> {
         split.for_each_row(keys::HISTORY_BLOCK, |split, key, value| {
-            let HistoryBlock { visible_until, kept_rows } = HistoryBlock::decode(value)?;
+            let block = HistoryBlock::decode(value)?;
+            let visible_until = block.visible_until;
             // The number of its topic may have been reused since.
             if visible_until <= self.watermark {
                 return Ok(());
             }
-            let mut parts = BTreeMap::new();
-            for (position, row) in kept_rows {
+            let mut parts = BTreeMap::<_, Vec<_>>::new();
+            for (position, row) in block.kept_rows() {
                 let child = self.route_row(split, key, row)?.child;
-                parts.entry(child).or_insert_with(|| HistoryBlock::new(visible_until)).kept_rows.push((position, row));
+                parts.entry(child).or_default().push((position, row));
             }
             parts.into_iter().try_for_each(|(child, part)| {
-                split.put(child, key, &part.encode())?;
+                split.put(child, key, &encode_history_block(visible_until, &part))?;
                 split.put(child, &keys::history_block_expiry(visible_until, key), &[])
             })
         })

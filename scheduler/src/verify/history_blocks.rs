@@ -16,7 +16,7 @@ impl Verifier<'_> {
             let Some(upper) = keys::position_of(key) else { return verifier.report_malformed_key_and_continue(key) };
             let Some(block) = verifier.ok_or_report(key, HistoryBlock::decode(value)) else { return Ok(()) };
             let mut is_ordered = true;
-            for (position, row) in block.kept_rows {
+            for (position, row) in block.kept_rows() {
                 is_ordered &= previous_end.replace((lane, position)) < Some((lane, position)) && position <= upper;
                 verifier.ok_or_report(key, decode_id_and_trigger(&Bytes::copy_from_slice(row)));
             }
