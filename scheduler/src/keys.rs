@@ -220,6 +220,11 @@ pub fn first_key_after_lane(tag: u8, lane: LaneId) -> Vec<u8> {
     }
 }
 
+/// Returns the start of the keys of a lane, in a table whose first field is a lane.
+pub(crate) fn lane_prefix(tag: u8, lane: LaneId) -> [u8; 5] {
+    u32_key(tag, lane.number())
+}
+
 /// Returns the lane of a key whose first field is a lane.
 pub fn lane_of(key: &[u8]) -> Option<LaneId> {
     LaneId::from_number(u32_at(key, 1)?)

@@ -12,6 +12,7 @@ use crate::state::topics::Topics;
 use crate::store::{Direction, Read, StoreError};
 use crate::time::Timestamp;
 
+use super::history::HistoryReader;
 use super::list::ListQuery;
 use super::scan::LaneScan;
 use super::view::{TriggerView, get_trigger};
@@ -75,13 +76,14 @@ pub fn list_by_time(
     let mut items = Vec::<TriggerView>::new();
     let mut rows_read = 0;
     let mut bytes = 0;
+    let mut history = HistoryReader::default();
     while let Some(Reverse((_, first, lane_index))) = heap.pop() {
         if query.is_page_full(&items, bytes) {
             return Ok(TimePage { next: items.last().map(|view| view.position), items, rows_read });
         }
         let (scan, matches) = &mut lanes[lane_index];
         if let Some(view) = matches.pop_front() {
-            let view = query.complete_view(store, view)?;
+            let view = query.complete_view(store, &mut history, view)?;
             bytes += view.approximate_bytes();
             items.push(view);
         } else if rows_read > 0 && first != start && (rows_read >= rows_max || store.is_out_of_time()) {
@@ -119,6 +121,7 @@ pub fn list_running(
     running.sort_unstable_by_key(|(position, _)| direction.rank(*position));
     let mut page = TimePage { items: Vec::new(), next: None, rows_read: 0 };
     let mut bytes = 0;
+    let mut history = HistoryReader::default();
     for (position, id) in running {
         if query.is_page_full(&page.items, bytes) || page.rows_read > rows_max {
             return Ok(page);
@@ -131,7 +134,7 @@ pub fn list_running(
             && view.content.is_some()
             && query.matches_except_namespace_and_topic(&view)
         {
-            let view = query.complete_view(store, view)?;
+            let view = query.complete_view(store, &mut history, view)?;
             bytes += view.approximate_bytes();
             page.items.push(view);
         }

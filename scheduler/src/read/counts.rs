@@ -146,13 +146,16 @@ pub fn dead_letter_count(store: &dyn Read, topic: TopicId) -> Result<u64, StoreE
 
 /// Returns the number of a lane's triggers that have not ended.
 pub(super) fn unfinished_in_lane(store: &dyn Read, lane: LaneId) -> Result<u64, StoreError> {
-    unfinished_and_completed_counts(store, lane).map(|(unfinished, _)| unfinished)
+    read_count(store, &keys::unfinished_counter(lane))
+}
+
+fn read_count(store: &dyn Read, key: &[u8]) -> Result<u64, StoreError> {
+    read_counter(store, key).map(|value| u64::try_from(value).unwrap_or(0))
 }
 
 /// Returns a lane's counters: the triggers that have not ended, and the completions since the partition was created.
 pub fn unfinished_and_completed_counts(store: &dyn Read, lane: LaneId) -> Result<(u64, u64), StoreError> {
-    let counter = |key: [u8; 5]| read_counter(store, &key).map(|value| u64::try_from(value).unwrap_or(0));
-    Ok((counter(keys::unfinished_counter(lane))?, counter(keys::completions_counter(lane))?))
+    Ok((unfinished_in_lane(store, lane)?, read_count(store, &keys::completions_counter(lane))?))
 }
 
 /// Counts a topic's triggers by state. It scans the triggers that have fired and not ended.

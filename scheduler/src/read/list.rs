@@ -10,7 +10,7 @@ use crate::state::topics::Topics;
 use crate::store::{Direction, Read, StoreError};
 use crate::time::Timestamp;
 
-use super::history::add_history;
+use super::history::HistoryReader;
 use super::links::add_link_state;
 use super::scan::{ENDED_STATES, LaneScan};
 use super::view::TriggerView;
@@ -168,9 +168,14 @@ impl ListQuery {
     }
 
     /// Adds the parts of a view that need further rows.
-    pub(super) fn complete_view(&self, store: &dyn Read, view: TriggerView) -> Result<TriggerView, StoreError> {
+    pub(super) fn complete_view(
+        &self,
+        store: &dyn Read,
+        history: &mut HistoryReader,
+        view: TriggerView,
+    ) -> Result<TriggerView, StoreError> {
         let view = add_link_state(store, view)?;
-        if self.history == HistoryUse::Returned { add_history(store, view) } else { Ok(view) }
+        if self.history == HistoryUse::Returned { history.add_history(store, view) } else { Ok(view) }
     }
 
     pub(super) fn matches_state_and_time(&self, view: &TriggerView) -> bool {
@@ -209,6 +214,7 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
     let mut items = Vec::new();
     let mut rows_read = 0;
     let mut bytes = 0;
+    let mut history = HistoryReader::default();
     for mut scan in scans {
         let lane = scan.lane;
         // No trigger is at `Position::MIN`, so a cursor there skips none.
@@ -224,7 +230,7 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
             rows_read += chunk.rows_read;
             for view in chunk.views {
                 let position = view.position;
-                let view = query.complete_view(store, view)?;
+                let view = query.complete_view(store, &mut history, view)?;
                 bytes += view.approximate_bytes();
                 items.push(view);
                 if query.is_page_full(&items, bytes) {

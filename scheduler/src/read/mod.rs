@@ -16,6 +16,7 @@ mod dispatch;
 pub mod erasure;
 mod failures;
 mod history;
+mod lane_ends;
 mod leased;
 mod links;
 mod list;

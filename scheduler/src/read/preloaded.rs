@@ -23,15 +23,17 @@ pub struct PreloadedCounters<'a> {
 impl<'a> PreloadedCounters<'a> {
     /// Prepares to read the counters of `topic_count` topics.
     pub fn new(store: &'a dyn Read, topic_count: usize) -> Result<Self, StoreError> {
+        Self::of_tables(store, if topic_count >= TOPICS_MIN { &COUNTER_TABLES } else { &[] })
+    }
+
+    pub(super) fn of_tables(store: &'a dyn Read, tables: &[u8]) -> Result<Self, StoreError> {
         let mut by_table = BTreeMap::<_, BTreeMap<_, _>>::new();
-        if topic_count >= TOPICS_MIN {
-            for table in COUNTER_TABLES {
-                let counters = by_table.entry(table).or_default();
-                store.scan(&[table], &[table + 1], &mut |key, value| {
-                    counters.extend(keys::lane_of(key).map(|lane| (lane, Bytes::copy_from_slice(value))));
-                    ControlFlow::Continue(())
-                })?;
-            }
+        for &table in tables {
+            let counters = by_table.entry(table).or_default();
+            store.scan(&[table], &[table + 1], &mut |key, value| {
+                counters.extend(keys::lane_of(key).map(|lane| (lane, Bytes::copy_from_slice(value))));
+                ControlFlow::Continue(())
+            })?;
         }
         Ok(PreloadedCounters { store, by_table })
     }

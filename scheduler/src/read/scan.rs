@@ -11,7 +11,7 @@ use std::ops::{ControlFlow, Range};
 use std::rc::Rc;
 
 use crate::command::HistoryLevel;
-use crate::keys::IdHash;
+use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::record::links::PARENT_LABEL;
 use crate::record::{
@@ -26,8 +26,10 @@ use crate::time::{Delay, Timestamp};
 use super::chunk::{ChunkReader, StoredRun, Table, TriggerSource, visit_rows, visit_runs};
 use super::counts::unfinished_in_lane;
 use super::dispatch::which_completed_in_runs;
+use super::lane_ends::{LaneEnds, read_lane_ends};
 use super::list::{HistoryUse, ListQuery};
 use super::meta;
+use super::preloaded::PreloadedCounters;
 use super::view::{TriggerView, assemble_view, get_trigger};
 
 /// The most rows that are read from each table at a time.
@@ -52,6 +54,8 @@ pub(super) struct LaneScan<'a> {
     pub is_search: bool,
     /// Ended triggers with an earlier due time or an earlier generation do not match.
     oldest_ended: Position,
+    /// Known only in a descending list, which begins there.
+    ends: Option<LaneEnds>,
     query: &'a ListQuery,
     topic: &'a Topic,
     watermark: Timestamp,
@@ -101,6 +105,8 @@ impl<'a> LaneScan<'a> {
         let oldest = oldest_ended(store, query)?;
         let is_search = is_search(store, query)?;
         let oldest_ended = oldest.unwrap_or(Position::MIN);
+        let counter_tables: &[u8] = if query.topic.is_none() { &[keys::UNFINISHED_COUNT] } else { &[] };
+        let counters = PreloadedCounters::of_tables(store, counter_tables)?;
         let mut scans = Vec::new();
         for topic in topics.iter().filter(|topic| topic.namespace == query.namespace) {
             if query.topic.as_ref().is_none_or(|name| *name == topic.name) {
@@ -115,11 +121,19 @@ impl<'a> LaneScan<'a> {
                         includes_ended: oldest.is_some() || is_search && topic.settings.history() != HistoryLevel::None,
                         is_search,
                         oldest_ended,
+                        ends: None,
                         query,
                         chunk_size: 0,
                     };
-                    scans.extend(whole_lane.narrowed(store)?);
+                    scans.extend(whole_lane.narrowed(&counters)?);
                 }
+            }
+        }
+        if query.direction == Direction::Descending {
+            let lanes = scans.iter().filter(|scan| scan.includes_ended).map(|scan| scan.lane);
+            let ends = read_lane_ends(store, lanes.collect())?;
+            for scan in &mut scans {
+                scan.ends = Some(ends.get(&scan.lane).copied().unwrap_or_default());
             }
         }
         Ok(scans)
@@ -210,6 +224,12 @@ impl<'a> LaneScan<'a> {
         if self.includes_ended { self.from.max(self.oldest_ended)..to } else { to..to }
     }
 
+    /// Returns the part of `ended_range` in which a table can have rows.
+    fn ended_range_before(&self, table_end: fn(LaneEnds) -> Position) -> Range<Position> {
+        let range = self.ended_range();
+        range.start..self.ends.map_or(range.end, table_end).min(range.end)
+    }
+
     fn needs_runs(&self) -> bool {
         self.query.labels.is_empty() && self.query.includes_state(TriggerStatus::Completed)
     }
@@ -229,13 +249,18 @@ impl<'a> LaneScan<'a> {
             first_positions.push(position);
             ControlFlow::Break(())
         };
-        for (table, range) in
-            [(Table::Triggers, self.trigger_row_range()), (Table::EndedIndividually, self.ended_range())]
-        {
-            visit_rows(store, table, self.lane, range, direction, |position, _| visit(position))?;
-        }
-        if self.needs_runs() {
-            visit_runs(store, self.lane, self.ended_range(), direction, |start, _, _| Ok(visit(start)))?;
+        visit_rows(store, Table::Triggers, self.lane, self.trigger_row_range(), direction, |position, _| {
+            visit(position)
+        })?;
+        let known_end = self.ends.map(|ends| ends.runs.max(ends.ended_individually));
+        if let Some(end) = known_end.filter(|end| *end <= self.to) {
+            first_positions.extend((end > self.from).then(|| end.previous_possible()));
+        } else {
+            let range = self.ended_range_before(|ends| ends.ended_individually);
+            visit_rows(store, Table::EndedIndividually, self.lane, range, direction, |position, _| visit(position))?;
+            if self.needs_runs() {
+                visit_runs(store, self.lane, self.ended_range(), direction, |start, _, _| Ok(visit(start)))?;
+            }
         }
         match first_positions.into_iter().min_by_key(|position| direction.rank(*position)) {
             Some(first) => self.skip_to(first),
@@ -280,7 +305,7 @@ impl<'a> LaneScan<'a> {
 
     fn read_tables(&self, reader: &mut ChunkReader<'_>) -> Result<(), StoreError> {
         if self.needs_kept_rows() {
-            let kept_rows = reader.read_rows(Table::HistoryBlocks, self.ended_range())?;
+            let kept_rows = reader.read_rows(Table::HistoryBlocks, self.ended_range_before(|ends| ends.runs))?;
             reader.sources.extend(kept_rows.into_iter().map(|(position, _)| (position, TriggerSource::UnreadRun)));
         }
 
@@ -305,7 +330,8 @@ impl<'a> LaneScan<'a> {
 
         // A history row at the position of a run's trigger means that its id was scheduled again. The history row must
         // replace the run's item, so it is read last.
-        let history_rows = reader.read_rows(Table::EndedIndividually, self.ended_range())?;
+        let history_rows =
+            reader.read_rows(Table::EndedIndividually, self.ended_range_before(|ends| ends.ended_individually))?;
         reader.sources.extend(history_rows.into_iter().map(|(position, row)| (position, TriggerSource::History(row))));
         Ok(())
     }

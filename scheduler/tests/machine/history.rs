@@ -1,13 +1,15 @@
 //! The history of triggers: cases that need more triggers or failures than the model has.
 
-use std::ops::Range;
+use std::cell::Cell;
+use std::ops::{ControlFlow, Range};
 
+use bytes::Bytes;
 use scheduler::command::*;
 use scheduler::lane::{Class, LaneId, Position, TopicId};
 use scheduler::read::{self, HistoryUse, ListQuery, SearchGap, TriggerHistory};
 use scheduler::record::default_topic_settings;
 use scheduler::reply::Reply;
-use scheduler::store::Direction;
+use scheduler::store::{Direction, Read, StoreError};
 use scheduler::time::Timestamp;
 use scheduler::{keys, verify};
 
@@ -79,6 +81,48 @@ fn a_search_passes_many_jobs_in_few_bounded_pages() {
     assert!((2..10).contains(&pages.len()), "{} pages", pages.len());
     let found: Vec<_> = pages.into_iter().flat_map(|page| page.items).map(|view| view.id).collect();
     assert_eq!(found, (0..12).rev().map(|thousand| format!("j{}", thousand * 1_000 + 42)).collect::<Vec<_>>());
+}
+
+/// Counts lookups and scans, each of which visits several files in a large store.
+struct SeekCounter<'a> {
+    store: &'a dyn Read,
+    seeks: Cell<usize>,
+}
+
+impl Read for SeekCounter<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.seeks.update(|seeks| seeks + 1);
+        self.store.get(key)
+    }
+
+    fn scan(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<(), StoreError> {
+        self.seeks.update(|seeks| seeks + 1);
+        self.store.scan(from, to, visit)
+    }
+}
+
+#[test]
+fn the_newest_jobs_need_no_seek_for_each_job_or_empty_lane() {
+    let mut partition = Partition::default();
+    let positions = schedule_jobs(&mut partition, 0..2_000);
+    partition.one(10, run(LANE, &positions));
+    raise_floor(&mut partition);
+    for number in 0..50 {
+        let settings = Some(default_topic_settings());
+        let idle = SetTopic { namespace: NAMESPACE.into(), topic: format!("idle{number}"), version: 1, settings };
+        partition.one(20, CommandKind::SetTopic(idle));
+    }
+    let store = SeekCounter { store: &partition.store, seeks: Cell::new(0) };
+    let query = ListQuery { labels: Vec::new(), limit: 100, ..search(0) };
+    let items = read::list_by_time(&store, &query, None, 500).unwrap().items;
+    let labels = items.into_iter().map(|view| view.history.unwrap().kept_content.unwrap().labels);
+    assert_eq!(Vec::from_iter(labels), Vec::from_iter((900..1_000).rev().map(customer)));
+    assert!(store.seeks.get() < 25, "{} seeks", store.seeks.get());
 }
 
 /// Fails if a block spans an earlier one.
