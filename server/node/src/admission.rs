@@ -21,7 +21,7 @@ use crate::cluster::quota::{self, QuotaReservation};
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::Replica;
-use crate::security::payload_keys::PayloadKey;
+use crate::security::payload_keys::{PayloadKey, fingerprint_forms};
 use crate::validate::Restriction::IsReserved;
 
 /// The settings of a namespace, as they apply to one call at the leader of a partition.
@@ -110,29 +110,46 @@ impl<'a> NamespaceAdmission<'a> {
     /// Like [`Self::encrypt_payload_if_configured`], and also replaces the request's fingerprint with a keyed hash.
     /// With a plain fingerprint, a reader of the disk could confirm a guessed payload.
     pub fn encrypt_schedule(&self, command: &mut Schedule) -> Result<(), Error> {
-        // `Same` is the default, which accepts an existing id only for a duplicate request. Any other is conditional.
-        if command.if_exists() != IfExists::Same {
-            return self.encrypt_conditional_schedule(command);
-        }
+        let Some(key) = self.encrypt_payload_if_configured(&command.id, &mut command.payload)? else { return Ok(()) };
+        // The common case needs no read. `Same` accepts an existing id only for a duplicate request, so a stored plain
+        // fingerprint causes a rejection, which the handler examines.
+        command.fingerprint = if command.if_exists() == IfExists::Same && self.payload_keys().len() == 1 {
+            key.keyed_fingerprint(command.fingerprint)
+        } else {
+            self.stored_or_keyed_fingerprint(command, &key)?
+        };
+        Ok(())
+    }
+
+    /// Like [`Self::encrypt_schedule`], for an operation of a transaction. `fingerprint_key` replaces the current key
+    /// for the fingerprint, but not for the payload.
+    pub fn encrypt_schedule_in_transaction(
+        &self,
+        command: &mut Schedule,
+        fingerprint_key: Option<&PayloadKey>,
+    ) -> Result<(), Error> {
         if let Some(key) = self.encrypt_payload_if_configured(&command.id, &mut command.payload)? {
-            command.fingerprint = key.keyed_fingerprint(command.fingerprint);
+            command.fingerprint = self.stored_or_keyed_fingerprint(command, fingerprint_key.unwrap_or(&key))?;
         }
         Ok(())
     }
 
-    /// Like [`Self::encrypt_schedule`], for cases in which only the state machine can detect a retry: conditional
-    /// requests and transactions. A request that was first sent before the namespace was sealed keeps its plain
-    /// fingerprint, which is already stored.
-    pub fn encrypt_conditional_schedule(&self, command: &mut Schedule) -> Result<(), Error> {
-        let Some(key) = self.encrypt_payload_if_configured(&command.id, &mut command.payload)? else { return Ok(()) };
-        let plain_fingerprint = command.fingerprint;
+    /// Returns the command's fingerprint in the form that its id has already stored, so that the state machine detects
+    /// a retry. The fingerprint of a new request is hashed with `key`.
+    fn stored_or_keyed_fingerprint(&self, command: &Schedule, key: &PayloadKey) -> Result<u64, Error> {
+        let keyed = key.keyed_fingerprint(command.fingerprint);
         let now = self.partition.current_time();
-        if !self.partition.read_few_rows_local(|rows| {
-            read::has_fingerprint(rows, &command.namespace, &command.id, plain_fingerprint, now)
-        })? {
-            command.fingerprint = key.keyed_fingerprint(plain_fingerprint);
+        for form in fingerprint_forms(command.fingerprint, &self.payload_keys()).filter(|form| *form != keyed) {
+            let is_stored = |rows: &dyn Read| read::has_fingerprint(rows, &command.namespace, &command.id, form, now);
+            if self.partition.read_few_rows_local(is_stored)? {
+                return Ok(form);
+            }
         }
-        Ok(())
+        Ok(keyed)
+    }
+
+    fn payload_keys(&self) -> Arc<[PayloadKey]> {
+        self.partition.payload_keyring().keys(self.namespace).unwrap_or_default()
     }
 
     /// Counts the triggers that a call creates against the quotas. Keep the result until the command has its reply.

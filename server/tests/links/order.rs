@@ -88,7 +88,7 @@ async fn an_item_that_cannot_be_sealed_holds_back_the_later_items_of_its_tag() {
     let seal = v1::UpdateNamespaceRequest { sealed: Some(true), ..Default::default() };
     NamespaceServiceClient::new(one.channel.clone()).update_namespace(seal).await.unwrap();
     std::fs::remove_file(file).unwrap();
-    until(async || one.partitions()[0].payload_keyring().key("default").err()).await;
+    until(async || one.partitions()[0].payload_keyring().keys("default").err()).await;
     // Only an item with a payload needs the key.
     let item = |(id, text): (&str, &str)| request(json!({ "id": id, "payloadText": text, "children": {} }));
     let items = [("{a}1", ""), ("{a}2", "x"), ("{a}3", ""), ("{b}1", "")].map(item).into();

@@ -12,14 +12,14 @@ use super::sealed::{PHONE, Site};
 use super::{HOUR, pending_max, update};
 use crate::support::{Work, after};
 
-async fn start() -> (Site, Client) {
+pub(super) async fn start() -> (Site, Client) {
     let site = Site::start().await;
     site.write_key("a");
     let client = Client::connect(&format!("http://{}", site.one.server.addresses().client)).await.unwrap();
     (site, client)
 }
 
-fn reason<T: std::fmt::Debug>(result: Result<T, client::Error>) -> String {
+pub(super) fn reason<T: std::fmt::Debug>(result: Result<T, client::Error>) -> String {
     result.unwrap_err().reason().unwrap().to_string()
 }
 

@@ -4,6 +4,7 @@ mod calls;
 mod purchases;
 mod quotas;
 mod reserved;
+mod rotation;
 mod sealed;
 
 use proto::v1;

@@ -35,14 +35,20 @@ impl Site {
 
     /// Writes a key that repeats `digit` 64 times, with a byte order mark and CRLF as a Windows editor would.
     pub(super) fn write_key(&self, digit: &str) {
+        self.write_keys(&[digit]);
+    }
+
+    /// Like [`Self::write_key`], with a line for each digit.
+    pub(super) fn write_keys(&self, digits: &[&str]) {
+        let lines: Vec<String> = digits.iter().map(|digit| digit.repeat(64)).collect();
         let path = self.keys.path().join("default.key");
         std::fs::OpenOptions::new().create(true).append(true).mode(0o600).open(&path).unwrap();
-        std::fs::write(path, format!("\u{feff}{}\r\n", digit.repeat(64))).unwrap();
+        std::fs::write(path, format!("\u{feff}{}\r\n", lines.join("\r\n"))).unwrap();
     }
 
     pub(super) async fn delete_key(&self) {
         std::fs::remove_file(self.keys.path().join("default.key")).unwrap();
-        until(async || self.one.server.node().partitions()[0].payload_keyring().key("default").err()).await;
+        until(async || self.one.server.node().partitions()[0].payload_keyring().keys("default").err()).await;
     }
 
     pub(super) async fn seal(&self, sealed: bool) {
@@ -228,7 +234,7 @@ fn encrypted_payloads_stay_readable_in_their_namespace() {
         std::fs::write(keys.path().join(name), "0123456789abcdef".repeat(4)).unwrap();
     }
     let keyring = Keyring::from_directory(Some(keys.path())).unwrap();
-    let key = keyring.key("shop").unwrap();
+    let key = keyring.keys("shop").unwrap()[0].clone();
     let mut golden = golden::Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/sealed"));
     let kept = Bytes::from(golden.assert_matches_and_read("payload", &key.encrypt("order-1", PHONE.as_bytes())));
     golden.assert_matches_and_read("key-hash", key.hash());

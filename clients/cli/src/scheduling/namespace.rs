@@ -43,7 +43,7 @@ pub struct UpdateOptions {
     /// The limit of new triggers per second, at most 1,000,000; 0 means no limit.
     #[arg(long, value_name = "N", value_parser = parse_limit::<u32>)]
     schedules_per_second: Option<u32>,
-    /// Encrypts new payloads with the key in NAME.key, in the nodes' payload.key_directory.
+    /// Encrypts new payloads with the last key in NAME.key, in the nodes' payload.key_directory.
     #[arg(long, conflicts_with = "not_sealed")]
     sealed: bool,
     /// Stores new payloads unencrypted. Encrypted payloads stay encrypted.

@@ -527,8 +527,8 @@ pub const OPTIONS: &[OptionDefinition] = &[
     },
     OptionDefinition {
         key: "payload.key_directory",
-        meaning: "Directory of the keys that encrypt payloads: a file NAMESPACE.key with 64 hexadecimal digits for \
-                  each sealed namespace. If empty, this node has no payload keys.",
+        meaning: "Directory of the keys that encrypt payloads: a file NAMESPACE.key for each sealed namespace, with \
+                  64 hexadecimal digits on each line. If empty, this node has no payload keys.",
         kind: ValueKind::Text,
         default: "",
     },

@@ -227,13 +227,17 @@ pub enum PayloadKeyError {
     NoDirectory,
     #[error("{0}.key is missing in payload.key_directory")]
     Missing(String),
-    #[error("{0}.key in payload.key_directory does not hold 64 hexadecimal digits")]
+    #[error("{0}.key in payload.key_directory does not hold 64 hexadecimal digits on each line")]
     Malformed(String),
     /// Reading failed, but the file itself may be valid.
     #[error("{0}.key in payload.key_directory cannot be read: {1}")]
     Unreadable(String, std::io::ErrorKind),
     #[error("{0}.key in payload.key_directory is not the key that the namespace is sealed with")]
     WrongKey(String),
+    #[error("its {0}.key is unusable or differs from that of node {1}; copy the newest file to all nodes")]
+    Differs(String, u64),
+    #[error("it has not confirmed the keys in {0}.key, because it does not respond or runs an older release")]
+    Unconfirmed(String),
 }
 
 /// Returns the error for a business record that does not exist.

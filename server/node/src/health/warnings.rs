@@ -210,9 +210,15 @@ fn payload_key_warnings(node: &Node) -> Vec<String> {
     let Ok(settings_replica) = node.settings_replica() else { return Vec::new() };
     let namespaces = settings_replica.published_state().namespaces().all_settings();
     let encrypted_namespaces = namespaces.iter().filter(|(_, settings)| !settings.encryption_key_hash.is_empty());
-    let warning = |namespace: &str, hash: &[u8]| match settings_replica.payload_keyring().key_with_hash(namespace, hash)
-    {
-        Ok(_) => settings_replica.payload_keyring().world_readable_file(namespace).map(|path| {
+    let keyring = node.payload_keyring();
+    let warning = |namespace: &str, hash: &[u8]| match keyring.key_with_hash(namespace, hash) {
+        Ok(_) if keyring.has_invalid_line(namespace) => {
+            Some(format!("a line of {namespace}.key is ignored: expected 64 hexadecimal digits"))
+        }
+        Ok(_) if keyring.key_hashes(namespace).last().is_some_and(|last| last[..] != *hash) => Some(format!(
+            "the last key in {namespace}.key is not in use; run `bosingak namespace update {namespace} --sealed`"
+        )),
+        Ok(_) => keyring.world_readable_file(namespace).map(|path| {
             format!("other users can read the key of namespace {namespace}; run `chmod o= {}`", path.display())
         }),
         Err(why) => Some(format!("new payloads of the sealed namespace {namespace} are refused: {why}")),

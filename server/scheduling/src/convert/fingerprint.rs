@@ -5,7 +5,7 @@
 //! compared in all its equivalent forms.
 
 use node::partition::Replica;
-use node::security::payload_keys::PayloadKey;
+use node::security::payload_keys::{PayloadKey, fingerprint_forms};
 use node::validate::DEFAULT_NAMESPACE;
 use prost::Message;
 use proto::v1::when::When;
@@ -31,9 +31,9 @@ impl CanonicalScheduleBytes {
     }
 
     /// Returns whether the request has this fingerprint, with its defaults either explicit or omitted, and the JSON
-    /// numbers of its payload either exact or rounded, as releases up to 0.3.0 stored them. With a key, both the plain
-    /// and the keyed fingerprint match, because encryption may have been turned on between the request and its retry.
-    pub fn matches_fingerprint(&self, fingerprint: u64, key: Option<&PayloadKey>) -> bool {
+    /// numbers of its payload either exact or rounded, as releases up to 0.3.0 stored them. The fingerprint may be
+    /// plain, or hashed with any of the keys.
+    pub fn matches_fingerprint(&self, fingerprint: u64, keys: &[PayloadKey]) -> bool {
         let mut forms: Vec<ScheduleRequest> = ScheduleRequest::decode(&self.0[..]).into_iter().collect();
         let rewrites = [
             round_payload,
@@ -49,9 +49,7 @@ impl CanonicalScheduleBytes {
             }
         }
         let mut unkeyed = forms.iter().map(|form| CanonicalScheduleBytes::of(form).fingerprint());
-        unkeyed.any(|unkeyed| {
-            unkeyed == fingerprint || key.is_some_and(|key| key.keyed_fingerprint(unkeyed) == fingerprint)
-        })
+        unkeyed.any(|unkeyed| fingerprint_forms(unkeyed, keys).any(|form| form == fingerprint))
     }
 
     /// Handles the retry of a request whose JSON numbers an older release has rounded. If the id has only the
@@ -68,14 +66,16 @@ impl CanonicalScheduleBytes {
         let Some(()) = round_payload(&mut request) else { return };
         let unkeyed = CanonicalScheduleBytes::of(&request).fingerprint();
         let now = replica.current_time();
-        let keyed = replica.payload_keyring().key(&command.namespace).ok().map(|key| key.keyed_fingerprint(unkeyed));
+        let keys = replica.payload_keyring().keys(&command.namespace).unwrap_or_default();
         // A failed read halts the replica, which then rejects the command.
         let is_stored = |fingerprint: &u64| {
             let find =
                 |rows: &dyn Read| read::has_fingerprint(rows, &command.namespace, &command.id, *fingerprint, now);
             replica.read_few_rows_local(find).unwrap_or_default()
         };
-        if let Some(stored) = [command.fingerprint, unkeyed].into_iter().chain(keyed).find(is_stored) {
+        if let Some(stored) =
+            std::iter::once(command.fingerprint).chain(fingerprint_forms(unkeyed, &keys)).find(is_stored)
+        {
             command.fingerprint = stored;
         }
     }

@@ -41,8 +41,8 @@ pub(crate) fn transact_with_rounded_fingerprints(exact: v1::TransactRequest, zon
 /// Encrypts the payload of a series, if its namespace requires that.
 ///
 /// A request with an outdated `expected_version` (0 means none) can succeed only as a retry. If the stored payload is
-/// the rounded form of `payload`, it replaces `payload`, so that the retry is recognized. Any other request keeps the
-/// exact payload.
+/// `payload` or its rounded form, under any key, the stored bytes replace `payload`, so that the retry is recognized.
+/// Any other request gets the exact payload and the current key.
 pub(crate) fn encrypt_series_payload(
     admission: &NamespaceAdmission<'_>,
     leader: LeaderContext<'_>,
@@ -50,13 +50,18 @@ pub(crate) fn encrypt_series_payload(
     expected_version: u64,
     payload: &mut Bytes,
 ) -> Result<(), Error> {
-    let rounded = if expected_version == 0 { None } else { protojson::legacy_rounded_payload(payload) };
+    let plaintext = payload.clone();
     admission.encrypt_payload_if_configured(id, payload)?;
-    let Some(mut rounded) = rounded.map(Bytes::from) else { return Ok(()) };
-    admission.encrypt_payload_if_configured(id, &mut rounded)?;
-    let stored = leader.replica.read_few_rows_local(|rows| domain::series::get(rows, leader.namespace, id))?;
-    if stored.is_some_and(|series| series.version > expected_version && series.settings.template.payload == rounded) {
-        *payload = rounded;
+    if expected_version == 0 {
+        return Ok(());
+    }
+    let series = leader.replica.read_few_rows_local(|rows| domain::series::get(rows, leader.namespace, id))?;
+    let Some(series) = series.filter(|series| series.version > expected_version) else { return Ok(()) };
+    let stored = series.settings.template.payload;
+    let rounded = protojson::legacy_rounded_payload(&plaintext).map(Bytes::from);
+    let decrypted = leader.replica.payload_keyring().decrypt_if_encrypted(leader.namespace, stored.clone());
+    if decrypted.is_ok_and(|decrypted| decrypted == plaintext || Some(decrypted) == rounded) {
+        *payload = stored;
     }
     Ok(())
 }

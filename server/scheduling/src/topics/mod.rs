@@ -2,7 +2,7 @@
 //!
 //! `activity` has a topic's recent completions, failures and backlog, `counts` its numbers of triggers, and `delivery`
 //! the state of delivery as a leader knows it. `warnings` reports limits that are half used, and triggers that have
-//! long been `blocked`.
+//! long been `blocked`. `payload_keys` selects the key of a sealed namespace.
 
 pub(crate) mod activity;
 pub(crate) mod backlog;
@@ -14,6 +14,7 @@ pub(crate) mod delivery_metrics;
 pub(crate) mod metrics;
 mod namespaces;
 pub(crate) mod pause;
+mod payload_keys;
 mod settings;
 pub(crate) mod warnings;
 
@@ -35,6 +36,7 @@ pub(crate) fn register_queries(node: &Node) {
     activity::register_queries(node);
     node.queries().register::<warnings::TopicsPerNamespaceQuery>();
     node.queries().register::<namespaces::NamespaceUsageQuery>();
+    node.queries().register_node_query::<payload_keys::KeyHashesQuery>(());
     node.queries().register::<settings::TopicCountsQuery>();
 }
 

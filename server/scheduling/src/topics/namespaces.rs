@@ -17,7 +17,7 @@ use scheduler::command::NamespaceSettings;
 use scheduler::read;
 use scheduler::record::{EVERY_NAMESPACE, Namespace};
 
-use super::{TopicHandler, pause};
+use super::{TopicHandler, pause, payload_keys};
 
 const SCHEDULES_PER_SECOND_MAX: u32 = 1_000_000;
 /// The retry interval for confirming a change with a partition that has no leader.
@@ -39,10 +39,11 @@ impl LeaderHandler<v1::UpdateNamespaceRequest> for TopicHandler {
         });
         v.into_result(())?;
         // `sealed` turns payload encryption on or off. An empty hash means that it is off.
-        let key_hash = message
-            .sealed
-            .map(|sealed| if sealed { self.payload_key_hash(leader) } else { Ok(Vec::new()) })
-            .transpose()?;
+        let key_hash = match message.sealed {
+            Some(true) => Some(payload_keys::select_newest(&self.node, leader.namespace).await?),
+            Some(false) => Some(Vec::new()),
+            None => None,
+        };
         let update = |stored: &Namespace| {
             let before = stored.settings.clone().unwrap_or_default();
             let after = NamespaceSettings {
@@ -168,12 +169,6 @@ impl TopicHandler {
                 return Ok(proposed.into());
             }
         }
-    }
-
-    /// Returns the hash of this node's payload key for the namespace.
-    fn payload_key_hash(&self, leader: LeaderContext<'_>) -> Result<Vec<u8>, Error> {
-        let key = leader.replica.payload_keyring().reload_key(leader.namespace);
-        Ok(key.map_err(|reason| Error::NoPayloadKey { node: self.node.raft().id(), why: reason })?.hash().to_vec())
     }
 
     /// Waits until the leader of a partition has applied a change. The leader may apply it later than this node's

@@ -72,9 +72,9 @@ impl PendingSchedule {
         }
         let stored = replica
             .read_few_rows_local(|rows| read::original_fingerprint_and_reply(rows, &self.namespace, &self.id))?;
-        let payload_key = replica.payload_keyring().key(&self.namespace).ok();
+        let payload_keys = replica.payload_keyring().keys(&self.namespace).unwrap_or_default();
         Ok(stored
-            .filter(|(fingerprint, _)| self.original_request.matches_fingerprint(*fingerprint, payload_key.as_ref()))
+            .filter(|(fingerprint, _)| self.original_request.matches_fingerprint(*fingerprint, &payload_keys))
             .map(|(_, original_reply)| original_reply))
     }
 }

@@ -2,12 +2,13 @@
 
 use node::admission::NamespaceAdmission;
 use node::error::{Error, unexpected_reply};
+use node::security::payload_keys::PayloadKey;
 use node::wire;
 use proto::v1;
 use proto::v1::operation_result::Result as OperationResponse;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::{CommandKind, LocalTime, Operation, Transact, TransactChange};
-use scheduler::reply::Reply;
+use scheduler::reply::{Refusal, Reply};
 
 use super::{TriggerHandler, propose};
 use crate::convert;
@@ -35,10 +36,31 @@ impl LeaderHandler<v1::TransactRequest> for TriggerHandler {
 }
 
 impl TriggerHandler {
+    /// Commits a transaction. Its request id is stored with one hash of all its fingerprints, which does not show their
+    /// payload key. So after a rotation, a retry can look like another request with that id until its key is tried.
     async fn commit_transaction(
         &self,
         leader: LeaderContext<'_>,
+        command: Transact,
+    ) -> Result<v1::TransactResponse, Error> {
+        let mut result = self.commit_with_fingerprint_key(leader, command.clone(), None).await;
+        if is_request_id_rejected(&result) {
+            let keys = leader.replica.payload_keyring().keys(leader.namespace).unwrap_or_default();
+            for key in keys.iter().rev() {
+                result = self.commit_with_fingerprint_key(leader, command.clone(), Some(key)).await;
+                if !is_request_id_rejected(&result) {
+                    break;
+                }
+            }
+        }
+        result
+    }
+
+    async fn commit_with_fingerprint_key(
+        &self,
+        leader: LeaderContext<'_>,
         mut command: Transact,
+        fingerprint_key: Option<&PayloadKey>,
     ) -> Result<v1::TransactResponse, Error> {
         let admission = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         let mut schedules = Vec::new();
@@ -48,9 +70,7 @@ impl TriggerHandler {
                 admission
                     .check_schedule_topic_not_reserved(&format!("operations[{index}].schedule."), schedule)
                     .await?;
-                // Only the state machine can detect the retry of a transaction, by its fingerprint. So a request that
-                // was first sent before the namespace was sealed must keep the fingerprint of its plain payload.
-                admission.encrypt_conditional_schedule(schedule)?;
+                admission.encrypt_schedule_in_transaction(schedule, fingerprint_key)?;
                 schedules.push(&*schedule);
             }
         }
@@ -65,6 +85,10 @@ impl TriggerHandler {
             other => Err(unexpected_reply("Transact", other)),
         }
     }
+}
+
+fn is_request_id_rejected(result: &Result<v1::TransactResponse, Error>) -> bool {
+    matches!(result, Err(Error::Refused { refusal: Refusal::Invalid { field: "request_id", .. }, .. }))
 }
 
 /// The parts of an operation that are needed to build its result.

@@ -1,4 +1,4 @@
-//! The key files in `payload.key_directory`. A key is read on first use, and forgotten when its file is removed.
+//! The key files in `payload.key_directory`. A file is read on first use, and a removed key is forgotten.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hex::FromHex;
+use input::key_file::parse_payload_keys;
 use parking_lot::Mutex;
 use scheduler::command::encrypted_payload::is_encrypted;
 
@@ -22,13 +22,14 @@ pub struct Keyring(Arc<Shared>);
 #[derive(Default)]
 struct Shared {
     directory: Option<PathBuf>,
-    cached: Mutex<BTreeMap<String, CachedKey>>,
+    cached: Mutex<BTreeMap<String, CachedFile>>,
 }
 
-struct CachedKey {
-    key: PayloadKey,
-    /// Whether the file was missing or malformed at the last check. The key is forgotten only after two such checks in
-    /// a row, because a tool that rewrites the file may truncate it first.
+struct CachedFile {
+    keys: Arc<[PayloadKey]>,
+    has_invalid_line: bool,
+    /// Whether the file was missing or had no key at the last check. The keys are forgotten only after two such checks
+    /// in a row, because a tool that rewrites the file may truncate it first.
     was_missing: bool,
 }
 
@@ -44,22 +45,40 @@ impl Keyring {
         Ok(Keyring(Arc::new(Shared { directory: directory.map(Path::to_owned), cached: Mutex::default() })))
     }
 
-    /// Returns the key of a namespace, whose name must already be validated. A missing key is not cached, so a new file
-    /// is found at once.
-    pub fn key(&self, namespace: &str) -> Result<PayloadKey, PayloadKeyError> {
-        let cached = self.0.cached.lock().get(namespace).map(|cached| cached.key.clone());
-        cached.map_or_else(|| self.reload_key(namespace), Ok)
+    /// Returns the keys of a namespace, oldest first. Its name must already be validated. A missing file is not cached,
+    /// so a new one is found at once.
+    pub fn keys(&self, namespace: &str) -> Result<Arc<[PayloadKey]>, PayloadKeyError> {
+        let cached = self.0.cached.lock().get(namespace).map(|cached| cached.keys.clone());
+        cached.map_or_else(|| self.reload_keys(namespace), Ok)
     }
 
-    /// Returns the key of a namespace if it has this hash.
+    /// Returns the hashes of [`Self::keys`], or none if the file is unusable.
+    pub fn key_hashes(&self, namespace: &str) -> Vec<Bytes> {
+        self.keys(namespace).unwrap_or_default().iter().map(|key| key.hash.clone()).collect()
+    }
+
+    /// Returns the key of a namespace that has this hash.
     pub fn key_with_hash(&self, namespace: &str, hash: &[u8]) -> Result<PayloadKey, PayloadKeyError> {
-        let cached = self.key(namespace)?;
-        let key = if cached.hash() == hash { cached } else { self.reload_key(namespace)? };
-        if key.hash() == hash { Ok(key) } else { Err(PayloadKeyError::WrongKey(namespace.to_owned())) }
+        self.try_each_key(namespace, |key| (key.hash() == hash).then(|| key.clone()))
     }
 
-    /// Reads the key from its file, and caches it.
-    pub fn reload_key(&self, namespace: &str) -> Result<PayloadKey, PayloadKeyError> {
+    /// Returns the result of the newest key for which `attempt` has one.
+    fn try_each_key<T>(
+        &self,
+        namespace: &str,
+        attempt: impl Fn(&PayloadKey) -> Option<T>,
+    ) -> Result<T, PayloadKeyError> {
+        let search = |keys: Arc<[PayloadKey]>| keys.iter().rev().find_map(&attempt);
+        if let Some(found) = search(self.keys(namespace)?) {
+            return Ok(found);
+        }
+        // The operator may have just put the right file in place.
+        search(self.reload_keys(namespace)?).ok_or_else(|| PayloadKeyError::WrongKey(namespace.to_owned()))
+    }
+
+    /// Reads the keys from their file, and caches them. An invalid line is skipped, so that a mistake in a new line
+    /// does not make dead letters of all triggers. [`Self::has_invalid_line`] reports it.
+    pub fn reload_keys(&self, namespace: &str) -> Result<Arc<[PayloadKey]>, PayloadKeyError> {
         let name = || namespace.to_owned();
         let text = input::file::read_text(self.key_path(namespace).ok_or(PayloadKeyError::NoDirectory)?);
         let text = text.map_err(|error| match error.kind() {
@@ -67,12 +86,19 @@ impl Keyring {
             ErrorKind::InvalidData => PayloadKeyError::Malformed(name()),
             kind => PayloadKeyError::Unreadable(name(), kind),
         })?;
-        let key = FromHex::from_hex(input::text::fold_lookalikes_and_trim(&text))
-            .ok()
-            .ok_or_else(|| PayloadKeyError::Malformed(name()))?;
-        let key = PayloadKey::new(namespace, key);
-        self.0.cached.lock().insert(name(), CachedKey { key: key.clone(), was_missing: false });
-        Ok(key)
+        let valid_keys = text.lines().flat_map(|line| parse_payload_keys(line).unwrap_or_default());
+        let keys: Arc<[PayloadKey]> = valid_keys.map(|key| PayloadKey::new(namespace, key)).collect();
+        if keys.is_empty() {
+            return Err(PayloadKeyError::Malformed(name()));
+        }
+        let has_invalid_line = parse_payload_keys(&text).is_err();
+        self.0.cached.lock().insert(name(), CachedFile { keys: keys.clone(), has_invalid_line, was_missing: false });
+        Ok(keys)
+    }
+
+    /// Returns whether a line was skipped when the keys were last read.
+    pub fn has_invalid_line(&self, namespace: &str) -> bool {
+        self.0.cached.lock().get(namespace).is_some_and(|cached| cached.has_invalid_line)
     }
 
     /// Returns a stored payload as its caller sent it. Fails if it is encrypted and this node lacks its key.
@@ -80,9 +106,7 @@ impl Keyring {
         if !is_encrypted(&payload) {
             return Ok(payload);
         }
-        let key = self.key(namespace).map_err(|_| DecryptError)?;
-        // The cached key may be wrong, and the operator may have just put the right file in place. So read it again.
-        key.decrypt(&payload).or_else(|_| self.reload_key(namespace).map_err(|_| DecryptError)?.decrypt(&payload))
+        self.try_each_key(namespace, |key| key.decrypt(&payload).ok()).map_err(|_| DecryptError)
     }
 
     /// Returns the path of a key file if it is world-readable.
@@ -91,12 +115,12 @@ impl Keyring {
             .filter(|path| path.metadata().is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0))
     }
 
-    /// Reloads the cached keys, and forgets those whose file is gone or malformed.
+    /// Reloads the cached keys, and forgets those whose file is gone or has no key.
     pub(crate) fn poll_files(&self) {
         let namespaces: Vec<String> = self.0.cached.lock().keys().cloned().collect();
         for namespace in namespaces {
-            // Keep the key after errors that do not concern its file, such as too many open files.
-            let Err(why @ (PayloadKeyError::Missing(_) | PayloadKeyError::Malformed(_))) = self.reload_key(&namespace)
+            // Keep the keys after errors that do not concern their file, such as too many open files.
+            let Err(why @ (PayloadKeyError::Missing(_) | PayloadKeyError::Malformed(_))) = self.reload_keys(&namespace)
             else {
                 continue;
             };

@@ -3,6 +3,9 @@
 //!
 //! The keys are files that the operator places on every node. No log, snapshot or backup contains them, so deleting
 //! them destroys the payloads.
+//!
+//! A rotation appends a key to the file of a namespace. All of its keys decrypt, and the hash in the namespace's
+//! replicated settings selects the one that encrypts.
 
 mod keyring;
 
@@ -15,7 +18,7 @@ pub use keyring::Keyring;
 
 use super::vault::{DecryptError, Vault};
 
-/// The key of one namespace; cheap to clone.
+/// One key of a namespace; cheap to clone.
 #[derive(Clone)]
 pub struct PayloadKey {
     namespace: Arc<str>,
@@ -55,4 +58,10 @@ impl PayloadKey {
         let ciphertext = stored_payload.strip_prefix(&PREFIX).ok_or(DecryptError)?;
         self.vault.decrypt_bytes(&["payload", &self.namespace], ciphertext).map(Bytes::from)
     }
+}
+
+/// Returns each form in which the fingerprint of a request may be stored. Between a request and its retry, encryption
+/// may have been turned on, or the key rotated.
+pub fn fingerprint_forms(plain: u64, keys: &[PayloadKey]) -> impl Iterator<Item = u64> {
+    std::iter::once(plain).chain(keys.iter().map(move |key| key.keyed_fingerprint(plain)))
 }
