@@ -6,7 +6,7 @@ use clap::{ArgMatches, Parser, Subcommand};
 use crate::commerce::{gift, notification, payment, product, sale, shop, user, wallet};
 use crate::common::global::GlobalOptions;
 use crate::import;
-use crate::operations::{alert, api_key, audit, clock, cluster, setup, top};
+use crate::operations::{alert, api_key, audit, clock, cluster, key, setup, top};
 use crate::scheduling::{bulk, calendar, dead_letter, executor, forecast, namespace, series, topic, trigger};
 
 /// The version to print. In an optimized build, `./dev` appends the commit. Only programs read the variable, so a new
@@ -117,6 +117,9 @@ pub enum Command {
     /// Creates API keys and node secrets. Works offline.
     #[command(subcommand)]
     ApiKey(api_key::ApiKeySubcommand),
+    /// Rotates the keys that encrypt payloads and gifts. Works offline.
+    #[command(subcommand)]
+    Key(key::KeySubcommand),
     /// Writes the certificates, keys and configuration of a cluster. Works offline.
     Setup(setup::SetupOptions),
     /// Prints a completion script for a shell.
@@ -177,6 +180,7 @@ pub fn unused_namespace_warning(matches: &ArgMatches) -> Option<String> {
         ("top" | "audit", _) | ("executor" | "namespace", Some("list")) => "it shows all namespaces",
         ("cluster" | "clock" | "alert" | "setup", _) => "it applies to the whole cluster",
         ("namespace", _) => "it takes the namespace as its argument",
+        ("key", _) => "it changes only the file that you name",
         ("api-key", _) => "`api-key new --namespaces` restricts a key to namespaces",
         _ => return None,
     };

@@ -14,7 +14,7 @@
 //!   `forecast`.
 //! - [`commerce`]: `product`, `gift`, `notification`, `shop`, `payment`, `wallet`, `user` and `sale`, whose folder also
 //!   holds `order`, `voucher` and `line`.
-//! - [`operations`]: `cluster`, `top`, `alert`, `audit`, `setup`, `api-key` and `clock`.
+//! - [`operations`]: `cluster`, `top`, `alert`, `audit`, `setup`, `api-key`, `key` and `clock`.
 //! - [`import`]: `import`, which creates triggers or gifts from a spreadsheet.
 //! - [`help`]: the groups and examples of the help, and the generator of docs/reference/cli.md.
 //!
@@ -40,7 +40,7 @@ use common::failure::{self, Failure};
 use common::option_names::InvokedCommand;
 use common::output::{self, Output};
 use common::{Context, timestamp};
-use operations::{alert, api_key, audit, clock, cluster, setup, top};
+use operations::{alert, api_key, audit, clock, cluster, key, setup, top};
 use scheduling::{bulk, calendar, dead_letter, executor, forecast, namespace, series, topic, trigger};
 
 fn main() -> ExitCode {
@@ -112,6 +112,7 @@ async fn run(args: Args) -> Result<u8, Failure> {
             out.write_bytes(&script)?;
         }
         Command::ApiKey(subcommand) => api_key::run(&mut out, subcommand)?,
+        Command::Key(subcommand) => key::run(&mut out, subcommand)?,
         Command::Setup(options) => setup::run(&mut out, options)?,
         Command::Version => match out.is_json() {
             true => out.write_json(&serde_json::json!({ "version": env!("CARGO_PKG_VERSION") }))?,
@@ -167,8 +168,11 @@ async fn run_with_server(context: &mut Context, command: Command) -> Result<u8, 
         Command::Wallet(subcommand) => wallet::run(context, subcommand).await,
         Command::Clock(subcommand) => clock::run(context, subcommand).await,
         // `run` handles these commands itself.
-        Command::ApiKey(_) | Command::Setup(_) | Command::Completion { .. } | Command::Version | Command::Top(_) => {
-            Ok(0)
-        }
+        Command::ApiKey(_)
+        | Command::Key(_)
+        | Command::Setup(_)
+        | Command::Completion { .. }
+        | Command::Version
+        | Command::Top(_) => Ok(0),
     }
 }

@@ -36,7 +36,7 @@ const COMMAND_NAMES_BY_HEADING: &[(&str, &[&str])] = &[
     ("Sales", &["sale", "order", "voucher", "line"]),
     ("Payments and users", &["payment", "wallet", "user"]),
     ("Operations", &["cluster", "top", "alert", "audit"]),
-    ("Setup and development", &["setup", "api-key", "clock", "completion", "version"]),
+    ("Setup and development", &["setup", "api-key", "key", "clock", "completion", "version"]),
 ];
 
 /// One example per line. If it is a shell pipeline, it belongs to its last `bosingak` command.

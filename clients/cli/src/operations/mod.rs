@@ -8,6 +8,7 @@ pub mod backup;
 pub mod clock;
 pub mod cluster;
 pub mod copy_progress;
+pub mod key;
 pub mod rebalance;
 pub mod scrub;
 pub mod setup;

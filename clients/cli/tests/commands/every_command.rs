@@ -140,6 +140,8 @@ fn no_command_is_left_out() {
     assert!(found.remove("completion"));
     // It writes a folder, and is tested in `operations`.
     assert!(found.remove("setup"));
+    // It changes a file, and is tested in `key`.
+    assert!(found.remove("key add"));
     let calls = calls();
     found.retain(|name| !calls.iter().any(|call| call.words.starts_with(&name.split(' ').collect::<Vec<_>>())));
     assert_eq!(found, BTreeSet::new());

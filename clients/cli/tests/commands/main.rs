@@ -9,6 +9,7 @@ mod executor;
 mod failures;
 mod fake;
 mod history;
+mod key;
 mod links;
 mod lists;
 mod operations;
