@@ -1,4 +1,4 @@
-//! Turns on TLS and API keys in a cluster under load, as docs/operations/tls.md describes.
+//! Turns on TLS and API keys in a cluster under load, as docs/operations/tls.md describes, and rotates a payload key.
 //!
 //! `./dev upgrade-test` sets `BOSINGAK_RELEASED` to a folder with the programs of the previous release. The cluster
 //! then starts with those and is upgraded first, while the release's executor keeps working.
@@ -13,7 +13,8 @@ use client::{Access, Client};
 use harness::binary::RELEASED;
 use harness::cluster::{Cluster, Options, PATIENCE};
 use harness::wait::until;
-use proto::v1::{GetRequest, TriggerState};
+use proto::admin::v1::TransferLeaderRequest;
+use proto::v1::{GetRequest, TriggerState, UpdateNamespaceRequest};
 use tls::Pem;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -263,4 +264,70 @@ async fn a_running_cluster_gets_tls_keys_and_new_certificates_without_a_failed_c
     }
     assert_eq!((total(&cluster, PLAIN).await, total(&cluster, WITHOUT_KEY).await), (0, 0));
     println!("{} triggers were acknowledged and completed", acknowledged.len());
+}
+
+/// A payload key rotates only when every member has it. Node 3 starts with the previous release, if there is one.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_payload_key_rotates_only_with_all_members() {
+    let options = Options::default().sharing_cores().with("payload.key_directory", "'payload-keys'");
+    let mut cluster = Cluster::prepare(options).unwrap();
+    let files: Vec<PathBuf> =
+        cluster.nodes().iter().map(|node| node.directory.join("payload-keys/default.key")).collect();
+    let write_keys = |node: usize, digits: &[&str]| {
+        let lines: Vec<String> = digits.iter().map(|digit| digit.repeat(64)).collect();
+        fs::create_dir_all(files[node - 1].parent().unwrap()).unwrap();
+        fs::write(&files[node - 1], lines.join("\n")).unwrap();
+    };
+    (1..=3).for_each(|node| write_keys(node, &["a"]));
+    cluster.spawn(1).unwrap();
+    cluster.spawn(2).unwrap();
+    cluster.spawn_build(3, first_program("bosingakd").to_str().unwrap()).unwrap();
+    cluster.ready().await.unwrap();
+    let client = &Client::builder().endpoints(cluster.endpoints()).timeout(PATIENCE).connect().await.unwrap();
+    let seal = || async move {
+        client.transfer_leader(TransferLeaderRequest { partition: 0, to: 1 }).await?;
+        client.send(UpdateNamespaceRequest { sealed: Some(true), ..Default::default() }).await
+    };
+    let until_rejected = async |expected: &'static str| {
+        let is_rejected = || async {
+            match seal().await {
+                Err(error) if error.to_string().contains(expected) => Ok(()),
+                other => Err(format!("{other:?}")),
+            }
+        };
+        until(expected, PATIENCE, is_rejected).await.unwrap();
+    };
+    // These ids reach all leaders. Returns the number of duplicates.
+    let schedule = async |prefix: &str| {
+        let mut duplicates = 0;
+        for id in (0..16).map(|number| format!("{prefix}-{number}")) {
+            let request = client.schedule("t", &id).after(Duration::from_secs(3_600)).payload("secret");
+            duplicates += usize::from(request.send().await.unwrap().replayed);
+            assert_eq!(client.get(GetRequest { id, ..Default::default() }).await.unwrap().payload, "secret");
+        }
+        duplicates
+    };
+    until("encryption", PATIENCE, seal).await.unwrap();
+    (1..=2).for_each(|node| write_keys(node, &["a", "b"]));
+    until_rejected("node 3 cannot seal").await;
+    schedule("old").await;
+
+    cluster.terminate(3).unwrap();
+    until_rejected("node 3 cannot seal payloads: it has not confirmed").await;
+    (1..=2).for_each(|node| write_keys(node, &["a"]));
+    until("a single key without node 3", PATIENCE, seal).await.unwrap();
+
+    // The leader's own file is the outdated one.
+    (2..=3).for_each(|node| write_keys(node, &["a", "b"]));
+    cluster.spawn(3).unwrap();
+    cluster.ready().await.unwrap();
+    until_rejected("differs from that of node 1").await;
+    write_keys(1, &["a", "b"]);
+    until("the rotation", PATIENCE, seal).await.unwrap();
+    assert_eq!(schedule("old").await, 16);
+    schedule("new").await;
+
+    (1..=3).for_each(|node| write_keys(node, &["b"]));
+    until("the new key alone", PATIENCE, seal).await.unwrap();
+    assert_eq!(schedule("new").await, 16);
 }

@@ -30,7 +30,9 @@ async fn nothing_is_readable_on_disk_and_no_payload_is_plain_by_mistake() {
     let options = Options::default().sharing_cores().with("payload.key_directory", "\"payload-keys\"");
     let mut cluster = Cluster::prepare(options).unwrap();
     let keys: Vec<_> = cluster.nodes().iter().map(|node| node.directory.join("payload-keys/default.key")).collect();
-    let write_key = |node: u64| std::fs::write(&keys[node as usize - 1], "5e".repeat(32)).unwrap();
+    let operators_copy = cluster.root().join("default.key");
+    std::fs::write(&operators_copy, "5e".repeat(32)).unwrap();
+    let write_key = |node: u64| _ = std::fs::copy(&operators_copy, &keys[node as usize - 1]).unwrap();
     let delete_key = |node: u64| std::fs::remove_file(&keys[node as usize - 1]).unwrap();
     for id in cluster.ids() {
         std::fs::create_dir_all(keys[id as usize - 1].parent().unwrap()).unwrap();
@@ -66,7 +68,16 @@ async fn nothing_is_readable_on_disk_and_no_payload_is_plain_by_mistake() {
     write_key(lacking);
     assert_eq!(get().await.payload, SEALED);
 
+    // The key rotates before the backup, and again after it.
+    let rotate = async |site: &Site| {
+        site.exits(0, &format!("bosingak key add --payload {}", operators_copy.display())).await;
+        site.cluster.ids().into_iter().for_each(write_key);
+        site.exits(0, "bosingak namespace update default --sealed").await;
+    };
+    rotate(&site).await;
+    schedule("second").await.unwrap();
     site.exits(0, "bosingak cluster backup backup").await;
+    rotate(&site).await;
     for place in site.cluster.nodes().iter().map(|node| node.directory.clone()).chain([site.path("backup")]) {
         assert_eq!(files_with(SEALED, &place), [] as [PathBuf; 0]);
         assert!(!files_with(PLAIN, &place).is_empty(), "{place:?}");
@@ -80,4 +91,13 @@ async fn nothing_is_readable_on_disk_and_no_payload_is_plain_by_mistake() {
     assert_eq!(schedule("last").await.unwrap_err().reason(), Some(&client::Reason::NotConfigured));
     write_key(1);
     assert_eq!(get().await.payload, SEALED, "only the key was missing");
+
+    let status = async || format!("{:?}", site.cluster.status(1).await.unwrap());
+    assert!(status().await.contains("the last key in default.key is not in use"));
+    site.exits(0, "bosingak namespace update default --sealed").await;
+    assert!(!status().await.contains("is not in use"));
+    for id in ["first", "second"] {
+        assert!(schedule(id).await.unwrap().replayed, "{id}");
+        assert_eq!(client.get(GetRequest { id: id.into(), ..Default::default() }).await.unwrap().payload, SEALED);
+    }
 }
