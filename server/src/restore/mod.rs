@@ -41,9 +41,6 @@ pub use report::Report;
 use node::time::format_rfc3339;
 use sources::Sources;
 
-/// No partition commits so many entries in a second, so the new log begins beyond every index of the lost one.
-const ENTRIES_PER_SECOND_MAX: u64 = 100_000;
-
 /// The choices of the operator.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
@@ -144,8 +141,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
         if planned {
             records::keep_login_sessions(replica, epoch)?;
         }
-        // The new log continues after the index in the second argument.
-        replica.begin_epoch(epoch, epoch * ENTRIES_PER_SECOND_MAX)?;
+        replica.begin_epoch(epoch, scheduler::record::Meta::log_index_before_epoch(epoch))?;
     }
     let old_feature_levels = replicas.iter().map(RestoredReplica::feature_level).collect::<Result<Vec<_>, _>>()?;
     changes::pause_all_namespaces(&mut replicas, &sources.old_cluster_name, now)?;
