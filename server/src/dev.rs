@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use node::Node;
 use node::concurrent::{join_all, try_join_all};
 use node::config::{Config, OptionValues, ValueOrigin};
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use node::time::clock::{Clock, system_time};
 use scheduler::time::Timestamp;
 use tls::folder::{API_KEYS_FILE, OPERATOR_KEY_ID, SecretsFolder, TLS_OPTIONS_AND_FILES};
@@ -162,7 +162,7 @@ fn node_config(
         // All nodes share one gift key. With `true`, its file is created if it does not exist.
         std::fs::create_dir_all(&options.data_dir)?;
         let key = options.data_dir.join("gift.key");
-        Vault::from_key_file(&key, true)?;
+        GiftVault::from_key_file(&key, true)?;
         values.set("gift.key_file", key.display().to_string(), ValueOrigin::Flag);
     }
     if let Some(folder) = folder {

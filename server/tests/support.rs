@@ -6,7 +6,7 @@ use futures::future::join_all;
 use node::Node;
 use node::config::{Config, OptionValues, ValueOrigin};
 use node::partition::Partition;
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use node::time::clock::Clock;
 use proto::admin::v1::advance_clock_request::Target;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
@@ -60,7 +60,7 @@ impl One {
         }
         if let Some(key) = &config.gift_key_file {
             // Only a single node creates its key.
-            Vault::from_key_file(key, true).expect("a key");
+            GiftVault::from_key_file(key, true).expect("a key");
         }
         // With `join`, the nodes do not calculate a balanced layout, and wait for the one below.
         let start = async |node: u64, data: std::path::PathBuf| {

@@ -9,7 +9,8 @@ use crate::store::{CurrentFile, GroupDir};
 use crate::types::PARTITIONS_MAX;
 
 /// The entries of a data directory. Some belong to the server: `DRAINED` marks a drained node, `PINS` has the nodes to
-/// which leaders are pinned, `BOOTSTRAP` the first layout of replicas, and `REPLICAS` the replication factor.
+/// which leaders are pinned, `BOOTSTRAP` the first layout of replicas, `REPLICAS` the replication factor, and
+/// `GIFT_KEYS` the fingerprints of used gift keys.
 const KNOWN_NAMES: &[&str] = &[
     "NODE",
     "CLUSTER",
@@ -22,6 +23,7 @@ const KNOWN_NAMES: &[&str] = &[
     "audit",
     "BOOTSTRAP",
     "REPLICAS",
+    "GIFT_KEYS",
     "log",
     "state",
 ];

@@ -23,6 +23,7 @@ const DISK_CHECK_EVERY: Duration = Duration::from_secs(2);
 /// stores open in this time, and the spare file descriptors are enough for them.
 const RESERVE_STORE_FILES_EVERY: Duration = Duration::from_millis(250);
 const POLL_API_KEYS_EVERY: Duration = Duration::from_secs(2);
+const POLL_GIFT_KEYS_EVERY: Duration = Duration::from_secs(1);
 const POLL_TLS_AND_PAYLOAD_KEYS_EVERY: Duration = Duration::from_millis(500);
 
 /// Opens the data directory, and answers the other nodes on `listener`. `member` is this node's id and addresses.
@@ -111,7 +112,16 @@ pub fn background_tasks(node: &Node, further_alarms: fn(&Survey) -> Vec<String>)
             poll_files(POLL_TLS_AND_PAYLOAD_KEYS_EVERY, node.payload_keyring().clone(), Keyring::poll_files).boxed(),
         );
     }
+    if config.gift_key_file.is_some() {
+        tasks.push(poll_files(POLL_GIFT_KEYS_EVERY, node.clone(), poll_gift_keys).boxed());
+    }
     tasks
+}
+
+fn poll_gift_keys(node: &Node) {
+    if let (Ok(vault), Some(key_file)) = (node.require_commerce_vault(), &node.config().gift_key_file) {
+        vault.poll_files(key_file, &node.config().data_dir);
+    }
 }
 
 /// Calls `poll` at this interval, on a thread that may block, so that `owner` picks up changes to its files.

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use commerce_rules::{ledger, recovery};
 use node::Node;
-use node::security::vault::Vault;
 use node::time::format_rfc3339;
 use raft::backup::BACKUP_PARTITIONS_DIR;
 use scheduler::store::{Read, StoreError};
@@ -29,7 +28,11 @@ pub(crate) struct Manifest {
     /// Every partition is complete up to this time, in RFC 3339. `time_ms` is the same time in milliseconds.
     pub time: String,
     pub time_ms: u64,
+    /// The fingerprint of the first gift key.
     pub gift_key_fingerprint: Option<String>,
+    /// The fingerprints of the later gift keys that had started.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub later_gift_key_fingerprints: Vec<String>,
     pub partitions: Vec<PartitionLastEntry>,
     /// The account totals as of `time`.
     pub accounts: AccountTotals,
@@ -59,13 +62,19 @@ impl Manifest {
     pub fn new(node: &Node, feature_level: u32, partitions: Vec<PartitionLastEntry>) -> Manifest {
         // Later entries may have the same timestamp as a watermark, so only the millisecond before it is complete.
         let time_ms = partitions.iter().map(|partition| partition.time_ms).min().unwrap_or(0).saturating_sub(1);
+        // This node's clock may be behind those of the leaders.
+        let times = partitions.iter().map(|partition| Timestamp::from_millis(partition.time_ms));
+        let now = times.fold(node.clock().wall_time(), Timestamp::max);
+        let mut fingerprints =
+            node.require_commerce_vault().into_iter().flat_map(|vault| vault.fingerprints_started_by(now));
         Manifest {
             cluster: node.config().cluster_name.clone(),
             cluster_id: node.raft().cluster_id().map(format_cluster_id),
             feature_level,
             time: format_rfc3339(time_ms),
             time_ms,
-            gift_key_fingerprint: node.require_commerce_vault().ok().map(gift_key_fingerprint),
+            gift_key_fingerprint: fingerprints.next(),
+            later_gift_key_fingerprints: fingerprints.collect(),
             partitions,
             ..Manifest::default()
         }
@@ -130,13 +139,6 @@ pub(crate) fn partition_folder(partition: u32) -> PathBuf {
 /// Formats a cluster id as `cluster status` does.
 pub(crate) fn format_cluster_id(id: u64) -> String {
     format!("{id:016x}")
-}
-
-/// Returns a fingerprint that identifies the gift key without revealing it. That key is the cluster's secret for
-/// recipients' URLs, voucher codes and logins.
-pub(crate) fn gift_key_fingerprint(vault: &Vault) -> String {
-    // The signature of a fixed text depends only on the key.
-    vault.signature_of(&["backup"])
 }
 
 #[cfg(test)]

@@ -1,23 +1,26 @@
-//! Checks that the new node has the gift key with which a backup was taken.
+//! Checks that the new node has the gift keys that the old cluster has used.
 
 use commerce::restore::gift_key::{open_vault, wrong_key_error};
 use node::config::Config;
+use node::security::gift_vault::read_used_fingerprints;
 
 use super::Error;
-use crate::backup::manifest::{Manifest, gift_key_fingerprint};
+use super::sources::Sources;
 
-/// Compares the configured key with the fingerprint in a backup's manifest.
-pub(super) fn check_fingerprint(config: &Config, manifest: &Manifest) -> Result<(), Error> {
-    let Some(expected) = &manifest.gift_key_fingerprint else { return Ok(()) };
-    match gift_key_fingerprint(&open_vault(config)?) {
-        actual if actual == *expected => Ok(()),
-        actual => {
-            Err(wrong_key_error(&format!("the gift key has the fingerprint {actual}, and the backup needs {expected}")))
-        }
+/// Returns the fingerprints of the used keys, as far as the sources have recorded them.
+pub(super) fn recorded_in(sources: &Sources) -> Vec<String> {
+    let mut fingerprints: Vec<String> = sources.survivor_dirs().flat_map(read_used_fingerprints).collect();
+    if let Some(manifest) = sources.backup_manifest() {
+        fingerprints.extend(manifest.gift_key_fingerprint.clone());
+        fingerprints.extend_from_slice(&manifest.later_gift_key_fingerprints);
     }
+    fingerprints
 }
 
-/// Returns whether the configured key is certainly that of the backup.
-pub(super) fn matches_backup(config: &Config, manifest: &Manifest) -> bool {
-    manifest.gift_key_fingerprint.is_some() && check_fingerprint(config, manifest).is_ok()
+/// Fails unless the configured file has a key for each fingerprint.
+pub(super) fn check(config: &Config, fingerprints: &[String]) -> Result<(), Error> {
+    if fingerprints.is_empty() {
+        return Ok(());
+    }
+    open_vault(config)?.require_keys(fingerprints).map_err(|error| wrong_key_error(&error.to_string()))
 }

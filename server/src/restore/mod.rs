@@ -81,12 +81,13 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     if planned {
         planned::reject_mixed_sources(&sources)?;
     }
-    // There is a manifest only if one of the sources is a backup.
-    if let Some(manifest) = sources.backup_manifest().filter(|_| !gift_key_lost) {
-        key_fingerprint::check_fingerprint(config, manifest)?;
+    let used_keys = key_fingerprint::recorded_in(&sources);
+    let key_check = key_fingerprint::check(config, &used_keys);
+    // Keys that are certainly those of the old cluster are not lost, whatever the option says.
+    let is_key_lost = gift_key_lost && (used_keys.is_empty() || key_check.is_err());
+    if !gift_key_lost {
+        key_check?;
     }
-    let is_key_lost = gift_key_lost
-        && !sources.backup_manifest().is_some_and(|manifest| key_fingerprint::matches_backup(config, manifest));
 
     let old_partition_count = sources.newest_copy_by_partition.len() as u32;
     let partitions = split::new_partition_count(partitions, old_partition_count)?;
@@ -147,8 +148,8 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     changes::pause_all_namespaces(&mut replicas, &sources.old_cluster_name, now)?;
     changes::merge_topics_into_partition_zero(&mut replicas)?;
     changes::merge_calendars_into_partition_zero(&mut replicas)?;
-    // The vault encrypts and decrypts with the gift key.
-    let vault = gift_key::open_vault(config).ok();
+    let gift_keys =
+        gift_key::open_vault(config).ok().map(|all| records::RestoreKeys { used: all.restricted_to(&used_keys), all });
     for (replica, level) in replicas.iter_mut().zip(old_feature_levels) {
         if !planned {
             report.closed_sales.extend(records::close_sales(replica)?);
@@ -156,7 +157,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
         if is_key_lost {
             records::mark_gifts_with_lost_key(replica, now, report.lost_key.get_or_insert_default())?;
         } else if !planned {
-            report.gifts_in_doubt += records::mark_possibly_sent_gifts(replica, vault.as_ref(), level, now)?;
+            report.gifts_in_doubt += records::mark_possibly_sent_gifts(replica, gift_keys.as_ref(), level, now)?;
         }
     }
     if let (Some(manifest), Some(partition_zero)) = (sources.backup_manifest(), replicas.first_mut()) {

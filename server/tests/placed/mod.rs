@@ -13,7 +13,7 @@ use client::retry::Policy;
 use futures::future::join_all;
 use node::Node;
 use node::config::{Config, OptionValues};
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use node::time::clock::Clock;
 use proto::calls::Request;
 use proto::gift::v1 as gift;
@@ -37,7 +37,7 @@ struct Planned {
 
 /// Returns the configurations of a cluster, with bound ports. `key` is the file of the gift key.
 async fn plan(key: &Path, settings: &[&str]) -> Vec<Planned> {
-    Vault::from_key_file(key, true).expect("a key");
+    GiftVault::from_key_file(key, true).expect("a key");
     let (mut nodes, mut members) = (Vec::new(), Vec::new());
     for node in 1..=NODES {
         let dir = tempfile::tempdir().expect("a directory");

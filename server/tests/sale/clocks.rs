@@ -17,7 +17,7 @@ const BEHIND: Delay = Delay::from_secs(10 * 86_400);
 /// Starts three nodes with one partition. Each has a clock of its own, which can be moved forward.
 async fn start(dir: &tempfile::TempDir) -> Vec<Server> {
     let key = dir.path().join("gift.key");
-    node::security::vault::Vault::from_key_file(&key, true).expect("a key");
+    node::security::gift_vault::GiftVault::from_key_file(&key, true).expect("a key");
     let mut configs = Vec::new();
     for node in 1..=3 {
         let mut values = OptionValues::defaults();

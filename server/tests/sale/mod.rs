@@ -31,7 +31,7 @@ pub const SALES: &str = "/v1/namespaces/default/sales";
 pub async fn start(clock: Clock) -> One {
     let dir = tempfile::tempdir().expect("a directory");
     let key = dir.path().join("gift.key");
-    node::security::vault::Vault::from_key_file(&key, true).expect("a key");
+    node::security::gift_vault::GiftVault::from_key_file(&key, true).expect("a key");
     One::open(dir, clock, |config| {
         config.gift_key_file = Some(key);
         config.canary_interval = None;

@@ -14,7 +14,7 @@ const ORDER: &str = "/v1/namespaces/default/sales/spring/orders/order-1";
 async fn bought(items: Value, mut order: Value) -> (One, Http, Value) {
     let dir = tempfile::tempdir().expect("a directory");
     let key = dir.path().join("gift.key");
-    node::security::vault::Vault::from_key_file(&key, true).expect("a key");
+    node::security::gift_vault::GiftVault::from_key_file(&key, true).expect("a key");
     let one = One::open(dir, Clock::real(), |config| {
         (config.gift_key_file, config.wallet_enabled) = (Some(key), true);
     })

@@ -10,7 +10,7 @@ use axum::routing::post;
 use futures::future::{join_all, try_join_all};
 use node::Node;
 use node::config::{Config, WaitingRoomConfig};
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use node::time::clock::Clock;
 use server::start::Server;
 use tokio::net::TcpListener;
@@ -58,7 +58,7 @@ async fn the_waiting_room_admits_a_user_in_a_browser() {
 async fn start_nodes(dir: &Path, shop_url: &str) -> Vec<Server> {
     let (keys, gift_key) = (dir.join("keys.toml"), dir.join("gift.key"));
     write_keys(&keys, &["operator"]);
-    Vault::from_key_file(&gift_key, true).expect("a key");
+    GiftVault::from_key_file(&gift_key, true).expect("a key");
     let mut configs = Vec::new();
     for (node, color) in [(1, [0xff, 0xd4, 0x00]), (2, [0x0b, 0x1f, 0x4b]), (3, [0xe8, 0x3e, 0x62])] {
         let return_urls = vec![format!("{shop_url}/buy")];

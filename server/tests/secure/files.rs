@@ -6,7 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use node::health::{alarms, warnings};
 use node::security::preflight;
+use node::time::format_rfc3339;
 use prost::Message;
+use proto::v1::UpdateNamespaceRequest;
 use scheduler::time::Delay;
 use tls::{ApiKey, Authority};
 
@@ -92,6 +94,102 @@ async fn every_node_reports_files_that_differ_for_a_minute() {
     }
     fs::write(files.path("node-3/keys.toml"), format!("\u{feff}# copied\n{keys}").replace('\n', "\r\n")).unwrap();
     until(async || all(warnings, "differs").is_empty().then_some(())).await;
+    nodes.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_missing_line_raises_an_alarm_before_its_key_is_used() {
+    let files = Files::new();
+    let write = |node: u64, name: &str, text: &str| fs::write(files.folder.node_dir(node).join(name), text).unwrap();
+    let first_line = tls::new_secret();
+    for node in 1..=2 {
+        write(node, "gift.key", &first_line);
+        fs::create_dir(files.folder.node_dir(node).join("payload-keys")).unwrap();
+        write(node, "payload-keys/default.key", &first_line);
+    }
+    let nodes = Nodes::start(&files, 2, &[("payload.key_directory", "payload-keys")]).await;
+    let client = files.operator(&[]).endpoints([nodes.first().to_string()]).connect_lazy().unwrap();
+    let seal = UpdateNamespaceRequest { sealed: Some(true), ..Default::default() };
+    client.send(seal).await.unwrap();
+
+    let start = nodes.clock.wall_time().after(Delay::from_days(1));
+    let two_lines = format!("{first_line}\n{}", tls::new_secret());
+    let add_lines = |node: u64| {
+        write(node, "gift.key", &format!("{two_lines} {}", format_rfc3339(start.as_millis())));
+        write(node, "payload-keys/default.key", &two_lines);
+    };
+    let second_node = nodes.servers[1].node();
+    let differences = || -> Vec<String> {
+        alarms::without_asking_peers(second_node).into_iter().filter(|text| text.contains("differs between")).collect()
+    };
+    add_lines(1);
+    let found = until(async || {
+        nodes.clock.advance_to_if_virtual(nodes.clock.wall_time().after(Delay::from_secs(1)));
+        Some(differences()).filter(|found| found.len() == 2)
+    })
+    .await;
+    assert!(nodes.clock.wall_time() < start);
+    assert_mentions(&found[0], &["gift.key_file", "node 1"]);
+    assert_mentions(&found[1], &["payload key file of namespace default", "node 1"]);
+    add_lines(2);
+    until(async || differences().is_empty().then_some(())).await;
+
+    // Once the key has started, neither a running node nor a starting one accepts the earlier file.
+    nodes.clock.advance_to_if_virtual(start);
+    write(2, "gift.key", &first_line);
+    until(async || warnings(second_node).into_iter().find(|text| text.contains("lacks a used key"))).await;
+    let error = preflight::check_key_and_certificate_files(second_node.config()).unwrap_err();
+    assert_mentions(error, &["lacks a used key", "GIFT_KEYS"]);
+    nodes.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_lacks_a_gift_key_stops_leading_before_it_starts() {
+    let files = Files::new();
+    let nodes = Nodes::start(&files, 2, &[]).await;
+    let leads = |node: &node::Node| node.raft().group_statuses().iter().any(|group| group.leadership.we_lead);
+    let outdated = until(async || nodes.servers.iter().position(|server| leads(server.node()))).await;
+    let [outdated, updated] = [outdated, 1 - outdated].map(|index| nodes.servers[index].node());
+    let key_file = |node: &node::Node| node.config().gift_key_file.clone().unwrap();
+    let after = |seconds: u64| nodes.clock.wall_time().after(Delay::from_secs(seconds));
+    let first_line = fs::read_to_string(key_file(updated)).unwrap();
+    let rotated = format!("{first_line}{} {}", tls::new_secret(), format_rfc3339(after(61).as_millis()));
+    let expected = format!("node {}: gift.key_file lacks the line", outdated.raft().id());
+    let is_reported = |texts: Vec<String>| texts.iter().any(|text| text.starts_with(&expected));
+
+    fs::write(key_file(updated), &rotated).unwrap();
+    until(async || is_reported(warnings(outdated)).then_some(())).await;
+    assert!(!is_reported(alarms::without_asking_peers(outdated)));
+    nodes.clock.advance_to_if_virtual(after(1));
+    assert!(is_reported(alarms::without_asking_peers(outdated)));
+    until(async || (!leads(outdated)).then_some(())).await;
+
+    fs::write(key_file(outdated), &rotated).unwrap();
+    until(async || (!is_reported(alarms::without_asking_peers(outdated))).then_some(())).await;
+    nodes.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_lacks_a_payload_key_stops_leading_unless_all_do() {
+    let files = Files::new();
+    let key_file = |node: u64| files.folder.node_dir(node).join("payload-keys/default.key");
+    let key = tls::new_secret();
+    for node in 1..=2 {
+        fs::create_dir(key_file(node).parent().unwrap()).unwrap();
+        fs::write(key_file(node), &key).unwrap();
+    }
+    let nodes = Nodes::start(&files, 2, &[("payload.key_directory", "payload-keys")]).await;
+    let client = files.operator(&[]).endpoints([nodes.first().to_string()]).connect_lazy().unwrap();
+    client.send(UpdateNamespaceRequest { sealed: Some(true), ..Default::default() }).await.unwrap();
+    let leads = |node: &node::Node| node.raft().group_statuses().iter().any(|group| group.leadership.we_lead);
+    let outdated = until(async || nodes.servers.iter().position(|server| leads(server.node()))).await;
+    let [outdated, other] = [outdated, 1 - outdated].map(|index| nodes.servers[index].node());
+    let has_alarm = || alarms::without_asking_peers(outdated).iter().any(|text| text.contains("copy default.key from"));
+
+    fs::write(key_file(outdated.raft().id()), tls::new_secret()).unwrap();
+    until(async || (has_alarm() && !leads(outdated)).then_some(())).await;
+    fs::remove_file(key_file(other.raft().id())).unwrap();
+    until(async || (!has_alarm()).then_some(())).await;
     nodes.stop().await;
 }
 

@@ -17,17 +17,27 @@ use domain::Reason;
 use node::error::Error;
 use node::partition::Partition;
 use node::security::api_keys::SHOP_CHARS_MAX;
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use node::validate::Violations;
 use proto::gift::v1;
 use rpc::calls::LeaderContext;
 use scheduler::store::{Read, StoreError};
 
 use super::convert;
-use super::derivation::{derive_first_link_and_code, derive_secrets, fingerprint_in_seed, idempotency_key_prefix};
+use super::derivation::{
+    derive_first_link_and_code, derive_secrets, fingerprint_in_seed, idempotency_key_prefix, key_of_gift,
+};
 use crate::collisions::UNIQUE_SECRET_ATTEMPTS_MAX;
 use crate::commands::EnumStyleCommands;
 use crate::times::proto_time;
+
+/// The gift keys with which a restore derives links and codes.
+pub struct RestoreKeys {
+    /// The keys of the new cluster.
+    pub all: GiftVault,
+    /// The keys that the lost cluster is known to have used.
+    pub used: GiftVault,
+}
 
 /// Returns another link and code that the lost cluster may have sent for a gift that `rows`, its last known rows, show
 /// as unsent.
@@ -35,8 +45,11 @@ use crate::times::proto_time;
 /// Below feature level 4, a link is derived from the gift's fingerprint, the hash of its reservation request. After an
 /// upgrade or an erasure, 0 is used instead. The rows cannot show whether either happened before the gift was sent, so
 /// a restore lets both versions work. This is the version with the fingerprint.
+///
+/// Likewise, a gift's key may have reached the lost cluster after its start time, or never. Then this is the version
+/// of the key before it.
 pub fn pre_restore_secrets(
-    vault: &Vault,
+    keys: &RestoreKeys,
     rows: &dyn Read,
     feature_level: u32,
     namespace: &str,
@@ -47,15 +60,15 @@ pub fn pre_restore_secrets(
         // These secrets were stored in advance, perhaps below level 4. They matter only if they differ from the usual
         // ones, which are derived with fingerprint 0 in attempt 1.
         let link = |secrets: &GiftSecrets| secrets.link.as_ref().map(|link| link.hash.clone());
-        return Ok((link(&prepared) != link(&derive_secrets(vault, namespace, &gift, 0, 1))).then_some(prepared));
+        return Ok((link(&prepared) != link(&derive_secrets(&keys.all, namespace, &gift, 0, 1))).then_some(prepared));
     }
-    // Without a fingerprint in the seed from which the link is derived, there is no second version.
-    if gift.secrets.is_some() || fingerprint_in_seed(&gift, feature_level) == 0 {
+    let is_key_certain = key_of_gift(&keys.used, &gift).fingerprint() == key_of_gift(&keys.all, &gift).fingerprint();
+    if gift.secrets.is_some() || (is_key_certain && fingerprint_in_seed(&gift, feature_level) == 0) {
         return Ok(None);
     }
     // A code that another gift has is derived again in the next attempt, so find the first unused one.
     for attempt_number in 1..=UNIQUE_SECRET_ATTEMPTS_MAX {
-        let secrets = derive_first_link_and_code(vault, namespace, &gift, feature_level, attempt_number);
+        let secrets = derive_first_link_and_code(&keys.used, namespace, &gift, feature_level, attempt_number);
         let code = secrets.code.as_ref().map_or(&[][..], |code| &code.hash);
         if gift::get_by_code_hash(rows, namespace, code)?.is_none() {
             return Ok(Some(secrets));

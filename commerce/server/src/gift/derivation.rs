@@ -4,16 +4,24 @@
 
 use commerce_rules::gift::{Gift, GiftSecrets};
 use node::replica::routing;
+use node::security::gift_vault::GiftVault;
 use node::security::vault::Vault;
+use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_4;
 
 use super::link;
 use crate::codes;
 
+/// Returns the key that was current when the gift was reserved. The time of sending cannot select the key, because a
+/// restore loses that time.
+pub(super) fn key_of_gift(vault: &GiftVault, gift: &Gift) -> Vault {
+    vault.key_at(Timestamp::from_millis(gift.created_at))
+}
+
 /// Returns the first link and code of a gift at a feature level. `attempt_number` starts at 1, and increases each time
 /// that the derived link or code is already in use.
 pub(super) fn derive_first_link_and_code(
-    vault: &Vault,
+    vault: &GiftVault,
     namespace: &str,
     gift: &Gift,
     feature_level: u32,
@@ -35,7 +43,7 @@ pub(super) fn fingerprint_in_seed(gift: &Gift, feature_level: u32) -> u64 {
 }
 
 pub(super) fn derive_secrets(
-    vault: &Vault,
+    vault: &GiftVault,
     namespace: &str,
     gift: &Gift,
     fingerprint: u64,
@@ -44,8 +52,9 @@ pub(super) fn derive_secrets(
     let hash_slot = routing::hash_slot(namespace, &gift.id);
     let seed =
         format!("{namespace} {} {} {} {fingerprint} {attempt_number}", gift.id, send_identity(gift), gift.created_at);
-    let token = link::generate_token_with_rng(hash_slot, derived_byte_source(vault, "link", &seed));
-    let mut bytes = derived_byte_source(vault, "code", &seed);
+    let key = key_of_gift(vault, gift);
+    let token = link::generate_token_with_rng(hash_slot, derived_byte_source(&key, "link", &seed));
+    let mut bytes = derived_byte_source(&key, "code", &seed);
     let code = codes::generate_with_rng(gift.product().code_form(), hash_slot, || u64::from_be_bytes(bytes()));
     GiftSecrets {
         link: Some(link::encrypt_token(vault, namespace, &gift.id, &token)),
@@ -62,11 +71,11 @@ fn send_identity(gift: &Gift) -> String {
     }
 }
 
-fn derived_byte_source<const N: usize>(vault: &Vault, purpose: &str, seed: &str) -> impl FnMut() -> [u8; N] {
+fn derived_byte_source<const N: usize>(key: &Vault, purpose: &str, seed: &str) -> impl FnMut() -> [u8; N] {
     let mut counter = 0_u32;
     move || {
         counter += 1;
-        let bytes = vault.derive_secret(&[purpose, seed, &counter.to_string()]);
+        let bytes = key.derive_secret(&[purpose, seed, &counter.to_string()]);
         std::array::from_fn(|index| bytes[index])
     }
 }
@@ -83,7 +92,9 @@ mod tests {
     use super::*;
 
     fn token(gift: &Gift, level: u32, attempt_number: usize) -> String {
-        let vault = Vault::new([0x77; 32]);
+        // The second key starts one millisecond after the gift of `reserved`.
+        let keys = format!("{}\n{} 1970-01-01T00:00:00.003Z", "77".repeat(32), "88".repeat(32));
+        let vault = GiftVault::parse(&keys).unwrap();
         let draw = derive_first_link_and_code(&vault, "shop", gift, level, attempt_number);
         link::decrypt_secret(&vault, "link", "shop", "g", draw.link.as_ref()).unwrap()
     }
@@ -102,6 +113,17 @@ mod tests {
             hex::encode(derived_byte_source::<8>(&Vault::new([0x77; 32]), "code", "shop g 1 2 3 1")()),
             "f1e050e8db29873d"
         );
+    }
+
+    #[test]
+    fn a_replaced_key_derives_only_the_links_of_earlier_gifts() {
+        let replaced = GiftVault::parse(&"77".repeat(32)).unwrap();
+        for (created_at, is_derived) in [(2, true), (3, false)] {
+            let gift = Gift { created_at, ..reserved() };
+            let secrets = derive_first_link_and_code(&replaced, "shop", &gift, LEVEL_0_4, 1);
+            let derived = link::decrypt_secret(&replaced, "link", "shop", "g", secrets.link.as_ref()).unwrap();
+            assert_eq!(derived == token(&gift, LEVEL_0_4, 1), is_derived);
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The tokens in gift links. A link is the secret URL of the recipient's page. Its token is the gift's hash slot and
 //! 128 unpredictable bits, in URL-safe base64.
 //!
-//! The module also encrypts and hashes tokens and redemption codes for storage, with the gift key in the [`Vault`]. The
+//! The module also encrypts and hashes tokens and redemption codes for storage, with the keys in the [`GiftVault`]. The
 //! list of names in each call, such as `["link", namespace]`, binds the result to that use.
 
 use base64::Engine;
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use commerce_rules::gift::HashedAndEncryptedSecret;
 use node::error::Error;
 use node::replica::routing::HASH_SLOT_COUNT;
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use node::validate::DEFAULT_NAMESPACE;
 
 /// The number of unpredictable bytes in a token.
@@ -46,14 +46,14 @@ pub(crate) fn generate_token_with_rng(hash_slot: u16, mut source: impl FnMut() -
 
 /// Parses the token field of a request. It may hold a whole link, the link's last path segment, or a bare token of
 /// `namespace`. Anything else is NOT_FOUND.
-pub(crate) fn parse_token(vault: &Vault, namespace: &str, given: &str) -> Result<LinkToken, Error> {
+pub(crate) fn parse_token(vault: &GiftVault, namespace: &str, given: &str) -> Result<LinkToken, Error> {
     let given = &input::link::trimmed_last_path_segment(given);
     let (link_namespace, bare) = split_namespace_and_token(given);
     parse_bare_token(vault, namespace, if link_namespace == namespace { bare } else { given })
 }
 
 /// Parses a bare token. A malformed token is NOT_FOUND, like an unknown one.
-pub(crate) fn parse_bare_token(vault: &Vault, namespace: &str, text: &str) -> Result<LinkToken, Error> {
+pub(crate) fn parse_bare_token(vault: &GiftVault, namespace: &str, text: &str) -> Result<LinkToken, Error> {
     let slot = URL_SAFE_NO_PAD.decode(text).ok().and_then(|bytes| {
         let (slot, random_bytes) = bytes.split_first_chunk::<2>()?;
         let slot = u16::from_be_bytes(*slot);
@@ -78,17 +78,22 @@ pub(crate) fn split_namespace_and_token(segment: &str) -> (&str, &str) {
     namespace.filter(|(namespace, _)| !namespace.is_empty()).unwrap_or((DEFAULT_NAMESPACE, segment))
 }
 
-fn token_hash(vault: &Vault, namespace: &str, text: &str) -> Bytes {
+fn token_hash(vault: &GiftVault, namespace: &str, text: &str) -> Bytes {
     vault.keyed_hash(&["link", namespace], text)
 }
 
 /// Returns the keyed hash by which a code is looked up.
-pub(crate) fn code_hash(vault: &Vault, namespace: &str, code: &str) -> Bytes {
+pub(crate) fn code_hash(vault: &GiftVault, namespace: &str, code: &str) -> Bytes {
     vault.keyed_hash(&["code", namespace], code)
 }
 
 /// Returns the stored form of a token: its keyed hash and its ciphertext.
-pub(crate) fn encrypt_token(vault: &Vault, namespace: &str, gift_id: &str, token: &str) -> HashedAndEncryptedSecret {
+pub(crate) fn encrypt_token(
+    vault: &GiftVault,
+    namespace: &str,
+    gift_id: &str,
+    token: &str,
+) -> HashedAndEncryptedSecret {
     HashedAndEncryptedSecret {
         hash: token_hash(vault, namespace, token),
         ciphertext: vault.encrypt_text(&["link", namespace, gift_id], token),
@@ -96,7 +101,7 @@ pub(crate) fn encrypt_token(vault: &Vault, namespace: &str, gift_id: &str, token
 }
 
 /// Returns the stored form of a code: its keyed hash and its ciphertext.
-pub(crate) fn encrypt_code(vault: &Vault, namespace: &str, gift_id: &str, code: &str) -> HashedAndEncryptedSecret {
+pub(crate) fn encrypt_code(vault: &GiftVault, namespace: &str, gift_id: &str, code: &str) -> HashedAndEncryptedSecret {
     HashedAndEncryptedSecret {
         hash: code_hash(vault, namespace, code),
         ciphertext: vault.encrypt_text(&["code", namespace, gift_id], code),
@@ -106,7 +111,7 @@ pub(crate) fn encrypt_code(vault: &Vault, namespace: &str, gift_id: &str, code: 
 /// Decrypts a gift's token (`purpose` is "link") or code (`purpose` is "code"). Fails with [`Error::Internal`] if it
 /// was encrypted with a key other than this node's.
 pub(crate) fn decrypt_secret(
-    vault: &Vault,
+    vault: &GiftVault,
     purpose: &str,
     namespace: &str,
     gift_id: &str,
@@ -148,7 +153,7 @@ mod tests {
     #[test]
     fn tokens_carry_their_slot_and_malformed_ones_are_rejected() {
         let dir = tempfile::tempdir().expect("a directory");
-        let vault = Vault::from_key_file(&dir.path().join("key"), true).expect("a key");
+        let vault = GiftVault::from_key_file(&dir.path().join("key"), true).expect("a key");
         let token = generate_token(4_095);
         assert_eq!(token.len(), TOKEN_CHARS);
         let read_back = parse_bare_token(&vault, "shop", &token).expect("a token");

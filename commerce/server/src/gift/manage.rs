@@ -5,7 +5,7 @@ use commerce_rules::{CommandKind, payment};
 use domain::Reason;
 use node::error::{Error, not_found};
 use node::partition::Partition;
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use node::validate::Restriction::IsReserved;
 use node::validate::Violations;
 use node::wire::local_time_to_proto;
@@ -114,7 +114,7 @@ impl GiftHandler {
 
 /// Returns a checksum of the changes in a request. It is kept when personal data is erased, so it is keyed and has only
 /// 16 bits: enough to detect a reused request id, and too few to determine a phone number or a name.
-fn edit_checksum(vault: &Vault, namespace: &str, request: &v1::EditGiftRequest) -> u32 {
+fn edit_checksum(vault: &GiftVault, namespace: &str, request: &v1::EditGiftRequest) -> u32 {
     let v1::EditGiftRequest { recipient, message, send, .. } = request.clone();
     let changes = v1::EditGiftRequest { recipient, message, send, ..Default::default() }.encode_to_vec();
     let hash = vault.keyed_hash(&["edit", namespace, &request.gift_id], &hex::encode(&changes));

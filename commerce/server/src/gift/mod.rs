@@ -1,7 +1,7 @@
 //! The handlers of `GiftService` and `GiftDeliveryService`, which cover a gift from reservation to redemption.
 //!
 //! The *link* opens the recipient's page, and the *code* redeems the gift at a shop. Together they are its *secrets*. A
-//! `Vault` holds the gift key, which encrypts and hashes them. A transfer changes the holder, the link and the code.
+//! `GiftVault` holds the keys that encrypt and hash them. A transfer changes the holder, the link and the code.
 //!
 //! The *nonce* of a page is a keyed hash that ties its forms to the current holder.
 //!
@@ -42,7 +42,7 @@ use node::Node;
 use node::error::Error;
 use node::partition::Partition;
 
-pub use after_restore::pre_restore_secrets;
+pub use after_restore::{RestoreKeys, pre_restore_secrets};
 pub(crate) use backfill::run as backfill_older_gifts;
 pub(crate) use convert::{channel_from_proto, channel_to_proto};
 pub(crate) use link::{code_hash, split_namespace_and_token};

@@ -14,13 +14,14 @@ use node::error::{Error, not_found};
 use node::partition::Partition;
 use node::replica::routing;
 use node::security::api_keys::SHOP_CHARS_MAX;
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use node::validate::Violations;
 use node::wire::timestamp_to_proto;
 use proto::gift::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
 
+use super::derivation::key_of_gift;
 use super::link::{self, LinkToken};
 use super::{GiftHandler, convert, people, terminal};
 use crate::collisions;
@@ -213,7 +214,7 @@ impl GiftHandler {
         if !gift.is_current_link(&token.hash) {
             return Err(stale("link"));
         }
-        if !self.node.require_commerce_vault()?.is_valid_signature(
+        if !key_of_gift(self.node.require_commerce_vault()?, &gift).is_valid_signature(
             &signed_parts_of_nonce(namespace, &gift.id, gift.holder_number.to_string().as_str()),
             nonce,
         ) {
@@ -239,7 +240,7 @@ fn recipient_view_at(gift: Gift, now: Timestamp) -> v1::Gift {
     view
 }
 
-fn decrypt_code(vault: &Vault, namespace: &str, gift: &Gift) -> Result<String, Error> {
+fn decrypt_code(vault: &GiftVault, namespace: &str, gift: &Gift) -> Result<String, Error> {
     let code = gift.secrets.as_ref().and_then(|secrets| secrets.code.as_ref());
     // "code" is the purpose for which the secret was encrypted.
     link::decrypt_secret(vault, "code", namespace, &gift.id, code)
@@ -250,13 +251,13 @@ fn signed_parts_of_nonce<'a>(namespace: &'a str, gift_id: &'a str, holder_number
 }
 
 /// Returns the nonce of the gift's current holder. A transfer changes it, so the pages of an earlier holder stop
-/// working.
-fn holder_nonce(vault: &Vault, namespace: &str, gift: &Gift) -> String {
-    vault.signature_of(&signed_parts_of_nonce(namespace, &gift.id, &gift.holder_number.to_string()))
+/// working. A rotation of the gift key does not.
+fn holder_nonce(vault: &GiftVault, namespace: &str, gift: &Gift) -> String {
+    key_of_gift(vault, gift).signature_of(&signed_parts_of_nonce(namespace, &gift.id, &gift.holder_number.to_string()))
 }
 
 /// Generates a random link and code for a gift. Both contain the gift's hash slot.
-pub(super) fn random_link_and_code(vault: &Vault, namespace: &str, gift: &Gift) -> GiftSecrets {
+pub(super) fn random_link_and_code(vault: &GiftVault, namespace: &str, gift: &Gift) -> GiftSecrets {
     let slot = routing::hash_slot(namespace, &gift.id);
     let form = gift.product.as_ref().map_or(CodeForm::Base32, |product| product.code_form());
     let code = crate::codes::generate(form, slot);

@@ -19,7 +19,7 @@ use node::call::CallContext;
 use node::error::Error;
 use node::metrics::{self, RedeemAttempt};
 use node::partition::Partition;
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use node::validate::Violations;
 use proto::gift::v1;
 
@@ -34,7 +34,7 @@ const SECRET_BYTES_MAX: usize = 64;
 /// that the terminal was authenticated and the attempt counted.
 pub(crate) fn check_fields_and_proof(
     v: &mut Violations,
-    vault: &Vault,
+    vault: &GiftVault,
     message: &v1::RedeemGiftRequest,
     code: &Code,
 ) -> bool {
@@ -126,7 +126,7 @@ impl GiftHandler {
     async fn authenticate_and_count(
         &self,
         partition: &Partition,
-        vault: &Vault,
+        vault: &GiftVault,
         namespace: &str,
         message: &v1::RedeemGiftRequest,
         request_id: &Bytes,

@@ -1,6 +1,6 @@
 //! Checks that the new node has the gift key of the old cluster.
 //!
-//! A `Vault` holds the gift key. It encrypts voucher codes and gift *links*, the recipients' secret URLs.
+//! A `GiftVault` holds the gift key. It encrypts voucher codes and gift *links*, the recipients' secret URLs.
 
 use std::ops::ControlFlow;
 
@@ -9,13 +9,13 @@ use commerce_rules::sale::Order;
 use commerce_rules::{keys, recovery};
 use node::config::Config;
 use node::replica::restored::{Error, RestoredReplica};
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 
 /// The number of prepared gifts of a partition whose links are tried.
 const PREPARED_GIFTS_MAX: usize = 100;
 
-/// Checks the key against data directories, which store no fingerprint. If they contain links or voucher codes, the key
-/// must decrypt one of them.
+/// Checks the key against data directories, which store fingerprints only after a rotation. If they contain links or
+/// voucher codes, the key must decrypt one of them.
 pub fn check_decrypts_stored_secrets<'a>(
     config: &Config,
     replicas: impl Iterator<Item = &'a RestoredReplica>,
@@ -58,16 +58,16 @@ pub fn check_decrypts_stored_secrets<'a>(
     vault.and(Err(wrong_key_error("the gift key decrypts none of the stored links and codes")))
 }
 
-pub fn open_vault(config: &Config) -> Result<Vault, Error> {
+pub fn open_vault(config: &Config) -> Result<GiftVault, Error> {
     let file = config.gift_key_file.as_ref().ok_or_else(|| wrong_key_error("no gift key is configured"))?;
     // `false`: do not create a new key if the file is missing.
-    Vault::from_key_file(file, false).map_err(|error| wrong_key_error(&error.to_string()))
+    GiftVault::from_key_file(file, false).map_err(|error| wrong_key_error(&error.to_string()))
 }
 
 /// Returns the error for a gift key that is missing, or is not the old cluster's.
 pub fn wrong_key_error(problem: &str) -> Error {
     Error::Config(format!(
-        "{problem}; set gift.key_file in --config to the old cluster's key, or give --gift-key-lost to restore without \
-         links and codes"
+        "{problem}; set gift.key_file in --config to the old cluster's newest key file, or give --gift-key-lost to \
+         restore without links and codes"
     ))
 }

@@ -10,12 +10,12 @@ use commerce_rules::users::User;
 use domain::stored;
 use node::partition::commands::wrap_business_command;
 use node::replica::restored::{Error, RestoredReplica};
-use node::security::vault::Vault;
 use node::time::format_rfc3339;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_4;
 use serde::Serialize;
 
+pub use crate::gift::RestoreKeys;
 use crate::gift::pre_restore_secrets;
 
 /// A sale that the restore closed, with its original times.
@@ -61,16 +61,16 @@ pub fn close_sales(replica: &mut RestoredReplica) -> Result<Vec<ClosedSale>, Err
 /// that the partition is known to have had there.
 pub fn mark_possibly_sent_gifts(
     replica: &mut RestoredReplica,
-    vault: Option<&Vault>,
+    gift_keys: Option<&RestoreKeys>,
     feature_level: u32,
     now: Timestamp,
 ) -> Result<usize, Error> {
     let gifts = recovery::due_unsent_gifts(&replica.rows(), now)?;
     for (namespace, gift_id) in &gifts {
-        // An upgrade or an erasure after the backup changes how a gift's secret URL and code are derived. Derive the
+        // An upgrade, an erasure or a late key changes how a gift's secret URL and code are derived. Derive the
         // other pair that the old cluster may have sent, because the recipient may have it.
         let former_secrets =
-            vault.map(|vault| pre_restore_secrets(vault, &replica.rows(), feature_level, namespace, gift_id));
+            gift_keys.map(|keys| pre_restore_secrets(keys, &replica.rows(), feature_level, namespace, gift_id));
         let former_secrets = former_secrets.transpose()?.flatten();
         let command = recovery::Command {
             gift_id: gift_id.clone(),

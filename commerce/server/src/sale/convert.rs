@@ -3,7 +3,7 @@
 use commerce_rules::sale::{self, Event, Order, VoucherState};
 use domain::CommandOutcome;
 use node::error::Error;
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use proto::sale::v1;
 use rpc::pagination::ListSource;
 use scheduler::time::Timestamp;
@@ -22,7 +22,7 @@ pub(super) fn order_to_proto(
     now: Timestamp,
     feature_level: u32,
     namespace: &str,
-    vault: Option<&Vault>,
+    vault: Option<&GiftVault>,
 ) -> Result<v1::Order, Error> {
     // An order that is being paid already has codes, but its vouchers exist only once the payment succeeds.
     let vouchers = (0..order.vouchers.len()).filter(|_| order.is_completed_cancelled_or_refunded());
@@ -83,7 +83,7 @@ pub(super) fn voucher_to_proto(
     now: Timestamp,
     feature_level: u32,
     namespace: &str,
-    vault: Option<&Vault>,
+    vault: Option<&GiftVault>,
 ) -> Result<v1::Voucher, Error> {
     let voucher = order
         .vouchers
@@ -116,7 +116,7 @@ pub(super) fn voucher_to_proto(
 
 /// Decrypts a voucher's code. Returns an empty code if the encryption key was lost, so that the order can still be
 /// read, refunded or reissued.
-pub(super) fn decrypt_code(vault: &Vault, namespace: &str, sale: &str, order: &str, ciphertext: &[u8]) -> String {
+pub(super) fn decrypt_code(vault: &GiftVault, namespace: &str, sale: &str, order: &str, ciphertext: &[u8]) -> String {
     vault.decrypt_text(&code_encryption_context(namespace, sale, order), ciphertext).unwrap_or_else(|error| {
         tracing::error!(namespace, sale, order, %error, "cannot decrypt the code of a voucher; reissue the voucher");
         String::new()

@@ -32,7 +32,7 @@ use node::Node;
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::partition::{Partition, Replica};
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
@@ -117,7 +117,11 @@ async fn read_order_linearizable(
 }
 
 /// Converts an order as the leader sees it now, with the codes of its vouchers.
-fn order_to_proto_with_codes(leader: LeaderContext<'_>, order: sale::Order, vault: &Vault) -> Result<v1::Order, Error> {
+fn order_to_proto_with_codes(
+    leader: LeaderContext<'_>,
+    order: sale::Order,
+    vault: &GiftVault,
+) -> Result<v1::Order, Error> {
     convert::order_to_proto(
         order,
         leader.replica.current_time(),

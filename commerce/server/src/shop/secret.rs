@@ -1,7 +1,7 @@
 //! The secrets with which terminals authenticate.
 
 use bytes::Bytes;
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 
 /// The number of random bytes in a secret.
 const RANDOM_BYTES: usize = 16;
@@ -13,7 +13,7 @@ pub(super) fn generate() -> String {
 
 /// Returns the keyed hash that is stored instead of the secret. The hash also covers the names, so it matches only for
 /// this terminal.
-pub(crate) fn secret_hash(vault: &Vault, namespace: &str, shop: &str, terminal: &str, secret: &str) -> Bytes {
+pub(crate) fn secret_hash(vault: &GiftVault, namespace: &str, shop: &str, terminal: &str, secret: &str) -> Bytes {
     vault.keyed_hash(&["terminal", namespace, shop, terminal], secret)
 }
 

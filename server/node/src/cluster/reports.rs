@@ -36,6 +36,12 @@ pub struct PeerReport {
     pub warnings: Vec<String>,
     pub api_keys_mismatch: HashMismatch,
     pub gift_key_mismatch: HashMismatch,
+    /// The earliest start of its later gift keys that this node lacks.
+    pub missing_gift_key_start: Option<Timestamp>,
+    /// A namespace whose selected payload key it has, and this node lacks.
+    pub missing_payload_key: Option<String>,
+    /// By namespace.
+    pub payload_key_mismatches: BTreeMap<String, HashMismatch>,
     pub tzdb_version: String,
     /// The nodes with which its configuration would bootstrap a cluster.
     pub initial_members: Vec<u64>,
@@ -72,6 +78,17 @@ impl NodeReports {
         // A node without a gift key, the secret that encrypts the URLs and codes of gifts, encrypts nothing.
         let both_have_key = !theirs.gift_key_hash.is_empty() && !ours.gift_key_hash.is_empty();
         peer.gift_key_mismatch.record(both_have_key && theirs.gift_key_hash != ours.gift_key_hash, now);
+        let mut missing_keys = theirs.later_gift_key_starts;
+        missing_keys.retain(|fingerprint, _| both_have_key && !ours.later_gift_key_starts.contains_key(fingerprint));
+        peer.missing_gift_key_start = missing_keys.into_values().min().map(Timestamp::from_millis);
+        let mut namespaces = theirs.has_payload_key;
+        namespaces.retain(|namespace, has_key| *has_key && ours.has_payload_key.get(namespace) == Some(&false));
+        peer.missing_payload_key = namespaces.into_keys().next();
+        peer.payload_key_mismatches.retain(|namespace, _| theirs.payload_keys_hashes.contains_key(namespace));
+        for (namespace, hash) in theirs.payload_keys_hashes {
+            let differs = ours.payload_keys_hashes.get(&namespace).is_some_and(|own_hash| *own_hash != hash);
+            peer.payload_key_mismatches.entry(namespace).or_default().record(differs, now);
+        }
         peer.warnings = theirs.warnings;
         peer.tzdb_version = theirs.tzdb_version;
         peer.initial_members = theirs.initial_members;

@@ -459,7 +459,8 @@ pub const OPTIONS: &[OptionDefinition] = &[
     OptionDefinition {
         key: "gift.key_file",
         meaning: "File with the key that encrypts gift codes, gift links and voucher codes, as 64 hexadecimal digits. \
-                  Give all nodes the same key. If empty, gifts are disabled on this node.",
+                  `bosingak key add` appends further keys. Give all nodes the same file. \
+                  If empty, gifts are disabled on this node.",
         kind: ValueKind::Text,
         default: "",
     },

@@ -74,11 +74,11 @@ pub fn from_survey(node: &Node, survey: &Survey) -> Vec<String> {
         }
     }
     alarms.extend(node.compare_clocks().alarms);
-    // When the gift keys of two nodes differ, both report it, so one node's list is enough. The list of a node without
-    // a gift key is empty.
+    // When the keys of two nodes differ, both report it, so one node's list is enough. The list of a node without
+    // keys is empty.
     let own_first = survey.get(&node.raft().id()).into_iter().chain(survey.values()).flatten();
-    let gift_key_alarms = own_first.map(|report| &report.gift_key_alarms).find(|texts| !texts.is_empty());
-    alarms.extend(gift_key_alarms.into_iter().flatten().cloned());
+    let key_alarms = own_first.map(|report| &report.key_alarms).find(|texts| !texts.is_empty());
+    alarms.extend(key_alarms.into_iter().flatten().cloned());
     let is_drained = |member: &raft::Member| matches!(survey.get(&member.node), Some(Ok(report)) if report.drained);
     if !members.is_empty() && members.iter().all(is_drained) {
         alarms.push("all nodes are drained, so none is ready; run `bosingak cluster undrain NODE`".into());
@@ -120,6 +120,7 @@ pub fn local_alarms(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u6
     if let Err(error) = node.disk().require_free_space() {
         alarms.push(format!("writes are refused: {error}"));
     }
+    alarms.extend(super::missing_keys::alarm(node));
     if node.has_hung_disk() && node.fitness().own_unfit_cause() != Some(UnfitCause::Disk) {
         alarms.push(UnfitCause::Disk.to_string());
     }

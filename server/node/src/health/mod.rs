@@ -4,6 +4,7 @@
 //! - `placement` warns about badly placed replicas, and `initial_members` about nodes that could bootstrap a second
 //!   cluster. `topic_limits` raises the alarm for limits that can stall a topic while a partition has no leader.
 //! - `forwarding` probes the client ports of the other nodes, and `replica_progress` measures their replicas' lag.
+//! - `missing_keys` finds the gift and payload keys that only other nodes have.
 //! - `open_parents` finds the parent triggers that cannot fire, because their list of children was never closed.
 //! - `watch` logs alarms, and notifies the operators of one that lasts. `episodes` finds the start and the end of each
 //!   alarm.
@@ -13,6 +14,7 @@ pub mod drain;
 mod episodes;
 pub mod forwarding;
 pub mod initial_members;
+pub(crate) mod missing_keys;
 pub mod open_parents;
 pub mod placement;
 mod replica_progress;

@@ -65,7 +65,7 @@ impl HealthReport {
             unreachable_nodes: unreachable,
             drained,
             reason_not_to_lead: reason_not_to_lead(node),
-            gift_key_alarms: super::warnings::gift_key_alarms(node),
+            key_alarms: super::warnings::key_alarms(node).into_iter().take(REPORT_LIST_ITEMS_MAX).collect(),
             node: own_id,
             zone: node.config().zone.clone(),
             replication_factor: node.cluster().layout.versioned_replication_factor(),
@@ -101,6 +101,7 @@ fn reason_not_to_lead(node: &Node) -> String {
     match node.fitness().own_unfit_cause() {
         _ if node.cluster().drained_nodes.contains(node.raft().id()) => "it is drained".into(),
         _ if node.disk().require_free_space().is_err() => "its disk is nearly full".into(),
+        _ if super::missing_keys::alarm(node).is_some() => "it lacks a key that other nodes have".into(),
         // The alarm about the clock is raised a few measurements before the node counts as unfit.
         _ if node.compare_clocks().nodes_with_wrong_clock.contains(&node.raft().id()) => UnfitCause::Clock.to_string(),
         Some(cause) => cause.to_string(),

@@ -16,12 +16,14 @@ use crate::cluster::protocol::{self, WarningAndConfigReport};
 use crate::cluster::reports::{HashMismatch, PeerReport};
 use crate::config::Config;
 use crate::node::Node;
+use crate::security::gift_vault::GiftVault;
 use crate::security::preflight::{exposes_client_or_peer_port, is_client_port_exposed};
 use crate::time::clock::sleep_until_process_wide_tick;
 
 /// The start of each warning about blocked triggers, by which the console finds them in the status.
 pub const BLOCKED_WORK_WARNING_PREFIX: &str = "blocked work: ";
 
+const COPY_FILE_ADVICE: &str = "copy one file to all nodes";
 const EXCHANGE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Returns the warnings of all nodes. A warning that several nodes have is listed once.
@@ -42,7 +44,7 @@ pub fn for_cluster(node: &Node) -> Vec<String> {
 /// Returns the warnings that come from comparing the reports of the nodes.
 pub(super) fn about_differences_between_nodes(node: &Node) -> Vec<String> {
     let mut all_warnings =
-        describe_mismatches(node, |peer| &peer.api_keys_mismatch, "api.keys_file", "copy one file to all nodes");
+        describe_mismatches(node, COPY_FILE_ADVICE, |peer| vec![("api.keys_file".into(), &peer.api_keys_mismatch)]);
     all_warnings.extend(tzdb_mismatch_warning(node));
     all_warnings.extend(super::initial_members::outdated_member_config_warning(node));
     all_warnings
@@ -95,27 +97,36 @@ pub fn tzdb_agreement_token(node: &Node) -> Option<u64> {
         .then_some(reports.tzdb_mismatch_count)
 }
 
-/// Returns the alarms for nodes whose gift key differs. One node cannot decrypt what the other encrypts.
-pub(crate) fn gift_key_alarms(node: &Node) -> Vec<String> {
-    describe_mismatches(
-        node,
-        |peer| &peer.gift_key_mismatch,
-        "gift.key_file",
-        "install the cluster's key and restart that node",
-    )
+/// Returns the alarms for nodes whose gift keys or payload keys differ, including keys that are not in use yet. One
+/// node could not decrypt what the other encrypts.
+pub(crate) fn key_alarms(node: &Node) -> Vec<String> {
+    let advice = "install the cluster's file, and restart that node if its first line changes";
+    let mut alarms = describe_mismatches(node, advice, |peer| vec![("gift.key_file".into(), &peer.gift_key_mismatch)]);
+    alarms.extend(describe_mismatches(node, COPY_FILE_ADVICE, |peer| {
+        let mismatches = peer.payload_key_mismatches.iter();
+        mismatches.map(|(name, mismatch)| (format!("the payload key file of namespace {name}"), mismatch)).collect()
+    }));
+    alarms
 }
 
+/// `files_of` returns the name of each compared file, with its state for a peer.
 fn describe_mismatches(
     node: &Node,
-    mismatch_of: fn(&PeerReport) -> &HashMismatch,
-    option: &str,
     advice: &str,
+    files_of: fn(&PeerReport) -> Vec<(String, &HashMismatch)>,
 ) -> Vec<String> {
     let own_id = node.raft().id();
     let now = node.clock().monotonic_time();
     let reports = node.cluster().warning_reports.lock();
-    let others = reports.by_peer.iter().filter(|(_, peer)| mismatch_of(peer).is_old_enough_to_warn(now));
-    others.map(|(id, _)| format!("{option} differs between node {own_id} and node {id}; {advice}")).collect()
+    let mut texts = Vec::new();
+    for (id, peer) in &reports.by_peer {
+        for (file, mismatch) in files_of(peer) {
+            if mismatch.is_old_enough_to_warn(now) {
+                texts.push(format!("{file} differs between node {own_id} and node {id}; {advice}"));
+            }
+        }
+    }
+    texts
 }
 
 /// Logs this node's own warnings, and exchanges reports with the other nodes, until dropped.
@@ -141,16 +152,29 @@ pub async fn exchange_with_peers(node: Node) {
 fn own_report(node: &Node) -> WarningAndConfigReport {
     WarningAndConfigReport {
         api_keys_hash: node.config().api_keys_file.as_deref().and_then(hash_api_keys_file).unwrap_or_default(),
-        // The commerce vault comes from `gift.key_file`. A keyed hash of a constant identifies the key without
-        // revealing it.
-        gift_key_hash: node
-            .require_commerce_vault()
-            .map(|vault| vault.keyed_hash(&["comparison of nodes"], ""))
-            .unwrap_or_default(),
+        gift_key_hash: node.require_commerce_vault().map(GiftVault::comparison_hash).unwrap_or_default(),
+        later_gift_key_starts: node.require_commerce_vault().map(GiftVault::later_key_starts).unwrap_or_default(),
         warnings: local_warnings(node),
         tzdb_version: node.time_zones().version().to_owned(),
         initial_members: super::initial_members::from_config(node.config()),
+        ..payload_keys_report(node)
     }
+}
+
+/// Returns a report with only the keys of the sealed namespaces. A missing file counts as one without keys.
+fn payload_keys_report(node: &Node) -> WarningAndConfigReport {
+    let mut report = WarningAndConfigReport::default();
+    let Ok(settings_replica) = node.settings_replica() else { return report };
+    for (namespace, settings) in settings_replica.published_state().namespaces().all_settings() {
+        if !settings.encryption_key_hash.is_empty() {
+            let hashes = node.payload_keyring().key_hashes(&namespace);
+            let has_key = hashes.iter().any(|hash| *hash == settings.encryption_key_hash);
+            let hash_of_all = Sha256::digest(hashes.concat())[..8].try_into().expect("8 of 32 bytes");
+            report.has_payload_key.insert(namespace.clone(), has_key);
+            report.payload_keys_hashes.insert(namespace, u64::from_le_bytes(hash_of_all));
+        }
+    }
+    report
 }
 
 /// Hashes an API keys file, ignoring comments, layout, encoding and the order of rows.
@@ -168,6 +192,8 @@ fn hash_api_keys_file(path: &Path) -> Option<Bytes> {
 fn local_warnings(node: &Node) -> Vec<String> {
     let mut warnings = about_config(node.config());
     warnings.extend(node.tls().warnings());
+    warnings.extend(node.require_commerce_vault().ok().and_then(GiftVault::warning));
+    warnings.extend(super::missing_keys::gift_key_warning(node));
     warnings.extend(payload_key_warnings(node));
     // Linux adds this to the path of a running program whose file was replaced.
     if std::env::current_exe().is_ok_and(|path| path.to_string_lossy().ends_with(" (deleted)")) {

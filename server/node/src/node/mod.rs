@@ -32,9 +32,9 @@ use crate::ports::Ports;
 use crate::replica::disk::DiskSpaceMonitor;
 use crate::replica::machine::PartitionMachine;
 use crate::security::api_keys::ApiKeys;
+use crate::security::gift_vault::GiftVault;
 use crate::security::payload_keys::Keyring;
 use crate::security::tls::Tls;
-use crate::security::vault::Vault;
 use crate::time::clock::Clock;
 use crate::time::zones::TimeZones;
 
@@ -66,7 +66,7 @@ struct Shared {
     forwarder: Forwarder,
     queries: QueryRouter,
     api_keys: ApiKeys,
-    commerce_vault: Option<Vault>,
+    commerce_vault: Option<GiftVault>,
     fitness: Fitness,
     lifecycle: Lifecycle,
     /// The nodes of this process, including this one. They share a virtual clock.
@@ -159,9 +159,9 @@ impl Node {
         &self.0.resources.late_triggers
     }
 
-    /// Returns the key that encrypts the codes of gifts and vouchers, and the recipients' secret URLs. Fails if
+    /// Returns the keys that encrypt the codes of gifts and vouchers, and the recipients' secret URLs. Fails if
     /// `gift.key_file` is not set.
-    pub fn require_commerce_vault(&self) -> Result<&Vault, Error> {
+    pub fn require_commerce_vault(&self) -> Result<&GiftVault, Error> {
         self.0.commerce_vault.as_ref().ok_or(Error::NotConfigured { what: "gift.key_file" })
     }
 

@@ -69,9 +69,12 @@ impl Node {
         let drained_nodes = load_drained_state(&config, &raft);
         let api_keys = ApiKeys::open(config.api_keys_file.as_deref())?;
         let may_create_gift_key = crate::security::preflight::may_create_gift_key(&config);
-        // The vault holds the encryption and signing keys that are derived from the gift key.
-        let commerce_vault =
-            config.gift_key_file.as_deref().map(|file| Vault::from_key_file(file, may_create_gift_key)).transpose()?;
+        let commerce_vault = config
+            .gift_key_file
+            .as_deref()
+            .map(|file| GiftVault::from_key_file(file, may_create_gift_key))
+            .transpose()?;
+        let commerce_vault = commerce_vault.map(|vault| vault.with_clock(resources.clock.clone()));
         let fitness = Fitness::new(member.node, raft.timing());
         let cluster = ClusterState {
             feature_levels,

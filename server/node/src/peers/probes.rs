@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use raft::PeerCallError;
-use raft::fitness::{FitnessReport, LocalState, PROBE_TIMEOUT_ROUNDS_MAX, Port};
+use raft::fitness::{FitnessReport, LocalState, PROBE_TIMEOUT_ROUNDS_MAX, Port, WillingnessToLead};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::cluster::protocol;
-use crate::health::forwarding;
+use crate::health::{forwarding, missing_keys};
 use crate::node::Node;
 
 /// Probes until dropped. The rounds run on Raft's threads, so a node whose request handlers are stuck can still find
@@ -40,7 +40,11 @@ async fn run_rounds(node: Node, handler_runtime: Handle) {
             can_serve_in_minority: raft.not_all_members_vote_everywhere()
                 && raft.groups().iter().any(raft::Group::has_live_leader),
         });
-        raft.set_willingness_to_lead(node.fitness().lock_monitor().willingness_to_lead());
+        let willingness = node.fitness().lock_monitor().willingness_to_lead();
+        raft.set_willingness_to_lead(match willingness {
+            WillingnessToLead::Willing if missing_keys::alarm(&node).is_some() => WillingnessToLead::Reluctant,
+            other => other,
+        });
         // To save work, a node that has nothing to report probes only in every second round.
         let skips_probes = node.fitness().lock_monitor().skips_probes_this_round();
         for member in members.into_iter().filter(|member| member.node != raft.id() && !skips_probes) {

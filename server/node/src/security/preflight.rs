@@ -1,9 +1,9 @@
 //! The checks before a node opens a port or its data directory.
 
 use super::api_keys::ApiKeys;
+use super::gift_vault::{GiftVault, USED_KEYS_FILE, read_used_fingerprints};
 use super::payload_keys::Keyring;
 use super::tls::Tls;
-use super::vault::Vault;
 use crate::config::{Config, Error};
 
 /// Checks that the key and certificate files are usable, without changing anything.
@@ -13,10 +13,17 @@ pub fn check_key_and_certificate_files(config: &Config) -> Result<(), Error> {
     ApiKeys::open(config.api_keys_file.as_deref()).map_err(unusable)?;
     Keyring::from_directory(config.payload_key_directory.as_deref()).map_err(unusable)?;
     if let Some(path) = &config.gift_key_file {
-        let will_be_created = may_create_gift_key(config) && matches!(path.try_exists(), Ok(false));
+        let used = read_used_fingerprints(&config.data_dir);
+        let will_be_created = used.is_empty() && may_create_gift_key(config) && matches!(path.try_exists(), Ok(false));
         if !will_be_created {
             // `false`: do not create a new key if the file is missing.
-            Vault::from_key_file(path, false).map_err(unusable)?;
+            let vault = GiftVault::from_key_file(path, false).map_err(unusable)?;
+            vault.require_keys(&used).map_err(|error| {
+                Error::Unusable(format!(
+                    "{error}; put its line back, or delete {} to give up its links and codes",
+                    config.data_dir.join(USED_KEYS_FILE).display()
+                ))
+            })?;
         }
     }
     Ok(())

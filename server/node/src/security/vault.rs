@@ -1,5 +1,4 @@
-//! Encrypts and hashes secrets. Gift codes and the tokens in recipients' secret URLs are stored encrypted, and looked
-//! up by keyed hashes. All nodes of a cluster have the same key.
+//! Encrypts, hashes and signs with one key, which is a gift key or a payload key.
 //!
 //! Every operation takes `names`: strings that identify the purpose and the record, such as `["payload", namespace]`.
 //!
@@ -7,20 +6,15 @@
 //! needed. The names are the associated data, so that a secret cannot be moved to another record. Hashes and signatures
 //! are HMAC-SHA-256 (RFC 2104), truncated to 16 bytes. Each use has its own key, derived from the key in the file.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{Key, XChaCha20Poly1305, XNonce};
-use hex::FromHex;
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
-const KEY_BYTES: usize = 32;
+pub(super) const KEY_BYTES: usize = 32;
 /// The first byte of encrypted data. There is only one format.
 const FORMAT_VERSION: u8 = 1;
 const NONCE_BYTES: usize = 24;
@@ -49,20 +43,6 @@ impl std::fmt::Debug for Vault {
 pub struct DecryptError;
 
 impl Vault {
-    /// Reads the key from a file of 64 hexadecimal digits. With `create`, a missing file is created, readable only by
-    /// its owner.
-    pub fn from_key_file(path: &Path, create: bool) -> anyhow::Result<Vault> {
-        let with_path = |error: std::io::Error| anyhow::anyhow!("gift.key_file = {}: {error}", path.display());
-        if create && !path.try_exists().map_err(with_path)? {
-            create_key_file(path).map_err(with_path)?;
-        }
-        let text = input::file::read_text(path).map_err(with_path)?;
-        let key = FromHex::from_hex(input::text::fold_lookalikes_and_trim(&text)).ok();
-        let key =
-            key.ok_or_else(|| anyhow::anyhow!("gift.key_file = {}: expected 64 hexadecimal digits", path.display()))?;
-        Ok(Vault::new(key))
-    }
-
     pub fn new(key: [u8; KEY_BYTES]) -> Vault {
         let key = new_hmac(&key);
         let derived = |name: &str| -> [u8; KEY_BYTES] { mac(&key, &[b"bosingak", name.as_bytes()]) };
@@ -73,6 +53,11 @@ impl Vault {
             signature_mac: new_hmac(&derived("nonce")),
             derivation_mac: new_hmac(&derived("draw")),
         }))
+    }
+
+    /// Returns a text that identifies the key without revealing it. Backups store it, so it must never change.
+    pub fn fingerprint(&self) -> String {
+        self.signature_of(&["backup"])
     }
 
     /// Encrypts a text, bound to the names of its record.
@@ -154,22 +139,6 @@ fn mac(key: &Hmac<Sha256>, parts: &[&[u8]]) -> [u8; KEY_BYTES] {
     mac.finalize().into_bytes().into()
 }
 
-/// Writes a new key under another name first, so that an interrupted start leaves no empty key file.
-fn create_key_file(path: &Path) -> io::Result<()> {
-    let temporary = path.with_extension(format!("{:016x}.part", rand::random::<u64>()));
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
-    let written = file.write_all(hex::encode(rand::random::<[u8; KEY_BYTES]>()).as_bytes());
-    let placed = written.and_then(|()| file.sync_all()).and_then(|()| match fs::hard_link(&temporary, path) {
-        // Unlike a rename, a hard link does not replace a key that another node has just created. Some file systems
-        // have no hard links.
-        Err(_) if !path.exists() => fs::rename(&temporary, path),
-        _ => Ok(()),
-    });
-    let _ = fs::remove_file(&temporary);
-    placed?;
-    File::open(path.with_file_name("."))?.sync_all()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -198,20 +167,5 @@ mod tests {
         let nonce = vault.signature_of(&["g-1", "2"]);
         assert!(vault.is_valid_signature(&["g-1", "2"], &nonce));
         assert!(!vault.is_valid_signature(&["g-1", "3"], &nonce) && !vault.is_valid_signature(&["g-1", "2"], ""));
-    }
-
-    #[test]
-    fn the_key_is_created_once_and_only_its_owner_may_read_it() {
-        use std::os::unix::fs::PermissionsExt;
-        let dir = tempfile::tempdir().expect("a directory");
-        let path = dir.path().join("gift.key");
-        assert!(Vault::from_key_file(&path, false).is_err());
-        let sealed = Vault::from_key_file(&path, true).expect("made").encrypt_text(&[], "x");
-        assert_eq!(Vault::from_key_file(&path, true).expect("read").decrypt_text(&[], &sealed).as_deref(), Ok("x"));
-        assert_eq!(std::fs::metadata(&path).expect("there").permissions().mode() & 0o777, 0o600);
-        assert_eq!(std::fs::read_dir(dir.path()).expect("listed").count(), 1);
-        std::fs::write(&path, "secret").expect("written");
-        let error = Vault::from_key_file(&path, true).expect_err("no key").to_string();
-        assert!(error.contains("64 hexadecimal digits"), "{error}");
     }
 }

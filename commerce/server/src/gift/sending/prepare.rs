@@ -9,7 +9,7 @@ use commerce_rules::triggers::GIFT_SEND_TOPIC;
 use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use node::time::clock::sleep_until_process_wide_tick;
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::time::Timestamp;
@@ -45,7 +45,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
 
 async fn prepare_upcoming_bursts(
     replica: &Replica,
-    vault: &Vault,
+    vault: &GiftVault,
     burst_gifts_min: u64,
     progress: &mut ReadPositions,
 ) -> Result<(), Error> {
@@ -77,7 +77,7 @@ async fn prepare_upcoming_bursts(
 /// Prepares the gifts of one minute until it begins, and advances `from`. Returns their number.
 async fn prepare_minute(
     replica: &Replica,
-    vault: &Vault,
+    vault: &GiftVault,
     namespace: &str,
     (lane, minute): (LaneId, Timestamp),
     from: &mut Position,

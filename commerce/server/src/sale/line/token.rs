@@ -6,7 +6,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 
 /// A reference to one user's place in a line.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,13 +18,13 @@ pub(crate) struct PlaceRef {
 
 impl PlaceRef {
     /// Returns the token of this place.
-    pub fn to_token(&self, vault: &Vault, namespace: &str, sale: &str) -> String {
+    pub fn to_token(&self, vault: &GiftVault, namespace: &str, sale: &str) -> String {
         let claim = format!("{}.{:x}", BASE64_URL_SAFE_NO_PAD.encode(&self.user), self.created_generation);
         format!("{claim}.{}", vault.signature_of(&["line", namespace, sale, &claim]))
     }
 
     /// Verifies and parses a token. Returns `None` if this cluster did not issue it for this sale.
-    pub fn from_token(token: &str, vault: &Vault, namespace: &str, sale: &str) -> Option<PlaceRef> {
+    pub fn from_token(token: &str, vault: &GiftVault, namespace: &str, sale: &str) -> Option<PlaceRef> {
         let (claim, proof) = token.trim().rsplit_once('.')?;
         let (user, created_generation) =
             claim.split_once('.').filter(|_| vault.is_valid_signature(&["line", namespace, sale, claim], proof))?;

@@ -12,7 +12,7 @@ use domain::{CommandOutcome, Reason};
 use node::admission::NamespaceAdmission;
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::auth::caller::Caller;
@@ -88,7 +88,7 @@ impl SaleHandler {
         &self,
         leader: LeaderContext<'_>,
         order: &PlaceOrder,
-        vault: &Vault,
+        vault: &GiftVault,
     ) -> Result<CommandOutcome<Order>, Error> {
         let evaluate =
             |rows: &dyn Read| sale::evaluate_order(rows, leader.namespace, leader.replica.current_time(), order);

@@ -6,7 +6,7 @@ use commerce_rules::secret::HashedAndEncryptedSecret;
 use domain::CommandOutcome;
 use node::error::Error;
 use node::replica::routing;
-use node::security::vault::Vault;
+use node::security::gift_vault::GiftVault;
 use rpc::calls::LeaderContext;
 
 use crate::collisions;
@@ -18,7 +18,7 @@ impl SaleHandler {
     pub(crate) async fn commit_with_new_voucher_codes(
         &self,
         leader: LeaderContext<'_>,
-        vault: &Vault,
+        vault: &GiftVault,
         sale_and_order_id: (&str, &str),
         units: u32,
         build_command: impl Fn(Vec<HashedAndEncryptedSecret>) -> CommandKind,
@@ -36,13 +36,13 @@ impl SaleHandler {
 }
 
 /// Generates a code. It contains the sale's hash slot, so that a lookup goes to a single partition.
-fn generate_code(vault: &Vault, namespace: &str, (sale, order): (&str, &str)) -> HashedAndEncryptedSecret {
+fn generate_code(vault: &GiftVault, namespace: &str, (sale, order): (&str, &str)) -> HashedAndEncryptedSecret {
     let code = crate::codes::generate(CodeForm::Base32, routing::hash_slot(namespace, sale));
     let sealed = vault.encrypt_text(&convert::code_encryption_context(namespace, sale, order), &code);
     HashedAndEncryptedSecret { hash: hash_code(vault, namespace, &code), ciphertext: sealed }
 }
 
 /// Returns the keyed hash by which a code is looked up.
-pub(crate) fn hash_code(vault: &Vault, namespace: &str, code: &str) -> bytes::Bytes {
+pub(crate) fn hash_code(vault: &GiftVault, namespace: &str, code: &str) -> bytes::Bytes {
     vault.keyed_hash(&["voucher", namespace], code)
 }

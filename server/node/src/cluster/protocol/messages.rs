@@ -42,9 +42,9 @@ pub struct HealthReport {
     /// Why it hands leadership to other nodes, as in "it is drained". Empty if it does not.
     #[prost(string, tag = "5")]
     pub reason_not_to_lead: String,
-    /// Its alarms about nodes whose gift encryption key differs from its own.
+    /// Its alarms about nodes whose gift keys or payload keys differ from its own.
     #[prost(string, repeated, tag = "6")]
-    pub gift_key_alarms: Vec<String>,
+    pub key_alarms: Vec<String>,
     // Tag 7 was in use, and is reserved.
     /// Its id, which shows whether another node has taken over a member's address.
     #[prost(uint64, tag = "8")]
@@ -125,7 +125,7 @@ pub struct WarningAndConfigReport {
     /// A hash of the API keys file. Empty if the node has no readable one.
     #[prost(bytes = "bytes", tag = "1")]
     pub api_keys_hash: Bytes,
-    /// A hash of the gift key in use. Empty without a key.
+    /// A hash of the loaded gift keys. Empty without a key.
     #[prost(bytes = "bytes", tag = "2")]
     pub gift_key_hash: Bytes,
     #[prost(string, repeated, tag = "3")]
@@ -136,6 +136,15 @@ pub struct WarningAndConfigReport {
     /// The nodes with which its configuration would bootstrap a cluster.
     #[prost(uint64, repeated, tag = "60")]
     pub initial_members: Vec<u64>,
+    /// A hash of the node's payload keys, for each sealed namespace. Empty before release 0.6.0.
+    #[prost(btree_map = "string, uint64", tag = "61")]
+    pub payload_keys_hashes: BTreeMap<String, u64>,
+    /// The start of each gift key but the first, in Unix milliseconds, by fingerprint.
+    #[prost(btree_map = "string, uint64", tag = "62")]
+    pub later_gift_key_starts: BTreeMap<String, u64>,
+    /// Whether it has the selected payload key, for each sealed namespace.
+    #[prost(btree_map = "string, bool", tag = "63")]
+    pub has_payload_key: BTreeMap<String, bool>,
 }
 
 /// The number of replicas that each partition should have, with `term` and `sequence` as the version of that setting.
@@ -332,7 +341,7 @@ mod tests {
             unreachable_nodes: vec![3],
             drained: true,
             reason_not_to_lead: "u".into(),
-            gift_key_alarms: vec!["g".into()],
+            key_alarms: vec!["g".into()],
             node: 4,
             zone: "z".into(),
             replication_factor: Some(ReplicationFactor { term: 1, sequence: 2, replicas: 3 }),
