@@ -44,7 +44,7 @@ mod world;
 pub use business::{Books, links};
 pub use clock::ClusterClock;
 pub use midnight::Midnight;
-pub use nodes::write_key;
+pub use nodes::{append_key, write_key};
 pub use options::{Options, Time};
 pub use showcase::Showcase;
 pub use world::World;

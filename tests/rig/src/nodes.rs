@@ -208,9 +208,20 @@ impl OneProcess {
 /// Writes a random key for `gift.key_file`, which all nodes of a cluster must share. Returns the file's path.
 pub fn write_key(directory: &Path) -> Result<PathBuf> {
     let file = directory.join("gift.key");
-    let key: String = rand::random::<[u8; 32]>().iter().map(|byte| format!("{byte:02x}")).collect();
-    std::fs::write(&file, key).with_context(|| format!("write {}", file.display()))?;
+    std::fs::write(&file, random_key()).with_context(|| format!("write {}", file.display()))?;
     Ok(file)
+}
+
+/// Appends a random key to a gift key file. Unlike the CLI, it accepts any start, as nodes with a simulated clock need.
+pub fn append_key(file: &Path, start: jiff::Timestamp) -> Result<()> {
+    let text = format!("{}\n{} {start}", std::fs::read_to_string(file)?.trim_end(), random_key());
+    let draft = file.with_extension("part");
+    std::fs::write(&draft, text)?;
+    std::fs::rename(draft, file).with_context(|| format!("write {}", file.display()))
+}
+
+fn random_key() -> String {
+    rand::random::<[u8; 32]>().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 impl ProcessPerNode {

@@ -4,6 +4,7 @@ mod advice;
 mod burst;
 mod links;
 mod majority;
+mod rotation;
 mod sealed;
 mod under_load;
 
