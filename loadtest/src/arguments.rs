@@ -100,6 +100,10 @@ pub struct Arguments {
     /// valentine: start from the reserved gifts in this folder. If it does not exist, the run fills it first.
     #[arg(long, value_name = "DIR")]
     pub saved_night: Option<PathBuf>,
+    /// gift-midnight, gift-restore: rotate the gift key after a quarter of the reservations, and again in the burst.
+    /// Each recorded code must then be valid exactly once.
+    #[arg(long)]
+    pub rotate_key: bool,
     /// flash-sale: price of a unit in won. With a price, orders are paid, and one payment in ten is declined.
     #[arg(long, default_value_t = 0)]
     pub price: u64,
@@ -283,6 +287,9 @@ impl Arguments {
         if self.saved_night.is_some() && self.scenario != Scenario::Valentine {
             return Err("--saved-night: allowed only with valentine".into());
         }
+        if self.rotate_key && !matches!(self.scenario, Scenario::GiftMidnight | Scenario::GiftRestore) {
+            return Err("--rotate-key: allowed only with gift-midnight or gift-restore".into());
+        }
         let has_providers = self.scenario.has_gifts() || self.price > 0;
         if self.ceiling && !has_providers {
             return Err("--ceiling: allowed only with gifts or --price".into());
@@ -402,6 +409,7 @@ mod tests {
             "schedule --unknown",
             "soak --minutes 0",
             "gift-midnight --count 750001",
+            "valentine --rotate-key",
             "gift-midnight --endpoint http://127.0.0.1:1",
             "gift-midnight --ceiling --handlers 0",
             "gift-failover --spawn 1",

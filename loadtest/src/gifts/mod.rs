@@ -8,6 +8,7 @@ mod oracle;
 mod read;
 mod reserve;
 mod restore;
+pub mod rotation;
 mod saved_night;
 mod world;
 

@@ -2,6 +2,7 @@
 //! that each was sent once, without a search of the provider.
 
 use super::{Run, gifts};
+use crate::gifts::rotation;
 use crate::report::{Report, format_with_commas};
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
@@ -12,6 +13,9 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let unprepared = world.spent().await?;
     gifts::last_hour(run, &mut world, count).await?;
     let prepared = world.spent().await?;
+    if run.arguments.rotate_key {
+        rotation::rotate_in_burst(&world)?;
+    }
     gifts::to_midnight(&mut world).await?;
     run.progress.say(&format!("it is midnight: {} gifts are due", format_with_commas(count)));
     let before = world.spent().await?;
@@ -22,6 +26,9 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     gifts::after_the_burst(run, &mut world, count).await?;
     let settled = world.spent().await?;
     gifts::judge(run, &world, &mut report).await?;
+    if run.arguments.rotate_key {
+        rotation::judge_codes(&world, &rotation::Codes::new(), &mut report).await;
+    }
     if !complete || !notified {
         report.findings.push("some messages did not arrive; there was no progress for a minute".into());
     }

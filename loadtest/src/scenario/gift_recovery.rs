@@ -7,7 +7,7 @@ use anyhow::Context;
 use harness::clock;
 
 use super::{Run, gifts};
-use crate::gifts::{Backup, World};
+use crate::gifts::{Backup, World, rotation};
 use crate::report::{Report, format_with_commas};
 
 /// The default number of gifts. The time limits apply up to this number.
@@ -46,8 +46,15 @@ pub async fn restore(run: &Run) -> anyhow::Result<Report> {
     let (mut world, mut report) = prepare(run, count, "gift-restore").await?;
     run.progress.say("taking a backup");
     let backup = Backup::take(exclusive(&mut world)?.target.own()?).await?;
+    if run.arguments.rotate_key {
+        rotation::rotate_in_burst(&world)?;
+    }
     let midnight_ms = gifts::to_midnight(&mut world).await?;
-    gifts::arrived_at_least(&world, count / 2).await;
+    let mut codes = rotation::Codes::new();
+    tokio::select! {
+        () = gifts::arrived_at_least(&world, count / 2) => {}
+        () = rotation::record_codes(&world, &mut codes), if run.arguments.rotate_key => {}
+    }
     exclusive(&mut world)?.target.own()?.kill_all()?;
     let lost_s = record_fault(run, &world, &mut report, midnight_ms, "all nodes were lost");
     let restored = backup.restore(exclusive(&mut world)?).await?;
@@ -56,6 +63,14 @@ pub async fn restore(run: &Run) -> anyhow::Result<Report> {
     report.add("resumed_after_the_loss_s", resumed_s);
     report.add("gifts_in_doubt", restored.gifts_in_doubt);
     let ended_s = finish(run, &world, &mut report).await?;
+    if run.arguments.rotate_key {
+        rotation::judge_codes(&world, &codes, &mut report).await;
+        report.add("codes_recorded_before_the_loss", codes.len());
+        let of_first_key = codes.range(..rotation::gifts_of_first_key(count)).count();
+        if of_first_key == 0 || of_first_key == codes.len() {
+            report.findings.push("the codes from before the loss do not cover both keys; raise --count".into());
+        }
+    }
     // That target is for a midnight without a restore.
     report.more.remove(gifts::SENT_WITHIN_A_MINUTE);
     limit(&mut report, "all_sent_after_the_loss_s", ended_s - lost_s, RESTORE_WITHIN_S);

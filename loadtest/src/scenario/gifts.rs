@@ -1,5 +1,6 @@
 //! The common steps of the gift scenarios: reserving, advancing to midnight, and the final checks.
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,7 +12,7 @@ use tokio::task::JoinSet;
 
 use super::{Run, idle, until_ms};
 use crate::arguments::Arguments;
-use crate::gifts::{self, Gifts, Patience, SavedNight, Spent, World};
+use crate::gifts::{self, Gifts, Patience, SavedNight, Spent, World, rotation};
 use crate::progress::Progress;
 use crate::report::{Report, format_with_commas};
 
@@ -97,29 +98,39 @@ pub async fn reserve(run: &Run, world: &Arc<World>, count: u64) -> anyhow::Resul
     let date = world.clock.date()?;
     run.progress.say(&format!("reserving {} gifts for {date}", format_with_commas(count)));
     let bar = run.progress.bar("reserved", count);
-    let (next, before) = (Arc::new(AtomicU64::new(0)), world.spent().await?);
-    let began = Instant::now();
-    let mut callers = JoinSet::new();
-    for _ in 0..run.arguments.concurrency.unwrap_or(CALLERS) {
-        let (world, date, next, bar) = (world.clone(), date.clone(), next.clone(), bar.clone());
-        callers.spawn(async move {
-            loop {
-                let number = next.fetch_add(1, Ordering::Relaxed);
-                if number >= count {
-                    return anyhow::Ok(());
+    let before = world.spent().await?;
+    // Returns the seconds that it took.
+    let reserve_range = async |numbers: Range<u64>| {
+        let next = Arc::new(AtomicU64::new(numbers.start));
+        let began = Instant::now();
+        let mut callers = JoinSet::new();
+        for _ in 0..run.arguments.concurrency.unwrap_or(CALLERS) {
+            let (world, date, next, bar) = (world.clone(), date.clone(), next.clone(), bar.clone());
+            callers.spawn(async move {
+                loop {
+                    let number = next.fetch_add(1, Ordering::Relaxed);
+                    if number >= numbers.end {
+                        return anyhow::Ok(());
+                    }
+                    // A small run has no reservations to spare for warming up.
+                    let measured = number >= WARM_UP || count < 4 * WARM_UP;
+                    gifts::reserve(&world, &date, true, Patience::Patient, measured).await?;
+                    bar.inc(1);
                 }
-                // A small run has no reservations to spare for warming up.
-                let measured = number >= WARM_UP || count < 4 * WARM_UP;
-                gifts::reserve(&world, &date, true, Patience::Patient, measured).await?;
-                bar.inc(1);
-            }
-        });
-    }
-    while let Some(ended) = callers.join_next().await {
-        ended??;
+            });
+        }
+        while let Some(ended) = callers.join_next().await {
+            ended??;
+        }
+        anyhow::Ok(began.elapsed().as_secs_f64())
+    };
+    let of_first_key = if run.arguments.rotate_key { rotation::gifts_of_first_key(count) } else { count };
+    let mut took = reserve_range(0..of_first_key).await?;
+    if run.arguments.rotate_key {
+        rotation::rotate_now(world).await?;
+        took += reserve_range(of_first_key..count).await?;
     }
     bar.finish_and_clear();
-    let took = began.elapsed().as_secs_f64();
     until_zero(world, |gifts| gifts.progress.reserved.saturating_sub(gifts.progress.notified_reserved)).await;
     let after = world.spent().await?;
     run.progress.say(&format!(

@@ -177,14 +177,26 @@ async fn soak_is_good_on_one_node() {
 /// ledger differs from the provider's.
 #[tokio::test]
 async fn gift_midnight_is_good_on_three_nodes() {
-    let report =
-        good(&["gift-midnight", "--spawn", "3", "--partitions", "2", "--count", "30", "--executors", "1"]).await;
+    let report = good(&[
+        "gift-midnight",
+        "--spawn",
+        "3",
+        "--partitions",
+        "2",
+        "--count",
+        "30",
+        "--executors",
+        "1",
+        "--rotate-key",
+    ])
+    .await;
     assert_eq!((number(&report, "count"), number(&report, "ok")), (30, 30), "{report}");
     assert_eq!((number(&report, "gift_messages"), number(&report, "reserved")), (30, 30), "{report}");
     // There are 10 gifts of each product, at 4,500, 32,000 and 50,000 won.
     assert_eq!((number(&report, "won_delivered"), number(&report, "won_held")), (865_000, 0), "{report}");
     assert_eq!(number(&report, "won_captured_by_the_provider"), 865_000, "{report}");
     assert_eq!(number(&report, "links_opened_and_accepted"), 30, "{report}");
+    assert_eq!(number(&report, "codes_valid_exactly_once"), 30, "{report}");
     assert!(report["latency_ms"]["p99"].as_f64().is_some_and(|p99| p99 > 0.0), "{report}");
     assert!(report["commands_per_gift_sending"].as_f64().is_some_and(|commands| commands > 1.0), "{report}");
 }
