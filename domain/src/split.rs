@@ -16,8 +16,10 @@ pub fn split_table(split: &mut Split<'_>, tag: u8) -> Result<(), StoreError> {
             })
         }
         keys::CALENDAR | keys::CALENDAR_CHANGE_COUNT => split.copy_to_all(tag),
-        // The counters are only read as sums over all partitions, and the audit log belongs to partition 0.
-        keys::SERIES_NOT_RUN_COUNTER | keys::AUDIT => split.give_to_first_child(tag),
+        // The counters are only read as sums over all partitions, and the other tables belong to partition 0.
+        keys::SERIES_NOT_RUN_COUNTER | keys::AUDIT | keys::REVOKED_SIGN_IN | keys::LAST_KEY_CHANGE => {
+            split.give_to_first_child(tag)
+        }
         // A bulk shift is recorded with the token of its preview. Those tokens are for the former number of partitions,
         // so new previews ignore the recorded shifts.
         keys::BULK_SHIFTS => split.give_to_first_child(tag),

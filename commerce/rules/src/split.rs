@@ -214,6 +214,8 @@ mod tests {
             keys::payment_outcome_counter(NS, "toss", "captured"),
             domain::keys::series_not_run_counter(NS, "overlap"),
             domain::keys::audit(5, 9),
+            domain::keys::last_key_change("kim"),
+            domain::keys::revoked_sign_in(5, "ab"),
             vec![keys::LAST_BACKUP],
             keys::gift_retention(NS),
             domain::keys::bulk_shifts(NS),

@@ -3,6 +3,8 @@
 //! A call is written twice: once when it starts, and again with its outcome. An entry that its node could not store at
 //! the time of the call is *late*.
 
+pub mod sign_out;
+
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_0_2;
@@ -100,6 +102,9 @@ impl Business for AuditBusiness {
             _ => return Ok(CommandOutcome::replayed(entry)),
         };
         cx.put(&keys::audit(entry.time, entry.number), &entry)?;
+        if cx.has(ApplyRule::RevokeSignIns) {
+            sign_out::apply_entry(cx, &entry)?;
+        }
         Ok(CommandOutcome::applied(entry))
     }
 }

@@ -29,5 +29,7 @@ scheduler::define_apply_rules! {
     LEVEL_0_6 {
         /// A series remembers the durations of its last completed runs.
         RememberRunDurations,
+        /// The audit entries of a sign-out and of a changed API key revoke sign-ins to the console.
+        RevokeSignIns,
     }
 }

@@ -22,6 +22,10 @@ pub const CALENDAR: u8 = 0xc0;
 pub const CALENDAR_CHANGE_COUNT: u8 = 0xc1;
 /// (namespace) → its recent bulk shifts of due times. In the first and the last partition, from feature level 4 on.
 pub const BULK_SHIFTS: u8 = 0xd0;
+/// (expiry, hash of a nonce), for all namespaces → nothing: sign-ins to the console that a sign-out has ended.
+pub const REVOKED_SIGN_IN: u8 = 0xd1;
+/// (id of an API key), for all namespaces → the time of its last change or removal, in seconds.
+pub const LAST_KEY_CHANGE: u8 = 0xd2;
 
 #[inline]
 pub fn table_prefix(tag: u8, namespace: &str) -> Vec<u8> {
@@ -105,6 +109,14 @@ pub fn calendar_change_count(namespace: &str) -> Vec<u8> {
 
 pub fn audit(time: u64, number: u64) -> Vec<u8> {
     [&[AUDIT][..], &time.to_be_bytes(), &number.to_be_bytes()].concat()
+}
+
+pub fn revoked_sign_in(expiry_s: u64, nonce_hash: &str) -> Vec<u8> {
+    [&[REVOKED_SIGN_IN][..], &expiry_s.to_be_bytes(), nonce_hash.as_bytes()].concat()
+}
+
+pub fn last_key_change(key_id: &str) -> Vec<u8> {
+    [&[LAST_KEY_CHANGE][..], key_id.as_bytes()].concat()
 }
 
 /// Returns the key of a debounce id's row.

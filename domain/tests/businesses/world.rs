@@ -19,11 +19,17 @@ pub struct World {
     machine: Machine<SchedulingBusinesses>,
     pub store: MemoryStore,
     pub now: u64,
+    pub feature_level: u32,
 }
 
 impl Default for World {
     fn default() -> World {
-        World { machine: Machine::new(SchedulingBusinesses), store: MemoryStore::default(), now: NOON }
+        World {
+            machine: Machine::new(SchedulingBusinesses),
+            store: MemoryStore::default(),
+            now: NOON,
+            feature_level: FEATURE_LEVEL,
+        }
     }
 }
 
@@ -35,7 +41,7 @@ impl World {
     /// Applies the next entry.
     pub fn apply(&mut self, commands: Vec<CommandKind>) -> Result<Vec<Reply>, Halt> {
         let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
-        let entry = Entry { time: self.now, commands, feature_level: FEATURE_LEVEL };
+        let entry = Entry { time: self.now, commands, feature_level: self.feature_level };
         let index = self.machine.applied_index() + 1;
         Ok(self.store.apply(&mut self.machine, index, entry.encode_to_vec().into())?.replies)
     }
