@@ -53,21 +53,9 @@ impl Connector {
     /// Creates a connector that trusts only the CAs in `ca`, or the system's CAs if that is `None`. It presents
     /// `identity` to servers that request a client certificate.
     pub fn new(ca: Option<&Pem>, identity: Option<Arc<CertifiedKey>>) -> Result<Connector, Error> {
-        let ca_origin = ca.map_or("the system's trust store", |ca| &ca.origin);
-        let config_error = |error| Error::new(ca_origin, error);
-        let builder = ClientConfig::builder_with_provider(crypto_provider())
-            .with_safe_default_protocol_versions()
-            .map_err(config_error)?;
-        let builder = match ca {
-            Some(ca) => builder.with_root_certificates(ca.root_store()?),
-            None => builder.with_platform_verifier().map_err(config_error)?,
-        };
-        let mut config = match identity {
-            Some(identity) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))),
-            None => builder.with_no_client_auth(),
-        };
+        let mut config = client_config(ca, identity)?;
         config.alpn_protocols = vec![b"h2".to_vec()];
-        Ok(Connector { inner: Arc::new(config).into(), ca_name_for_errors: ca_origin.into() })
+        Ok(Connector { inner: Arc::new(config).into(), ca_name_for_errors: ca_origin(ca).into() })
     }
 
     /// Performs the handshake. The server must have a certificate for `name`, a host name or an IP address.
@@ -85,4 +73,24 @@ impl Connector {
             }
         })
     }
+}
+
+/// Returns the configuration of [`Connector::new`], for a client of any protocol.
+pub fn client_config(ca: Option<&Pem>, identity: Option<Arc<CertifiedKey>>) -> Result<ClientConfig, Error> {
+    let config_error = |error| Error::new(ca_origin(ca), error);
+    let builder = ClientConfig::builder_with_provider(crypto_provider())
+        .with_safe_default_protocol_versions()
+        .map_err(config_error)?;
+    let builder = match ca {
+        Some(ca) => builder.with_root_certificates(ca.root_store()?),
+        None => builder.with_platform_verifier().map_err(config_error)?,
+    };
+    Ok(match identity {
+        Some(identity) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))),
+        None => builder.with_no_client_auth(),
+    })
+}
+
+fn ca_origin(ca: Option<&Pem>) -> &str {
+    ca.map_or("the system's trust store", |ca| &ca.origin)
 }

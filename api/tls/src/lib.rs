@@ -28,7 +28,7 @@ pub use access::Access;
 pub use api_key::{ApiKey, new_secret};
 pub use authority::{Authority, CertificateAndKey};
 pub use certificate::{Pem, explain_certificate_rejection};
-pub use connector::{Connector, HandshakeError};
+pub use connector::{Connector, HandshakeError, client_config};
 
 /// An error in a file. The message names the file and the expected content.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
