@@ -13,7 +13,7 @@ use crate::common::table::Table;
 /// The longest name of a namespace, topic or shop.
 const NAME_CHARS_MAX: usize = 64;
 /// The fields of a key that `list` prints. The hash is not among them.
-const LISTED_FIELDS: [&str; 6] = ["id", "role", "namespaces", "topics", "shop", "deny"];
+const LISTED_FIELDS: [&str; 7] = ["id", "role", "namespaces", "topics", "shop", "deny", "subject"];
 
 #[derive(Subcommand)]
 pub enum ApiKeySubcommand {
@@ -174,7 +174,7 @@ fn list(out: &mut Output, path: &Path) -> Result<(), Failure> {
         // `None`: the list has no next page.
         return out.write_json_list("keys", keys.map(fields).collect(), None);
     }
-    let mut table = Table::new(&["ID", "ROLE", "NAMESPACES", "TOPICS", "SHOP", "DENY"]);
+    let mut table = Table::new(&["ID", "ROLE", "NAMESPACES", "TOPICS", "SHOP", "DENY", "SUBJECT"]);
     let cell = |value: &Value| match value.as_array() {
         Some(names) => names.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(","),
         None => value.as_str().unwrap_or("-").to_owned(),

@@ -8,6 +8,7 @@
 //! [[keys]]
 //! id = "orders"          # appears in logs; 1 to 64 of a-z, 0-9, - and _
 //! sha256 = "…"           # of the secret, 64 hexadecimal digits; `bosingak api-key new` prints it
+//! # subject = "…"        # instead of sha256, for a person who signs in to the console through OpenID Connect
 //! role = "service"       # operator, service, executor, application, shop, reader, marketer or support
 //! namespaces = ["shop"]  # optional: the only ones it may use; executors and marketers may also list `topics`
 //! shop = "jongno"        # optional, only with the role shop: the one shop for which it acts
@@ -21,6 +22,7 @@
 //! `denials` implements the field `deny`, and `scope` the fields `namespaces` and `topics`. `topic_scopes` looks up the
 //! keys that are limited to topics. `sign_in` signs the console's session cookies.
 
+mod credential;
 mod denials;
 pub mod roles;
 mod scope;
@@ -33,7 +35,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use hex::FromHex;
 use parking_lot::{Mutex, RwLock};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
@@ -43,6 +44,8 @@ use tonic::metadata::MetadataValue;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
+pub use credential::CONSOLE_ROLES;
+use credential::Credential;
 pub use denials::DeniableRight;
 pub use roles::Role;
 pub use scope::{KeyScope, namespace_or_default};
@@ -85,7 +88,7 @@ impl KeyFile {
         for (id, old) in &old.keys {
             match self.keys.get_mut(id) {
                 Some(new)
-                    if (new.secret_hash, new.role) == (old.secret_hash, old.role) && new.scope.covers(&old.scope) =>
+                    if (&new.credential, new.role) == (&old.credential, old.role) && new.scope.covers(&old.scope) =>
                 {
                     Arc::make_mut(new).revoked = old.revoked.clone();
                 }
@@ -99,7 +102,7 @@ impl KeyFile {
 #[derive(Clone, Debug)]
 pub struct ApiKey {
     pub id: &'static str,
-    secret_hash: [u8; 32],
+    credential: Credential,
     pub role: Role,
     pub scope: KeyScope,
     /// The rights that the key is denied, sorted.
@@ -123,7 +126,8 @@ struct RawKeyFile {
 #[serde(deny_unknown_fields)]
 struct RawKey {
     id: String,
-    sha256: String,
+    sha256: Option<String>,
+    subject: Option<String>,
     role: Role,
     namespaces: Option<Vec<String>>,
     topics: Option<Vec<String>>,
@@ -194,7 +198,7 @@ impl ApiKeys {
         }
         let hash: [u8; 32] = Sha256::digest(secret.as_bytes()).into();
         match file.keys.get(id) {
-            Some(key) if bool::from(key.secret_hash.ct_eq(&hash)) => Ok(CallerIdentity::Key(key.clone())),
+            Some(key) if key.credential.matches_secret_hash(&hash) => Ok(CallerIdentity::Key(key.clone())),
             _ => Err(unauthenticated("the key is not known")),
         }
     }
@@ -260,15 +264,17 @@ fn validate_key_file(raw: RawKeyFile) -> Result<KeyFile, String> {
         return Err("node_secrets: expected at least one, each of 32 to 128 printable ASCII characters".into());
     }
     let mut keys = HashMap::new();
+    let mut subjects = BTreeSet::new();
     for (number, key) in raw.keys.into_iter().enumerate() {
-        let RawKey { id, sha256, role, namespaces, topics, shop, deny } = key;
+        let RawKey { id, sha256, subject, role, namespaces, topics, shop, deny } = key;
         let is_id_byte = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'_';
         if id.is_empty() || id.len() > 64 || !id.bytes().all(is_id_byte) || id == NODE_KEY_ID {
             return Err(format!("keys[{number}].id: expected 1 to 64 of a-z, 0-9, - and _, and not {NODE_KEY_ID:?}"));
         }
-        let secret_hash = FromHex::from_hex(&sha256)
-            .ok()
-            .ok_or_else(|| format!("keys[{number}].sha256: expected 64 hexadecimal digits"))?;
+        if subject.clone().is_some_and(|subject| !subjects.insert(subject)) {
+            return Err(format!("keys[{number}].subject: another key already has this subject"));
+        }
+        let credential = Credential::new(role, sha256, subject).map_err(|error| format!("keys[{number}].{error}"))?;
         if role == Role::Node {
             return Err(format!("keys[{number}].role: a key cannot have the role node; nodes use node_secrets"));
         }
@@ -278,7 +284,7 @@ fn validate_key_file(raw: RawKeyFile) -> Result<KeyFile, String> {
             denials::validate_denied_rights(role, deny).map_err(|error| format!("keys[{number}].{error}"))?;
         let key = ApiKey {
             id: intern_key_id(&id),
-            secret_hash,
+            credential,
             role,
             scope,
             denied_rights,
@@ -360,6 +366,18 @@ mod tests {
     }
 
     #[test]
+    fn a_subject_is_no_secret() {
+        let subject = hash_of("s");
+        let text = format!("node_secrets = ['{SECRET}']\n[[keys]]\nid = 'kim'\nsubject = '{subject}'\nrole = 'reader'");
+        let keys = file(&text).expect("valid");
+        assert_eq!(keys.find_by_subject(&subject).expect("found").id, "kim");
+        assert!(keys.find_by_subject(&subject.to_uppercase()).is_none());
+        for secret in ["", "s", &subject] {
+            assert!(keys.identify_caller(Some(format!("Bearer kim.{secret}").as_bytes())).is_err());
+        }
+    }
+
+    #[test]
     fn nodes_present_a_secret_that_the_others_accept() {
         let keys = keys();
         let shown = NodeCredential(keys.clone()).call(Request::new(())).expect("passed on");
@@ -376,8 +394,18 @@ mod tests {
         let one = |id: &str, hash: &str, role: &str| {
             format!("node_secrets = [\"{SECRET}\"]\n[[keys]]\nid = \"{id}\"\nsha256 = \"{hash}\"\nrole = \"{role}\"\n")
         };
+        let person = |subject: &str, role: &str| one("kim", subject, role).replace("sha256", "subject");
         for (text, expected) in [
             (String::new(), "node_secrets"),
+            (person("7", "service"), "keys[0].subject: expected only with the role"),
+            (person("", "reader"), "keys[0].subject: expected the person's id"),
+            (person("7 ", "reader"), "keys[0].subject: expected the person's id"),
+            (
+                person("7", "reader") + "[[keys]]\nid = 'b'\nsubject = '7'\nrole = 'operator'",
+                "keys[1].subject: another",
+            ),
+            (person("7", "reader").replace("subject", "#"), "keys[0].sha256: expected either"),
+            (one("a", &hash, "reader") + "subject = '7'", "keys[0].sha256: expected either"),
             ("node_secrets = []".into(), "node_secrets: expected at least one"),
             ("node_secrets = [\"short-secret\"]".into(), "32 to 128"),
             (one("", &hash, "service"), "keys[0].id"),

@@ -1,12 +1,11 @@
-//! Signatures that prove that a person has signed in to the console with an API key. Every node can check them without
-//! a quorum.
+//! Signatures that prove that a person has signed in to the console. Every node can check them without a quorum.
 
 use std::sync::Arc;
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
-use super::{ApiKey, ApiKeys, KeyFile};
+use super::{ApiKey, ApiKeys, Credential, KeyFile};
 
 impl ApiKeys {
     /// Signs `text` for a key. The signature reveals no secret. Returns `None` if the node has no key file.
@@ -35,8 +34,11 @@ impl ApiKeys {
 fn signer(node_secret: &str, key: &ApiKey, text: &str) -> Option<Hmac<Sha256>> {
     let namespaces = key.scope.namespaces.join(",");
     let topics = key.scope.topics.join(",");
-    let hash = hex::encode(key.secret_hash);
-    let mut signed_parts = vec!["bosingak sign-in", key.id, &hash, key.role.name(), &namespaces, &topics];
+    let credential = match &key.credential {
+        Credential::SecretHash(hash) => hex::encode(hash),
+        Credential::Subject(subject) => format!("subject {}", hex::encode(subject)),
+    };
+    let mut signed_parts = vec!["bosingak sign-in", key.id, &credential, key.role.name(), &namespaces, &topics];
     // The denied rights are signed too. A node whose key file does not deny them yet then rejects the sign-in, instead
     // of granting those rights.
     signed_parts.extend(key.denied_rights.iter().map(|right| right.name()));
