@@ -1,6 +1,6 @@
 //! The screens that each role may open. The API checks every call again.
 
-use node::security::api_keys::Role;
+use node::security::api_keys::{CONSOLE_ROLES, Role};
 use rpc::auth::caller::Caller;
 
 /// An entry of the navigation.
@@ -33,9 +33,6 @@ pub const TABS: [(Tab, &str, &str, &str); 10] = [
     (Tab::Cluster, "cluster", "클러스터", "Cluster"),
     (Tab::Audit, "audit", "감사 로그", "Audit log"),
 ];
-
-/// The roles that may sign in.
-pub const CONSOLE_ROLES: &[Role] = &[Role::Operator, Role::Reader, Role::Marketer, Role::Support];
 
 /// The names of the screens, with their tab and the roles that may open them in addition to operators.
 ///

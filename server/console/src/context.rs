@@ -19,6 +19,7 @@ use tokio::sync::Semaphore;
 use crate::access;
 use crate::cache::{ExpiringSet, SingleFlightCache};
 use crate::import_thread::ImportThread;
+use crate::oidc::Provider;
 use crate::upload::{UPLOADS_MAX, Upload};
 use crate::view::{Cell, Link, Page, Reply, Tone};
 
@@ -37,11 +38,13 @@ pub struct Console {
     pub import_thread: tokio::sync::Mutex<ImportThread>,
     /// One permit for each uploaded file that the node may hold at once.
     pub upload_permits: Arc<Semaphore>,
+    pub oidc_provider: Option<Provider>,
 }
 
 impl Console {
     pub fn new(gateway: Arc<Gateway>) -> Console {
         Console {
+            oidc_provider: gateway.node.config().oidc.clone().map(Provider::new),
             gateway,
             panel_responses: SingleFlightCache::new(Duration::from_millis(1_500)),
             submitted_forms: SingleFlightCache::new(Duration::from_secs(600)),

@@ -19,8 +19,8 @@
 //!   `failure` add the methods that screens use. `cache` shares results between requests.
 //! - `upload`: the uploaded files that a node holds. `import_thread`: the thread that reads them.
 //! - `screens`: one file for each screen or group of forms.
-//! - `session`: cookies and sign-in. `layout`: the frame around a screen. `serve`: the handling of a request, from
-//!   start to end.
+//! - `session`: cookies and sign-in. `oidc`: the client of a company's sign-in provider.
+//! - `layout`: the frame around a screen. `serve`: the handling of a request, from start to end.
 
 /// Formats a text in the request's language: Korean first, then English.
 macro_rules! tr {
@@ -42,6 +42,7 @@ mod forms;
 mod import_thread;
 mod labels;
 mod layout;
+mod oidc;
 mod screens;
 mod serve;
 mod session;

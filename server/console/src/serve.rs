@@ -13,6 +13,7 @@ use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use futures::FutureExt;
+use node::concurrent::spawn;
 use node::error::Error;
 use node::ports::meter::{BodyRejection, body_memory_full_error};
 use node::ports::{BodyMemoryMeter, CallerTrust};
@@ -23,6 +24,8 @@ use rpc::auth::caller::Caller;
 
 use crate::context::{Console, Cx};
 use crate::layout::{self, NavigationFrame};
+use crate::oidc::{self, Attempt, Failure, Provider};
+use crate::screens::sign_in::NewSession;
 use crate::session::SignIn;
 use crate::upload::{self, FORM_BYTES_MAX, Upload};
 use crate::view::{Block, Form, Link, Notice, NoticeLine, Page, Reply, Section, Tone};
@@ -48,14 +51,26 @@ const SECURITY_HEADERS: [(&str, &str); 4] = [
 const YEAR_S: u64 = 365 * 86_400;
 
 pub async fn serve(State(console): State<Arc<Console>>, request: Request) -> Response {
-    let (head, body) = request.into_parts();
+    let (mut head, body) = request.into_parts();
     let name = head.uri.path().strip_prefix("/console/").unwrap_or_default();
+    let is_oidc_page = head.method == Method::GET && [oidc::START_PAGE, oidc::CALLBACK_PAGE].contains(&name);
+    let provider = console.oidc_provider.as_ref().filter(|_| is_oidc_page);
+    // A cookie's name and its attribute `Secure` follow the header Origin, which a browser does not send with a GET.
+    if let Some(origin) = provider.and_then(Provider::console_origin) {
+        head.headers.insert(header::ORIGIN, origin);
+    }
     let mut response = match ASSETS.iter().find(|(file, ..)| *file == name) {
         Some((_, content_type, content)) => ([(header::CONTENT_TYPE, *content_type)], *content).into_response(),
         None => {
-            let mut handler = RequestHandler::new(console, &head);
-            let mut response = handler.answer(name, body).await;
-            for cookie in handler.response_cookies {
+            let mut handler = RequestHandler::new(console.clone(), &head);
+            let mut response = match provider {
+                Some(provider) if name == oidc::START_PAGE => handler.start_company_sign_in(provider).await,
+                Some(provider) => handler.finish_company_sign_in(provider).await,
+                None => handler.answer(name, body).await,
+            };
+            let activity_cookie =
+                handler.sign_ins.first().and_then(|sign_in| sign_in.activity_cookie_header(handler.cx.node(), &head));
+            for cookie in handler.response_cookies.into_iter().chain(activity_cookie) {
                 response.headers_mut().append(header::SET_COOKIE, cookie);
             }
             response
@@ -144,7 +159,8 @@ impl<'a> RequestHandler<'a> {
         }
         let preferences_result = self.read_preferences();
         let cx = &mut self.cx;
-        if !session::may_sign_in(cx.node(), head) {
+        let needs_api_key = cx.console.oidc_provider.is_none() || screen_name == "sign-in" && cx.is_post;
+        if needs_api_key && !session::may_use_api_key(cx.node(), head) {
             let why = cx.t(
                 "이 클러스터에는 클라이언트 인증서가 필요합니다. 브라우저에 인증서를 설치하거나, 운영자에게 \
                  console.client_certificates 설정을 문의하세요.",
@@ -152,6 +168,10 @@ impl<'a> RequestHandler<'a> {
                  the option console.client_certificates.",
             );
             return Err(Error::Unauthenticated { why }.translated());
+        }
+        if cx.signed_in_caller.is_none() {
+            // A node that cannot read the sign-outs accepts no sign-in. Report that, instead of asking for one.
+            cx.node().settings_replica()?;
         }
         let home = cx.home_screen();
         if screen_name.is_empty() || screen_name == "sign-in" && cx.signed_in_caller.is_some() && !cx.is_post {
@@ -287,11 +307,11 @@ impl<'a> RequestHandler<'a> {
 
     async fn handle_post(&mut self) -> Response {
         let result = match self.cx.screen {
-            "sign-in" => screens::sign_in::submit(&self.cx)
-                .await
-                .map(|(key, url)| self.replace_session(&session::signed_cookie_value(self.cx.node(), &key), url)),
-            // Without a new cookie value, the person is signed out.
-            "sign-out" => Ok(self.replace_session("", "./".to_owned())),
+            "sign-in" => match screens::sign_in::submit(&self.cx).await {
+                Ok(new) => Ok(self.replace_session(new).await),
+                Err(error) => Err(error),
+            },
+            "sign-out" => Ok(self.sign_out().await),
             // The file was discarded because the node is already handling too many uploads.
             _ if self.cx.uploaded_file.is_discarded => Err(upload::IMPORT_BUSY_ERROR),
             _ => self.submit_once().await,
@@ -312,19 +332,66 @@ impl<'a> RequestHandler<'a> {
         }
     }
 
-    /// Deletes the cookies of all sign-ins, sets the new one unless its value is empty, and redirects to `url`.
-    fn replace_session(&mut self, new_cookie_value: &str, url: String) -> Reply {
-        self.response_cookies
-            .extend(self.sign_ins.iter().map(|old| session::set_cookie_header(self.head, &old.cookie_name, "", 0)));
-        if !new_cookie_value.is_empty() {
-            self.response_cookies.push(session::set_cookie_header(
-                self.head,
-                &session::session_cookie_name(self.head),
-                new_cookie_value,
-                session::SIGN_IN_LIFETIME_S,
-            ));
+    async fn start_company_sign_in(&mut self, provider: &Provider) -> Response {
+        let attempt = Attempt::new(self.cx.param("next"));
+        match provider.authorization_url(&attempt, self.cx.language.tag()).await {
+            Ok(url) => {
+                self.set_attempt_cookie(&attempt.to_cookie_value());
+                self.redirect(&url)
+            }
+            Err(cause) => self.failed_sign_in_page(Failure::Provider(cause), attempt.next),
         }
-        Reply::Redirect { url, notice: String::new() }
+    }
+
+    async fn finish_company_sign_in(&mut self, provider: &Provider) -> Response {
+        let cookie_value = session::cookie(self.head, oidc::ATTEMPT_COOKIE).unwrap_or_default();
+        let Some(attempt) = Attempt::resume(&cookie_value, self.cx.param("state")) else {
+            return self.failed_sign_in_page(Failure::NoAttempt, String::new());
+        };
+        self.set_attempt_cookie("");
+        match screens::sign_in::finish_attempt(&self.cx, provider, &attempt).await {
+            Ok(new) => {
+                let reply = self.replace_session(new).await;
+                self.render_reply(None, reply, StatusCode::OK, None)
+            }
+            Err(failure) => self.failed_sign_in_page(failure, attempt.next),
+        }
+    }
+
+    fn set_attempt_cookie(&mut self, value: &str) {
+        let header = session::set_cookie_header(self.head, oidc::ATTEMPT_COOKIE, value, oidc::ATTEMPT_LIFETIME_S);
+        self.response_cookies.push(header);
+    }
+
+    fn failed_sign_in_page(&mut self, failure: Failure, next: String) -> Response {
+        tracing::warn!(address = ?self.cx.client_ip, ?failure, "a sign-in to the console failed");
+        // Another tab has signed in. The sign-in form would suggest that it is safe to leave the browser.
+        if !self.sign_ins.is_empty() {
+            return self.redirect("./");
+        }
+        // The page's links must not repeat the code.
+        self.cx.params = vec![("next".to_owned(), next)];
+        let notice = screens::sign_in::failure_notice(&self.cx, failure);
+        self.render_reply(None, screens::sign_in::show(&self.cx), StatusCode::FORBIDDEN, Some(notice))
+    }
+
+    /// Signs out in a task of its own, which completes even if the tab is closed.
+    async fn sign_out(&mut self) -> Reply {
+        let task = spawn(screens::sign_in::sign_out(self.cx.clone(), self.sign_ins.clone()));
+        let is_confirmed = task.await.unwrap_or(false);
+        self.response_cookies
+            .extend(self.sign_ins.drain(..).map(|old| session::set_cookie_header(self.head, &old.cookie_name, "", 0)));
+        let url = if is_confirmed { "./" } else { "sign-in?sign-out=unconfirmed" };
+        Reply::Redirect { url: url.to_owned(), notice: String::new() }
+    }
+
+    /// Sets the cookie of a new sign-in. Ends the browser's earlier ones, which a later sign-out would not know.
+    async fn replace_session(&mut self, new: NewSession) -> Reply {
+        self.sign_out().await;
+        let name = session::session_cookie_name(self.head);
+        let header = session::set_cookie_header(self.head, &name, &new.cookie_value, session::SIGN_IN_LIFETIME_S);
+        self.response_cookies.push(header);
+        Reply::Redirect { url: new.url, notice: String::new() }
     }
 
     /// Runs a form in a task of its own, so that it completes even if the tab is closed. A duplicate, such as a double

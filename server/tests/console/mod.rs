@@ -2,13 +2,16 @@
 
 mod bulk;
 mod campaigns;
+mod company_sign_in;
 mod customers;
+pub mod fake_provider;
 mod frame;
 mod history;
 mod import;
 mod person;
 mod sales;
 mod shop;
+mod sign_out;
 mod topic;
 mod triggers;
 mod verdict;

@@ -10,12 +10,16 @@ use crate::support::{http_client, until, within};
 pub struct Person {
     base: String,
     client: reqwest::Client,
-    cookies: Mutex<BTreeMap<String, String>>,
+    pub cookies: Mutex<BTreeMap<String, String>>,
+    /// Every `Set-Cookie` header so far.
+    pub cookie_headers: Mutex<Vec<String>>,
+    /// The header `console-refresh` of the next request.
+    refresh_cause: Mutex<Option<&'static str>>,
 }
 
 #[derive(Debug, Default)]
 pub struct Page {
-    /// The URL after any redirections, relative to the console.
+    /// The URL after any redirections, relative to the console. One to an HTTPS site is not followed.
     pub url: String,
     pub status: u16,
     pub html: String,
@@ -40,11 +44,32 @@ impl Person {
         // This installs the TLS provider.
         http_client();
         let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).build().expect("a client");
-        Person { base: format!("http://{address}/console/"), client, cookies: Mutex::default() }
+        Person {
+            base: format!("http://{address}/console/"),
+            client,
+            cookies: Mutex::default(),
+            cookie_headers: Mutex::default(),
+            refresh_cause: Mutex::default(),
+        }
     }
 
     pub async fn open(&self, url: &str) -> Page {
         self.send(url.to_owned(), None).await
+    }
+
+    /// Returns another browser with a copy of the cookies.
+    pub fn copy_at(&self, address: &str) -> Person {
+        Person { cookies: Mutex::new(self.cookies.lock().clone()), ..Person::at(address) }
+    }
+
+    pub async fn is_signed_in(&self) -> bool {
+        self.refresh("timer").await.text.contains("Sign out")
+    }
+
+    /// Loads the header, as the script of a page does.
+    pub async fn refresh(&self, cause: &'static str) -> Page {
+        *self.refresh_cause.lock() = Some(cause);
+        self.open("header?lang=en").await
     }
 
     /// Opens a page until it has this text, because panels share their figures for a moment.
@@ -78,9 +103,15 @@ impl Person {
                 Some((kind, body)) => self.client.post(target).header(CONTENT_TYPE, kind).body(body),
                 None => self.client.get(target),
             };
+            let refresh_cause = self.refresh_cause.lock().take();
+            let request = match refresh_cause {
+                Some(cause) => request.header("console-refresh", cause),
+                None => request,
+            };
             let cookies: Vec<_> = self.cookies.lock().iter().map(|(name, value)| format!("{name}={value}")).collect();
             let response = within(request.header(COOKIE, cookies.join("; ")).send()).await.expect("a response");
             for cookie in response.headers().get_all(SET_COOKIE) {
+                self.cookie_headers.lock().push(cookie.to_str().expect("text").to_owned());
                 let pair = cookie.to_str().expect("text").split(';').next().and_then(|pair| pair.split_once('='));
                 self.cookies.lock().extend(pair.map(|(name, value)| (name.to_owned(), value.to_owned())));
             }
@@ -89,6 +120,9 @@ impl Person {
                 return Page::parse(url, status, within(response.text()).await.expect("a body"));
             };
             url = location.to_str().expect("text").to_owned();
+            if url.starts_with("https://") {
+                return Page { url, status: response.status().as_u16(), ..Page::default() };
+            }
         }
     }
 }

@@ -45,7 +45,7 @@ impl Shop {
         Shop { world: World::open(dir, NOON_BEFORE, configure).await, client: http_client() }
     }
 
-    fn address(&self) -> String {
+    pub fn address(&self) -> String {
         self.world.one.server.addresses().client.to_string()
     }
 

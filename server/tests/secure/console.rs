@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use reqwest::header::{ACCEPT_LANGUAGE, COOKIE, SET_COOKIE};
+use reqwest::header::{ACCEPT_LANGUAGE, COOKIE, LOCATION, SET_COOKIE};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tls::folder::OPERATOR_KEY_ID;
+use tls::folder::{API_KEYS_FILE, OPERATOR_KEY_ID};
 
 use super::{Files, Nodes, assert_mentions};
+use crate::console::fake_provider::{FakeProvider, PERSON_ENTRY};
 use crate::support::within;
 
 const REQUIRED: (&str, &str) = ("tls.client_certificates", "required");
@@ -48,7 +49,7 @@ impl<'a> Browser<'a> {
         builder.tls_backend_preconfigured(config).build().unwrap()
     }
 
-    /// Opens a screen, or posts a form to it. Returns the status and the page.
+    /// Opens a screen, or posts a form to it. Returns the status, and the page or the target of a redirection.
     async fn visit(&mut self, screen: &str, form: Option<&str>) -> (u16, String) {
         let url = format!("{}/console/{screen}", self.origin);
         let request = match form {
@@ -63,6 +64,9 @@ impl<'a> Browser<'a> {
             self.cookies.insert(name.into(), value.into());
         }
         let status = response.status().as_u16();
+        if let Some(location) = response.headers().get(LOCATION) {
+            return (status, location.to_str().unwrap().to_owned());
+        }
         let page = response.text().await.unwrap();
         if let Some((_, rest)) = page.split_once(r#"name="csrf" value=""#) {
             self.csrf_token = rest.split('"').next().unwrap().to_owned();
@@ -116,5 +120,30 @@ async fn the_exemption_opens_only_the_console() {
 
     let call = browser.client().get(format!("{}/v1/cluster", browser.origin));
     assert_eq!(within(call.bearer_auth(browser.access_field("api_key")).send()).await.unwrap().status(), 401);
+    nodes.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_company_sign_in_needs_no_certificate_and_an_api_key_still_does() {
+    let files = Files::new();
+    let keys_file = files.folder.node_dir(1).join(API_KEYS_FILE);
+    std::fs::write(&keys_file, std::fs::read_to_string(&keys_file).unwrap() + PERSON_ENTRY).unwrap();
+    let provider = FakeProvider::start().await;
+    let options = provider.options();
+    let settings: Vec<_> = options.iter().map(|(key, value)| (*key, value.as_str())).chain([REQUIRED]).collect();
+    let nodes = Nodes::start(&files, 1, &settings).await;
+    let mut browser = Browser::new(&files, &nodes);
+    assert_eq!(browser.visit("sign-in", None).await.0, 200);
+    assert_rejected(browser.sign_in().await);
+
+    browser.has_certificate = true;
+    assert_eq!(browser.sign_in().await.0, 303);
+    assert_eq!(browser.visit("settings", None).await.0, 200);
+    browser.has_certificate = false;
+    assert_eq!(browser.visit("settings", None).await.1, "sign-in?next=settings");
+
+    let (callback, _) = provider.authorize(&browser.visit("oidc-start", None).await.1, nodes.servers[0].node());
+    assert_eq!(browser.visit(&callback, None).await.0, 303);
+    assert_mentions(browser.visit("settings", None).await.1, &["<strong>kim</strong>"]);
     nodes.stop().await;
 }

@@ -83,6 +83,8 @@ impl Config {
             console_enabled: values.is_true("console.enabled")?,
             console_shows_commerce: values.is_true("console.commerce")?,
             console_needs_no_certificate: values.text("console.client_certificates")? == "off",
+            console_idle_timeout: console_idle_timeout(values)?,
+            oidc: OidcConfig::from_options(values)?,
             seller_name: seller_name(values)?,
             waiting_room: WaitingRoomConfig::from_options(values)?,
             wallet_enabled: values.is_true("wallet.enabled")?,
@@ -211,6 +213,14 @@ fn check_log_sizes(values: &OptionValues) -> Result<(), Error> {
         return Err(values.invalid_value_error("storage.log_segment", expected));
     }
     Ok(())
+}
+
+fn console_idle_timeout(values: &OptionValues) -> Result<Option<Duration>, Error> {
+    match values.duration("console.idle_timeout")? {
+        Duration::ZERO => Ok(None),
+        timeout if timeout >= Duration::from_secs(60) => Ok(Some(timeout)),
+        _ => Err(values.invalid_value_error("console.idle_timeout", "\"0ms\" for never, or from 1m to 12h".into())),
+    }
 }
 
 fn availability_zone(values: &OptionValues) -> Result<String, Error> {

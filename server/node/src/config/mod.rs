@@ -7,6 +7,7 @@
 mod check;
 mod definition;
 pub mod networks;
+mod oidc;
 mod options;
 mod ports;
 mod source;
@@ -23,6 +24,7 @@ use std::time::Duration;
 
 pub use definition::{OptionDefinition, ValueKind};
 pub use networks::Networks;
+pub use oidc::OidcConfig;
 pub use options::{OPTIONS, reference_toml};
 pub use ports::PortLimits;
 pub use source::{OptionValues, ValueOrigin};
@@ -151,6 +153,9 @@ pub struct Config {
     pub console_shows_commerce: bool,
     /// `console.client_certificates` is "off".
     pub console_needs_no_certificate: bool,
+    pub console_idle_timeout: Option<Duration>,
+    /// `oidc.*`; `None` without company sign-in.
+    pub oidc: Option<OidcConfig>,
     /// `seller.name`; empty if it is unset.
     pub seller_name: String,
     /// `waiting_room.*`.

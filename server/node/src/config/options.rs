@@ -429,6 +429,44 @@ pub const OPTIONS: &[OptionDefinition] = &[
         default: "inherit",
     },
     OptionDefinition {
+        key: "console.idle_timeout",
+        meaning: "Time without input after which a sign-in to the console ends: at least 1m, or \"0ms\" for never. \
+                  Use the same value on all nodes.",
+        kind: ValueKind::Duration(0, DAY / 2),
+        default: "0ms",
+    },
+    OptionDefinition {
+        key: "oidc.issuer",
+        meaning: "URL of the OpenID Connect provider through which staff sign in to the console, exactly as the \
+                  provider spells it. If empty, only API keys sign in.",
+        kind: ValueKind::Text,
+        default: "",
+    },
+    OptionDefinition {
+        key: "oidc.client_id",
+        meaning: "Id under which the console is registered at the provider.",
+        kind: ValueKind::Text,
+        default: "",
+    },
+    OptionDefinition {
+        key: "oidc.client_secret_file",
+        meaning: "File with the secret of that client. It is read at each sign-in.",
+        kind: ValueKind::Text,
+        default: "",
+    },
+    OptionDefinition {
+        key: "oidc.redirect_url",
+        meaning: "Address of /console/oidc-callback as browsers see it. Register it at the provider.",
+        kind: ValueKind::Text,
+        default: "",
+    },
+    OptionDefinition {
+        key: "oidc.ca_file",
+        meaning: "PEM file with the CAs of the provider's certificate. If empty, the system's CAs are trusted.",
+        kind: ValueKind::Text,
+        default: "",
+    },
+    OptionDefinition {
         key: "seller.name",
         meaning: "Name of your shop, at most 60 characters. Customers read it in messages, on gift pages and in the \
                   waiting room. Give all nodes the same name. If empty, they see no name.",

@@ -115,3 +115,28 @@ fn the_seller_has_one_name_which_its_former_option_still_sets() {
     assert_rejected("[waiting_room]\nseller = \"two\\nlines\"\n", &["waiting_room.seller", "one line"]);
     assert_rejected(&format!("[seller]\nname = \"{}\"\n", "가".repeat(61)), &["seller.name", "60"]);
 }
+
+#[test]
+fn company_sign_in_needs_all_its_options_and_https() {
+    let valid = "[oidc]\nissuer = 'https://id.example'\nclient_id = 'console'\nclient_secret_file = 'secret'\n\
+                 redirect_url = 'https://staff.example/console/oidc-callback'";
+    assert!(config("").expect("allowed").oidc.is_none());
+    for issuer in ["https://id.example/a/", "http://localhost:8080", "http://[::1]:8080"] {
+        let oidc = config(&valid.replace("https://id.example", issuer)).expect(issuer).oidc;
+        assert_eq!(oidc.expect("enabled").issuer, issuer);
+    }
+    for (right, wrong, option) in [
+        ("https://id", "http://id", "oidc.issuer"),
+        ("https://id", "http://localhost.id", "oidc.issuer"),
+        ("id.example", "id.example?realm=a", "oidc.issuer"),
+        ("id.example", "id.example ", "oidc.issuer"),
+        ("issuer", "#", "oidc.issuer"),
+        ("client_id", "#", "oidc.client_id"),
+        ("client_secret_file", "#", "oidc.client_secret_file"),
+        ("https://staff", "http://staff", "oidc.redirect_url"),
+        ("oidc-callback", "", "oidc.redirect_url"),
+    ] {
+        assert_rejected(&valid.replace(right, wrong), &[option]);
+    }
+    assert_rejected("[console]\nidle_timeout = '59s'", &["console.idle_timeout", "from 1m"]);
+}

@@ -11,6 +11,12 @@ pub fn check_key_and_certificate_files(config: &Config) -> Result<(), Error> {
     let unusable = |error: anyhow::Error| Error::Unusable(format!("{error:#}"));
     Tls::load_certificates(config)?;
     ApiKeys::open(config.api_keys_file.as_deref()).map_err(unusable)?;
+    if let Some(oidc) = &config.oidc {
+        if config.api_keys_file.is_none() {
+            return Err(Error::Unusable("oidc.issuer needs api.keys_file, which gives people their roles".into()));
+        }
+        oidc.read_client_secret().and(oidc.read_tls_config()).map_err(|error| unusable(error.into()))?;
+    }
     Keyring::from_directory(config.payload_key_directory.as_deref()).map_err(unusable)?;
     if let Some(path) = &config.gift_key_file {
         let used = read_used_fingerprints(&config.data_dir);
