@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 
-const modules = createRequire(join(process.env.BROWSER_MODULES, 'package.json'));
+export const modules = createRequire(join(process.env.BROWSER_MODULES, 'package.json'));
 const axe = readFileSync(modules.resolve('axe-core/axe.min.js'), 'utf8');
 
 export const browser = await modules('playwright-core').chromium.launch({

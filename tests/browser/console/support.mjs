@@ -74,14 +74,15 @@ export async function until(what, holds) {
 
 // Serves the first node under the prefix /ops. `posts` gets the body of each POST. Each entry of `faults` replaces the
 // answer to one POST, after the node has handled it: a status, or 'cut' for a connection that breaks.
-export async function proxy() {
+// `nodeFor` can choose another node for a path.
+export async function proxy({ port = 0, nodeFor = () => nodes[0] } = {}) {
   const [posts, faults] = [[], []];
   const server = http.createServer(async (incoming, outgoing) => {
     if (!incoming.url.startsWith('/ops/')) return outgoing.writeHead(404).end();
     const { method, headers } = incoming;
     const body = Buffer.concat(await incoming.toArray());
     const fault = method === 'POST' && posts.push(String(body)) && faults.shift();
-    const forwarded = http.request(nodes[0] + incoming.url.slice(4), { method, headers }, (answer) => {
+    const forwarded = http.request(nodeFor(incoming.url) + incoming.url.slice(4), { method, headers }, (answer) => {
       if (!fault) return answer.pipe(outgoing.writeHead(answer.statusCode, answer.rawHeaders));
       answer.resume();
       if (fault !== 'cut') return outgoing.writeHead(fault).end('<h1>The proxy has no answer</h1>');
@@ -90,7 +91,7 @@ export async function proxy() {
     });
     return forwarded.on('error', () => outgoing.destroy()).end(body);
   });
-  await new Promise((listening) => server.unref().listen(0, '127.0.0.1', listening));
+  await new Promise((listening) => server.unref().listen(port, '127.0.0.1', listening));
   return { base: `http://127.0.0.1:${server.address().port}/ops`, posts, faults };
 }
 
@@ -105,7 +106,8 @@ export async function visitor(options = {}) {
   const page = await context.newPage();
   page.on('console', (message) => /content security policy/i.test(message.text()) && complaints.push(message.text()));
   page.on('pageerror', (error) => complaints.push(`${page.url()}: ${error}`));
-  page.on('request', (sent) => /^(http:\/\/127\.0\.0\.1:|data:)/.test(sent.url()) || complaints.push(sent.url()));
+  const isOwn = (url) => /^(http:\/\/127\.0\.0\.1:|data:)/.test(url) || new URL(url).origin === setup.provider;
+  page.on('request', (sent) => isOwn(sent.url()) || complaints.push(sent.url()));
   return page;
 }
 

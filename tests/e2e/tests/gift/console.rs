@@ -71,3 +71,51 @@ async fn a_node_without_a_quorum_shows_the_outage_in_a_browser() -> anyhow::Resu
     browse(tools, "console/outage.mjs", json!({ "pids": pids, "cluster": { "nodes": nodes, "keys": keys } })).await;
     Ok(())
 }
+
+/// Follows the guide with npm's oidc-provider, or with the Keycloak that `BOSINGAK_KEYCLOAK` names.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_company_account_signs_in_in_a_browser() -> anyhow::Result<()> {
+    let tools = Tools::find();
+    let mut ports = harness::ports::Ports::reserve()?;
+    let proxy = ports.take()?;
+    // For a browser, localhost and 127.0.0.1 are different sites, as a provider and a console are.
+    let provider = format!("https://localhost:{}", ports.take()?.port());
+    let folder = tempfile::tempdir()?;
+    let guide = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations/sign-in.md"))?
+        .replace("https://id.example.com", &provider)
+        .replace("https://staff.example.com", &format!("http://{proxy}/ops"))
+        .replace("/etc/bosingak", folder.path().to_str().expect("text"));
+
+    let secret = tls::new_secret();
+    let authority = tls::Authority::generate(std::time::SystemTime::now())?;
+    let pair = authority.issue_node_certificate(1, &["localhost".into()])?;
+    std::fs::write(folder.path().join("company-ca.pem"), authority.ca_certificate_and_key()?.certificate)?;
+    std::fs::write(folder.path().join("provider.pem"), &pair.certificate)?;
+    std::fs::write(folder.path().join("provider.key"), &pair.private_key)?;
+    std::fs::write(folder.path().join("oidc.secret"), &secret)?;
+    let (keys_file, keys) = write_keys(folder.path());
+    let mut options = harness::cluster::Options::default().with("api.keys_file", &format!("{keys_file:?}"));
+    for section in ["oidc", "console"] {
+        let (_, rest) = guide.split_once(&format!("[{section}]\n")).expect("the guide has the section");
+        for (key, value) in rest.lines().map_while(|line| line.split_once(" = ")) {
+            options = options.with(&format!("{section}.{key}"), value);
+        }
+    }
+    let cluster = Cluster::start(options.with("api.anonymous", "true")).await?;
+
+    let nodes: Vec<String> = cluster.nodes().iter().map(|node| format!("http://{}", node.client)).collect();
+    let pids = [2, 3].map(|id| cluster.node(id).pid().expect("it runs"));
+    let setup = json!({
+        "cluster": { "nodes": nodes, "keys": keys, "keysFile": keys_file },
+        "pids": pids, "guide": guide, "folder": folder.path(), "provider": provider, "proxyPort": proxy.port(),
+    });
+    browse(tools, "console/company.mjs", setup).await;
+
+    let logs = cluster.logs(usize::MAX);
+    assert!(logs.contains("invalid_grant"), "a failed sign-in was not logged");
+    // Every token begins with eyJ.
+    for secret in std::fs::read_to_string(folder.path().join("codes"))?.lines().chain([secret.as_str(), "eyJ"]) {
+        assert!(!logs.contains(secret), "{secret} was logged");
+    }
+    Ok(())
+}
