@@ -12,7 +12,7 @@ use super::scopes::{complete, methods, probe, take};
 use super::{Guarded, Paid, by, reserve};
 use crate::support::{outcome, until, within};
 
-/// Reads all audit entries, in pages of two.
+/// Reads the audit entries of all calls, in pages of two. Changes of the keys file have no caller, and are left out.
 pub async fn entries(nodes: &Guarded) -> Vec<Value> {
     let (mut entries, mut token) = (Vec::new(), String::new());
     loop {
@@ -20,7 +20,8 @@ pub async fn entries(nodes: &Guarded) -> Vec<Value> {
         let page = until(async || Some(nodes.call(0, "root.s", &line, Null).await).filter(|page| page.status == 200))
             .await
             .json;
-        entries.extend_from_slice(page["entries"].as_array().expect("a list"));
+        let listed = page["entries"].as_array().expect("a list");
+        entries.extend(listed.iter().filter(|entry| entry["address"] != "").cloned());
         token = page["nextPageToken"].as_str().expect("text").to_owned();
         if token.is_empty() {
             return entries;
@@ -79,6 +80,41 @@ async fn each_call_of_an_operator_has_one_entry_with_its_key() {
             "root|127.0.0.1|BatchCancel|path=/v1/namespaces/shop/batch/cancel||INVALID_FIELD",
             "root|127.0.0.1|RemoveNode|node=9||UNKNOWN_NODE",
             &format!("root|127.0.0.1|RemoveNode|node={node}||OK"),
+        ]
+    );
+    nodes.cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_names_each_gift_and_order_that_a_list_showed_to_a_person() {
+    let nodes = Guarded::start(3, &[]).await;
+    reserve(&nodes, "app.s", "gift-1", "kim", Paid::Captured).await;
+    reserve(&nodes, "app.s", "gift-2", "lee", Paid::Captured).await;
+    for (id, user) in [("order-1", "kim"), ("order-2", "lee")] {
+        nodes.ok("app.s", "POST sales/spring/orders", json!({ "id": id, "itemId": "coupon", "userId": user })).await;
+    }
+    for (node, key, line, body) in [
+        (0, "agent.s", "POST gift-search", json!({ "phone": "010-3333-4444" })),
+        (1, "desk.s", "GET gift-search?senderId=lee", Null),
+        (2, "campaigns.s", "GET orders?saleId=spring", Null),
+        (0, "desk.s", "GET vouchers?userId=kim", Null),
+        (1, "root.s", "GET payments", Null),
+        // The first finds nothing, and the second is a program's.
+        (2, "agent.s", "POST gift-search", json!({ "phone": "010-9999-9999" })),
+        (0, "app.s", "GET orders?saleId=spring", Null),
+    ] {
+        let answer = nodes.call(node, key, line, body).await;
+        assert_eq!(answer.status, 200, "{line}: {}", answer.json);
+    }
+    let line = |entry: &Value| ["keyId", "subject"].map(|field| entry[field].as_str().expect("text")).join("|");
+    assert_eq!(
+        entries(&nodes).await.iter().filter(|entry| entry["method"] == "ShowRecords").map(line).collect::<Vec<_>>(),
+        [
+            "agent|call=FindGifts namespace=shop ids=gift-1,gift-2",
+            "desk|call=SearchGifts namespace=shop sender_id=lee ids=gift-2",
+            "campaigns|call=ListOrders namespace=shop sale_id=spring ids=spring=order-1,spring=order-2",
+            "desk|call=ListVouchers namespace=shop user_id=kim ids=spring=order-1",
+            "root|call=ListPayments namespace=shop ids=gift-1,gift-2",
         ]
     );
     nodes.cluster.shutdown().await;

@@ -2,10 +2,11 @@
 //!
 //! - `user_rates` limits the calls of signed-in users, and `sale_topics` the topics that a marketer sets in a sale.
 //! - `old_clients` fills in the fields that clients of earlier releases drop.
-//! - `id_lookups` and `replaced_record` complete audit entries, and `shop_returns` limits their number.
+//! - `id_lookups`, `listed_records` and `replaced_record` complete audit entries, and `shop_returns` limits their number.
 //! - `personal_data` masks responses.
 
 mod id_lookups;
+mod listed_records;
 mod old_clients;
 mod personal_data;
 mod replaced_record;
@@ -134,6 +135,9 @@ impl CallHooks for CommerceHooks {
         match checked.caller.role() {
             // `ReturnVoucher` is the only audited call of this role.
             Some(Role::Shop) => self.shop_return_limits.run_audited(log, entry, checked.call, answer).boxed(),
+            _ if listed_records::CALLS.contains(&checked.handler.declaration.name) => {
+                listed_records::run_audited(checked, entry, answer).boxed()
+            }
             _ => log.run_audited(entry, checked.call, answer).boxed(),
         }
     }

@@ -25,7 +25,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use node::Node;
 use node::call::CallContext;
-use node::concurrent::spawn;
+use node::concurrent::{join_all, spawn};
 use node::error::Error;
 use parking_lot::Mutex;
 use prost::Name;
@@ -49,6 +49,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 const PENDING_ENTRIES_MAX: usize = 10_000;
 /// The delay before a pending entry is sent again.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
+/// The most ids of shown records in one entry. The longest ones still fit into its subject.
+const SHOWN_IDS_PER_ENTRY: usize = 50;
 /// Log collectors select audit entries by this target, so it does not follow the module path.
 const LOG_TARGET: &str = "server::audit";
 pub const OUTCOME_OK: &str = "OK";
@@ -111,7 +113,7 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, class: AuditClass, calle
 }
 
 impl AuditLog {
-    /// Returns the audit log of a node, and sends its pending entries until the node stops.
+    /// Returns the audit log of a node. Until the node stops, it sends its pending entries.
     pub(crate) fn new(node: Node) -> AuditLog {
         let pending = Mutex::new(PendingEntries::open(&node.config().data_dir, PENDING_ENTRIES_MAX));
         let retry_queue = Arc::new(RetryQueue { pending, entry_added: Notify::new(), next_time_ms: AtomicU64::new(0) });
@@ -140,8 +142,26 @@ impl AuditLog {
         answer
     }
 
+    /// Names the records that the call with the entry `search` is about to show. That entry was stored before the call
+    /// ran, and only its outcome can change. So the ids get entries of their own.
+    pub async fn write_shown_records(&self, search: &AuditEntry, mut ids: Vec<String>, timeout: Duration) {
+        ids.sort();
+        ids.dedup();
+        let mut writes = Vec::new();
+        for ids in ids.chunks(SHOWN_IDS_PER_ENTRY) {
+            let entry = AuditEntry {
+                method: "ShowRecords".to_owned(),
+                subject: format!("call={} {} ids={}", search.method, search.subject, ids.join(",")),
+                outcome: OUTCOME_OK.to_owned(),
+                ..search.clone()
+            };
+            writes.push(self.log_and_store_entry(entry, timeout));
+        }
+        join_all(writes).await;
+    }
+
     /// Adds the caller and this node to an entry.
-    pub(crate) fn entry_with_caller_and_node(
+    pub fn entry_with_caller_and_node(
         &self,
         caller: &Caller,
         address: Option<IpAddr>,
@@ -157,7 +177,7 @@ impl AuditLog {
 
     /// Writes to the node's text log, and to partition 0 now or later. Returns the entry with its time, and with its
     /// sequence number if partition 0 has stored it.
-    pub async fn log_and_store_entry(&self, mut entry: AuditEntry, timeout: Duration) -> AuditEntry {
+    pub async fn log_and_store_entry(&self, entry: AuditEntry, timeout: Duration) -> AuditEntry {
         write_to_text_log(&entry);
         let began_ms = self.node.clock().wall_time().as_millis();
         // An entry with a time but no number is still pending on this node. The version with its outcome must replace
@@ -166,6 +186,11 @@ impl AuditLog {
         if !is_pending && let Some(stored) = self.send_to_leader(&entry, timeout.min(WRITE_TIMEOUT)).await {
             return stored;
         }
+        self.store_later(entry, began_ms).await
+    }
+
+    /// Keeps an entry on this node's disk until partition 0 has stored it. Returns it with its time.
+    async fn store_later(&self, mut entry: AuditEntry, began_ms: u64) -> AuditEntry {
         if entry.time.is_none() {
             self.retry_queue.next_time_ms.fetch_max(began_ms, Ordering::Relaxed);
             let time_ms = self.retry_queue.next_time_ms.fetch_add(1, Ordering::Relaxed);
