@@ -125,7 +125,8 @@ async function send(sent, button) {
 /** @param {SubmitEvent} event */
 function submit(event) {
   const [form, button] = [/** @type {HTMLFormElement} */ (event.target), event.submitter];
-  if (form.getAttribute('method') !== 'post') return;
+  // The browser itself sends the form of a download, and saves the file.
+  if (form.getAttribute('method') !== 'post' || form.matches('[action$=".csv"]')) return;
   event.preventDefault();
   const data = new FormData(form, button);
   // A double click counts once, and a new search replaces the one in flight.

@@ -50,7 +50,7 @@ const SCREENS: &[(Option<Tab>, &[Role], &[&str])] = &[
     (Some(Tab::Cluster), &[Role::Reader], &["cluster"]),
     (Some(Tab::Audit), &[], &["audit"]),
     (Some(Tab::Sales), &[Role::Reader, Role::Marketer], &["sales", "sale"]),
-    (Some(Tab::Sales), &[Role::Marketer], &["campaign", "sale-edit", "sale-state", "orders.csv"]),
+    (Some(Tab::Sales), &[Role::Marketer], &["campaign", "sale-edit", "sale-state", "export", "orders.csv"]),
     (Some(Tab::Import), &[Role::Marketer], &["import"]),
     (Some(Tab::Campaigns), &[Role::Reader, Role::Marketer], &["campaigns"]),
     (Some(Tab::Customers), &[Role::Support], &["customers", "gift", "gift-change", "order", "order-cancel"]),

@@ -74,7 +74,8 @@ impl Cx {
                 return Ok((items, next_token));
             }
             token = next_token;
-            is_audited = false;
+            // Each page of gifts or orders is audited, so that the log names all of them.
+            is_audited &= matches!(R::CALL.name, "ListAttention" | "ListOrders");
         }
     }
 
@@ -85,12 +86,35 @@ impl Cx {
         subject: &str,
         action: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
+        self.with_audit_reason(method, subject, String::new(), action).await
+    }
+
+    /// Like [`with_audit_entry`](Self::with_audit_entry), with the reason that the person gave.
+    pub async fn with_audit_reason<T>(
+        &self,
+        method: &str,
+        subject: &str,
+        reason: String,
+        action: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let details = AuditEntry { reason, ..self.audit_details(method, subject) };
+        self.console.gateway.run_audited_action(self.caller()?, self.client_ip, details, action).await
+    }
+
+    /// Names the gifts and orders that the action `method` is about to show in the audit log.
+    pub async fn audit_shown_records(&self, method: &str, ids: Vec<String>) -> Result<(), Error> {
+        let log = &self.console.gateway.audit;
+        let search = log.entry_with_caller_and_node(self.caller()?, self.client_ip, self.audit_details(method, ""));
+        log.write_shown_records(&search, ids, self.node().config().call_timeout).await;
+        Ok(())
+    }
+
+    fn audit_details(&self, method: &str, subject: &str) -> AuditEntry {
         let namespace = if self.namespace.is_empty() { String::new() } else { format!("namespace={}", self.namespace) };
         let subject =
             input::text::truncate_to_code_points(format!("{namespace} {subject}").trim(), AUDIT_SUBJECT_CHARS_MAX)
                 .to_owned();
-        let details = AuditEntry { method: method.to_owned(), subject, ..AuditEntry::default() };
-        self.console.gateway.run_audited_action(self.caller()?, self.client_ip, details, action).await
+        AuditEntry { method: method.to_owned(), subject, ..AuditEntry::default() }
     }
 
     fn fill_and_encode<R: Request>(&self, mut request: R) -> Bytes {

@@ -325,7 +325,10 @@ impl<'a> RequestHandler<'a> {
             Ok(reply) => self.render_reply(frame, reply, StatusCode::OK, None),
             // Offer to send the form again, except for forms that only read, or that have a file which a page cannot
             // resend.
-            Err(error) if is_outcome_unknown(&error) && !["import", "customers", "gift"].contains(&self.cx.screen) => {
+            Err(error)
+                if is_outcome_unknown(&error)
+                    && !["import", "customers", "gift", "orders.csv"].contains(&self.cx.screen) =>
+            {
                 self.resend_page(frame, &error)
             }
             Err(error) => self.show_form_with_error(frame, error).await,

@@ -140,6 +140,22 @@ async fn the_requests_have_pkce_and_the_secret_in_a_form_that_the_provider_suppo
     assert!(!headers.contains_key("authorization") && body.ends_with("client_id=console&client_secret=changed"));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_person_cannot_export_orders_without_a_reason() {
+    let company = Company::start().await;
+    company.shop.api("PUT sales/spring", crate::sale::open(10)).await;
+    edit_keys_file(company.node().config(), |text| text.replace("role = 'support'", "role = 'marketer'"));
+    company.node().api_keys().reload();
+    let attempt = company.begin("orders.csv?id=spring&reason=link").await;
+    let page = attempt.person.open(&attempt.callback).await;
+    page.assert_shows(&["Download the orders of spring"], &[]);
+    for (reason, status) in [("", 400), ("settlement", 200)] {
+        assert_eq!(attempt.person.submit(&page.post_form("orders.csv").with("reason", reason)).await.status, status);
+    }
+    let [entry] = company.shop.audit_entries("ExportOrders").await.try_into().expect("one entry");
+    assert_eq!([&entry["keyId"], &entry["reason"]], ["kim", "settlement"]);
+}
+
 /// Each wrong token passes all checks but one.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_claim_of_a_token_is_checked() {

@@ -1,5 +1,7 @@
 //! The search for customers, and the forms of gifts and orders.
 
+use std::collections::BTreeSet;
+
 use proto::gift::v1::{self as gift, GiftState, Party};
 use serde_json::Value::Null;
 use serde_json::json;
@@ -50,6 +52,18 @@ fn found(page: &Page) -> String {
     ids.join(" ")
 }
 
+/// Returns the ids that the audit log names as shown to the key `support`, once for each search.
+async fn audited_ids(shop: &Shop) -> Vec<String> {
+    let mut ids = Vec::new();
+    for entry in shop.audit_entries("ShowRecords").await {
+        assert_eq!([&entry["keyId"], &entry["address"]], ["support", "127.0.0.1"]);
+        let subject = entry["subject"].as_str().expect("text");
+        let listed = subject.strip_prefix("call=SearchCustomers namespace=default ids=").expect(subject);
+        ids.extend(listed.split(',').map(String::from));
+    }
+    ids
+}
+
 fn full_width(text: &str) -> String {
     text.chars().filter_map(|c| char::from_u32(if c == ' ' { 0x3000 } else { u32::from(c) + 0xfee0 })).collect()
 }
@@ -82,6 +96,7 @@ async fn one_box_finds_whatever_a_customer_reads_out() {
         assert_eq!(found(&page), *expected, "{text}");
         assert!([text, code, &token, &coupon].iter().all(|secret| !page.html.contains(*secret)), "{text}");
     }
+    assert_eq!(audited_ids(&shop).await, secrets.map(|(_, id)| id));
     for (text, expected, is_similar) in [
         ("lee@example.com", "coffee-1", false),
         (" LEE @ Example.com.", "coffee-1", false),
@@ -142,6 +157,42 @@ async fn a_long_result_says_that_it_is_incomplete_and_continues() {
     }
     page.assert_shows(&[], &["incomplete"]);
     assert_eq!(count, 205);
+    let expected: BTreeSet<_> = (0..205).map(|number| format!("many-{number}")).collect();
+    assert_eq!(BTreeSet::from_iter(audited_ids(&shop).await), expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_export_form_needs_a_reason_and_the_audit_log_keeps_it() {
+    let shop = Shop::start().await;
+    order(&shop, "spring", "order-77", "park").await;
+    let lee = shop.person("marketer").await;
+    let page = lee.open(lee.open("sale?id=spring").await.href("Download orders")).await;
+    page.assert_shows(&["Download the orders of spring"], &["order-77"]);
+    let form = |reason: &str| page.post_form("orders.csv").with("reason", reason);
+    for (rejected, status) in [
+        (form(" "), 400),
+        (form(&"x".repeat(201)), 400),
+        (form("typo").with("id", "sprnig"), 404),
+        (form("forged").with("csrf", ""), 403),
+    ] {
+        let answer = lee.submit(&rejected).await;
+        assert_eq!((answer.status, answer.html.contains("order-77")), (status, false), "{}", answer.text);
+    }
+    for _ in 0..2 {
+        assert!(lee.submit(&form("3월 정산")).await.html.contains("order-77"));
+    }
+    // The GET of release 0.5.0 still works for a key, but a link cannot give a reason in the person's name.
+    assert!(lee.open("orders.csv?id=spring&reason=link").await.html.contains("order-77"));
+    let entries = shop.audit_entries("ExportOrders").await;
+    assert_eq!(entries.len(), 3, "{entries:?}");
+    assert_eq!(entries[2]["reason"], "");
+    let shown = shop.audit_entries("ShowRecords").await;
+    let subjects: Vec<_> = shown.iter().map(|entry| &entry["subject"]).collect();
+    assert_eq!(subjects, ["call=ExportOrders namespace=default ids=spring=order-77"; 3]);
+    assert_eq!(
+        ["keyId", "subject", "reason", "outcome"].map(|field| &entries[1][field]),
+        ["marketer", "namespace=default sale_id=spring", "3월 정산", "OK"]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

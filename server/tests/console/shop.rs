@@ -72,6 +72,12 @@ impl Shop {
         serde_json::from_str(&text).expect("JSON")
     }
 
+    /// Returns the entries of the audit log that have this method, oldest first.
+    pub async fn audit_entries(&self, method: &str) -> Vec<Value> {
+        let page = self.api("GET /v1/audit?pageSize=1000", Value::Null).await;
+        page["entries"].as_array().expect("a list").iter().filter(|entry| entry["method"] == method).cloned().collect()
+    }
+
     /// Schedules up to 1,000 triggers with these fields, and the ids `PREFIX-0`, `PREFIX-1` and so on.
     pub async fn schedule(&self, prefix: &str, count: usize, fields: Value) {
         let mut items = vec![fields; count];

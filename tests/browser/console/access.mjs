@@ -50,7 +50,7 @@ await check('a sign-in needs the secret, holds on every node, and ends with its 
 await check('a role cannot post the forms of another, and no other site can post any', async () => {
   const forms = {
     operator: ['pause', 'resume', 'rate', 'trigger-change', 'run-again', 'selected', 'series-change', 'series-run', 'settle'],
-    marketer: ['bulk', 'campaign', 'sale-edit', 'sale-state', 'import'],
+    marketer: ['bulk', 'campaign', 'sale-edit', 'sale-state', 'orders.csv', 'import'],
     support: ['customers', 'gift', 'gift-change', 'order-cancel', 'order-reissue'],
   };
   const fields = { topic: 'points.expire', id: 'welcome', reason: 'forged', action: 'cancel', to: 'closed' };

@@ -7,8 +7,8 @@ import { fileURLToPath } from 'node:url';
 
 import { all, api, audit, button, check, figure, inspect, link, range, request, shows, signIn, urlOf } from './support.mjs';
 
-async function download(page, name) {
-  const [file] = await Promise.all([page.waitForEvent('download'), link(page, name).click()]);
+async function download(page, control) {
+  const [file] = await Promise.all([page.waitForEvent('download'), control.click()]);
   return readFileSync(await file.path(), 'utf8').trimEnd().split('\r\n');
 }
 
@@ -49,7 +49,12 @@ await check('a sale is watched live, exported and changed', async () => {
   await Promise.all(range(150).map(order));
   await figure(page, 'Sold', '100');
   await shows(page, '#rejections tr', /Sold out50$/);
-  assert.equal((await download(page, 'Download orders (CSV)')).length, 1 + 100);
+  await link(page, 'Download orders (CSV)').click();
+  await page.fill('[name=reason]', 'settlement');
+  await inspect(page, 'en-export');
+  assert.equal((await download(page, button(page, 'Download'))).length, 1 + 100);
+  assert.deepEqual((await audit()).filter((entry) => entry.method === 'ExportOrders').map((entry) => entry.reason), ['settlement']);
+  await link(page, 'Back').click();
 
   const operator = await signIn('operator', 'sale?id=spring');
   await operator.clock.install();
@@ -113,7 +118,7 @@ await check('a spreadsheet is checked, imported once, cancelled as a campaign, a
   await submit(0);
   await button(page, 'Schedule 1,000 triggers').click();
   await shows(page, '#result', 'Scheduled 1,000 triggers.');
-  assert.equal((await download(page, 'Download result (CSV)')).length, 1 + 1000);
+  assert.equal((await download(page, link(page, 'Download result (CSV)'))).length, 1 + 1000);
   const triggers = await imported();
   assert.deepEqual([triggers.length, triggers[0].labels, JSON.parse(triggers[0].payloadText).name], [1000, { campaign: 'spring' }, '김보신']);
   const sha256 = createHash('sha256').update(file(0).buffer).digest('hex');

@@ -51,7 +51,8 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         "settle" => manual_review::show(cx).boxed(),
         "sales" => sales::list(cx).boxed(),
         "sale" => sales::show(cx).boxed(),
-        "orders.csv" => sales::export_orders(cx).boxed(),
+        "export" => sales::export_form(cx).boxed(),
+        "orders.csv" => sales::export_for_script(cx).boxed(),
         // A sale of coupons, unlike "campaigns", which shows the progress of campaigns of triggers.
         "campaign" => ready(Ok(sale_forms::coupon_campaign_form(cx))),
         "sale-edit" => sale_edit::show(cx).boxed(),
@@ -87,6 +88,7 @@ pub fn submit(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         "campaign" => sale_forms::create_coupon_campaign(cx).boxed(),
         "sale-edit" => sale_edit::submit(cx).boxed(),
         "sale-state" => sale_forms::open_or_close(cx).boxed(),
+        "orders.csv" => sales::submit_export(cx).boxed(),
         "import" => import::submit(cx).boxed(),
         "customers" => customers::search(cx).boxed(),
         "gift" => gift::reveal_personal_data(cx).boxed(),

@@ -1,5 +1,5 @@
 //! Customers: one search field for gifts and orders. The search text is sent in a POST, and is neither logged nor
-//! audited.
+//! audited. The ids of the results are.
 
 use std::cmp::Reverse;
 
@@ -39,6 +39,7 @@ pub async fn search(cx: &Cx) -> ScreenResult {
     // The audit entry's subject is empty, because the search text may be personal data.
     let mut results =
         cx.with_audit_entry("SearchCustomers", "", find_gifts_and_orders(cx, &text, cx.param("page"))).await?;
+    cx.audit_shown_records("SearchCustomers", results.ids()).await?;
     results.gifts.sort_by_key(|gift| (Reverse(gift.send_at.map(|at| at.seconds)), gift.id.clone()));
     results.gifts.dedup_by(|a, b| a.id == b.id);
     results

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use input::number::format_with_commas;
 use node::error::Error;
 use proto::sale::v1::{Availability, Item, ListOrdersRequest, ListSalesRequest, Sale, SaleState};
+use rpc::auth::caller::Caller;
 use tables::{csv_file, orders};
 
 use super::sale_edit;
@@ -77,7 +78,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let refresh_url =
         cx.url("sale", &[id_param[0], ("orders", &order_requests.to_string()), ("at", &(now_ms as u32).to_string())]);
 
-    let export = cx.link_if_permitted(cx.t("주문 내려받기 (CSV)", "Download orders (CSV)"), "orders.csv", &id_param);
+    let export = cx.link_if_permitted(cx.t("주문 내려받기 (CSV)", "Download orders (CSV)"), "export", &id_param);
     let mut sections = vec![
         Section::new("", vec![sale_figures(cx, &sale, order_requests, rate, export.clone())])
             .without_border()
@@ -243,18 +244,42 @@ fn rejection_table(cx: &Cx, sale: &Sale) -> Block {
     )
 }
 
-pub async fn export_orders(cx: &Cx) -> ScreenResult {
+pub async fn export_form(cx: &Cx) -> ScreenResult {
+    let id = get_sale(cx).await?.id;
+    let form = cx.new_post_form("orders.csv", &[("id", &id)], cx.t("내려받기", "Download")).fields([cx.reason_field()]);
+    let title = tr!(cx, "{id} 주문 내려받기", "Download the orders of {id}");
+    Ok(cx.form_page(title, Vec::new(), form, cx.url("sale", &[("id", &id)])))
+}
+
+pub async fn submit_export(cx: &Cx) -> ScreenResult {
+    export_orders(cx, cx.read_required_reason()?).await
+}
+
+/// Answers a GET without a reason, on which scripts for release 0.5.0 rely. An API key could list the same orders
+/// through the API. A company sign-in cannot, so it gets the form, as does a POST that was rejected.
+pub async fn export_for_script(cx: &Cx) -> ScreenResult {
+    let is_company_sign_in = matches!(cx.caller()?, Caller::ApiKey(key) if key.subject().is_some());
+    if is_company_sign_in || cx.is_post { export_form(cx).await } else { export_orders(cx, String::new()).await }
+}
+
+async fn export_orders(cx: &Cx, reason: String) -> ScreenResult {
     // A mistyped id must be an error, not an empty file.
     let sale_id = get_sale(cx).await?.id;
+    cx.with_audit_reason("ExportOrders", &format!("sale_id={sale_id}"), reason, orders_file(cx, &sale_id)).await
+}
+
+async fn orders_file(cx: &Cx, sale_id: &str) -> ScreenResult {
     let internal_error = |error: std::io::Error| Error::Internal(error.to_string());
     let mut content = [
         csv_file::BYTE_ORDER_MARK,
         &csv_file::encode_rows([orders::HEADER.map(str::to_owned)]).map_err(internal_error)?,
     ]
     .concat();
-    let mut request = ListOrdersRequest { sale_id: sale_id.clone(), page_size: 1_000, ..Default::default() };
-    let mut page = cx.call(request.clone()).await?;
+    let mut request = ListOrdersRequest { sale_id: sale_id.to_owned(), page_size: 1_000, ..Default::default() };
     loop {
+        let page = retry_idempotent_call(|| cx.call_unaudited(request.clone())).await?;
+        let ids = page.orders.iter().map(|order| format!("{sale_id}={}", order.id)).collect();
+        cx.audit_shown_records("ExportOrders", ids).await?;
         content.extend(csv_file::encode_rows(page.orders.iter().map(orders::to_csv_row)).map_err(internal_error)?);
         if page.next_page_token.is_empty() {
             return Ok(Reply::Csv { file_name: format!("{sale_id}-orders.csv"), content: content.into() });
@@ -268,7 +293,5 @@ pub async fn export_orders(cx: &Cx) -> ScreenResult {
             return Err(Error::ResourceDenied { why }.translated());
         }
         request.page_token = page.next_page_token;
-        // Later pages belong to the same export, so they get no audit entries of their own.
-        page = retry_idempotent_call(|| cx.call_unaudited(request.clone())).await?;
     }
 }

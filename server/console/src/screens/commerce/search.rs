@@ -41,6 +41,12 @@ impl SearchResults {
         self.gifts.is_empty() && self.orders.is_empty()
     }
 
+    /// Returns the id of each gift, and `SALE=ORDER` for each order.
+    pub fn ids(&self) -> Vec<String> {
+        let orders = self.orders.iter().map(|order| format!("{}={}", order.sale_id, order.id));
+        self.gifts.iter().map(|gift| gift.id.clone()).chain(orders).collect()
+    }
+
     fn merge(&mut self, other: SearchResults) {
         self.gifts.extend(other.gifts);
         self.orders.extend(other.orders);
