@@ -9,8 +9,8 @@ use crate::store::{CurrentFile, GroupDir};
 use crate::types::PARTITIONS_MAX;
 
 /// The entries of a data directory. Some belong to the server: `DRAINED` marks a drained node, `PINS` has the nodes to
-/// which leaders are pinned, `BOOTSTRAP` the first layout of replicas, `REPLICAS` the replication factor, and
-/// `GIFT_KEYS` the fingerprints of used gift keys.
+/// which leaders are pinned, `BOOTSTRAP` the first layout of replicas, `REPLICAS` the replication factor, `GIFT_KEYS`
+/// the fingerprints of used gift keys, and `RIGHTS` the audited rights of API keys.
 const KNOWN_NAMES: &[&str] = &[
     "NODE",
     "CLUSTER",
@@ -24,6 +24,7 @@ const KNOWN_NAMES: &[&str] = &[
     "BOOTSTRAP",
     "REPLICAS",
     "GIFT_KEYS",
+    "RIGHTS",
     "log",
     "state",
 ];

@@ -5,6 +5,7 @@ mod batches;
 mod erasure;
 mod gift_support;
 mod gzip;
+mod key_changes;
 mod limits;
 mod links;
 mod overviews;
@@ -82,6 +83,8 @@ impl Guarded {
         guarded.ok("app.s", "PUT sales/spring", crate::sale::open(1_000)).await;
         let coffee = json!({ "name": "커피", "brand": "별다방", "priceWon": 4_500, "onSale": true });
         guarded.ok("app.s", "PUT products/coffee", coffee).await;
+        // Each node audits its keys and its node secret in the background, and some tests count writes.
+        key_changes::wait_for_entries(&guarded, nodes as usize * (KEYS.len() + 1)).await;
         guarded
     }
 

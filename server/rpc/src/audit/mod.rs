@@ -7,9 +7,10 @@
 //!
 //! The **subject** of an entry lists the fields of the request, such as `topic=mail id=job-7`. `fields` decides
 //! which values it shows, and `replaced_record` reads the record that a call overwrites. `store` runs on the leader of
-//! partition 0.
+//! partition 0. `key_changes` audits the keys file, which no call changes.
 
 mod fields;
+mod key_changes;
 mod pending;
 pub mod replaced_record;
 mod request_audit;
@@ -113,7 +114,7 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, class: AuditClass, calle
 }
 
 impl AuditLog {
-    /// Returns the audit log of a node. Until the node stops, it sends its pending entries.
+    /// Returns the audit log of a node. Until the node stops, it sends its pending entries and audits its keys file.
     pub(crate) fn new(node: Node) -> AuditLog {
         let pending = Mutex::new(PendingEntries::open(&node.config().data_dir, PENDING_ENTRIES_MAX));
         let retry_queue = Arc::new(RetryQueue { pending, entry_added: Notify::new(), next_time_ms: AtomicU64::new(0) });
@@ -122,6 +123,7 @@ impl AuditLog {
         spawn(async move {
             tokio::select! {
                 () = sender.send_pending() => {}
+                () = sender.audit_key_changes() => {}
                 () = sender.node.lifecycle().wait_until_stopping() => {}
             }
         });

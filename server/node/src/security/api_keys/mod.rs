@@ -24,6 +24,7 @@
 
 mod credential;
 mod denials;
+mod rights;
 pub mod roles;
 mod scope;
 mod shop;
@@ -39,6 +40,7 @@ use parking_lot::{Mutex, RwLock};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tonic::metadata::MetadataValue;
 use tonic::service::Interceptor;
@@ -47,6 +49,7 @@ use tonic::{Request, Status};
 pub use credential::CONSOLE_ROLES;
 use credential::Credential;
 pub use denials::DeniableRight;
+pub use rights::RightsByKeyId;
 pub use roles::Role;
 pub use scope::{KeyScope, namespace_or_default};
 pub use shop::SHOP_CHARS_MAX;
@@ -65,6 +68,7 @@ struct WatchedKeyFile {
     /// The modification time at the last check. It starts as `None`: the file may have changed since it was opened.
     modified_at: Mutex<Option<SystemTime>>,
     reload_lock: Mutex<()>,
+    reloaded: Notify,
     current: RwLock<Arc<KeyFile>>,
 }
 
@@ -146,6 +150,7 @@ impl ApiKeys {
             current,
             modified_at: Mutex::default(),
             reload_lock: Mutex::default(),
+            reloaded: Notify::new(),
         };
         Ok(ApiKeys(Some(Arc::new(watched))))
     }
@@ -176,6 +181,7 @@ impl ApiKeys {
                 let mut current = watched.current.write();
                 file.revoke_reduced_keys(&current);
                 *current = Arc::new(file);
+                watched.reloaded.notify_one();
             }
             Err(error) => tracing::error!(%error, "api.keys_file was rejected; the previous keys stay in use"),
         }
