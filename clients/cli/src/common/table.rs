@@ -5,6 +5,9 @@ use std::fmt;
 pub use tables::text::{escape_controls, truncate_to_width};
 use unicode_width::UnicodeWidthStr;
 
+/// A wider cell is printed whole, but does not widen its column. Otherwise every row would wrap.
+const ALIGNED_WIDTH_MAX: usize = 160;
+
 pub struct Table {
     header: Vec<&'static str>,
     rows: Vec<Vec<String>>,
@@ -29,7 +32,7 @@ impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let width = |column: usize| {
             let cells = self.rows.iter().map(|row| row.get(column).map_or(0, |cell| cell.width()));
-            cells.max().unwrap_or(0).max(self.header[column].width())
+            cells.filter(|width| *width <= ALIGNED_WIDTH_MAX).max().unwrap_or(0).max(self.header[column].width())
         };
         let widths: Vec<usize> = (0..self.header.len()).map(width).collect();
         let mut write_line = |cells: &mut dyn Iterator<Item = &str>| {
@@ -52,6 +55,15 @@ impl fmt::Display for Table {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_very_wide_cell_does_not_pad_the_other_rows() {
+        let ids = "order-1,".repeat(50);
+        let mut table = Table::new(&["SUBJECT", "REASON"]);
+        table.add_row([ids.clone(), String::new()]);
+        table.add_row(["id=a".into(), "late".into()]);
+        assert_eq!(table.to_string(), format!("SUBJECT  REASON\n{ids}  -\nid=a     late\n"));
+    }
 
     #[test]
     fn wide_letters_line_up() {
