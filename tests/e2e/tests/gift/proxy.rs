@@ -1,6 +1,6 @@
-//! A node behind a real nginx, at the root and under a path prefix, configured as docs/operations/proxy.md shows.
+//! A node behind a real nginx, with a public and a private address, configured as docs/operations/proxy.md shows.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -23,10 +23,25 @@ fn find_nginx() -> PathBuf {
     found.expect("nginx is missing: run `./dev test --slow`, or set BOSINGAK_NGINX to its directory")
 }
 
-fn start_nginx(binary: PathBuf, directory: &Path, listen: SocketAddr, node: SocketAddr) -> Process {
+/// The addresses of the proxy.
+struct Addresses {
+    public: SocketAddr,
+    /// A copy of the public server, with the optional location for the API.
+    public_with_api: SocketAddr,
+    /// It has the optional location with a path prefix.
+    private: SocketAddr,
+}
+
+fn start_nginx(binary: PathBuf, directory: &Path, addresses: &Addresses, node: SocketAddr) -> Process {
+    let Addresses { public, public_with_api, private } = addresses;
     let blocks: Vec<&str> = PAGE.split("```").filter_map(|block| block.strip_prefix("nginx\n")).collect();
-    let shown = blocks[0].replace("listen 80;", &format!("listen 80;\n{}", blocks[1]));
-    let shown = shown.replace("10.0.0.1:7300", &node.to_string()).replace("listen 80;", &format!("listen {listen};"));
+    let [servers, api_location, prefix_location] = blocks[..] else { panic!("the page has an untested example") };
+    let public_server = between(servers, "listen 80;", "\n}\n");
+    let shown = format!("{servers}server {{ listen {public_with_api}; {public_server}\n{api_location}}}")
+        .replace("listen 80;", &format!("listen {public};"))
+        .replace("listen 10.0.0.9:8080;", &format!("listen {private};\n{prefix_location}"))
+        .replace("10.0.0.0/8", "127.0.0.1")
+        .replace("10.0.0.1:7300", &node.to_string());
     let shown: Vec<&str> = shown.lines().filter(|line| !line.contains(":7300")).collect();
     let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|name| format!("{name}_temp_path {name};"));
     let text = format!(
@@ -60,16 +75,64 @@ async fn submit(http: &reqwest::Client, (url, page): (Url, String), fields: &str
     fetch(http.post(action).header("content-type", "application/x-www-form-urlencoded").body(body)).await
 }
 
+/// Returns whether nginx has passed a GET on to the node. Its own error pages have its name.
+async fn reaches_node(http: &reqwest::Client, proxy: SocketAddr, path: &str) -> bool {
+    let response = http.get(format!("http://{proxy}{path}")).send().await.expect("a response");
+    !response.text().await.expect("a body").contains("<center>nginx")
+}
+
+async fn assert_console_is_private(http: &reqwest::Client, addresses: &Addresses) {
+    let line = "/v1/namespaces/default/sales/spring-1/line";
+    // nginx matches the last four as public paths, but a node would route them to the console.
+    let console_paths = [
+        "/",
+        "/console",
+        "/console/sign-in",
+        "/console/console.css",
+        "/jobs/console/sign-in",
+        "/console/..%2Fgift%2Fa",
+        "/console/..%2Fwait%2Fa",
+        "/console/..%2Fv1%2Fa",
+        &format!("/console/..{}", line.replace('/', "%2F")),
+    ];
+    for path in console_paths {
+        for proxy in [addresses.public, addresses.public_with_api, addresses.private] {
+            let response = http.get(format!("http://{proxy}{path}")).send().await.expect("a response");
+            let is_success = response.status().is_success();
+            let is_console = is_success || response.text().await.expect("a body").contains("console.css");
+            assert_eq!(is_console, proxy == addresses.private, "{proxy}{path}");
+        }
+    }
+    for (path, expected) in [
+        ("/wait/default/spring-1", [true, true]),
+        (line, [true, true]),
+        (&format!("{line}/enter"), [true, true]),
+        (&format!("{line}/leave"), [true, true]),
+        ("/v1/namespaces/default/gifts", [false, true]),
+        ("/gift/..%2Fconsole/sign-in", [false, false]),
+        ("/metrics", [false, false]),
+    ] {
+        for (proxy, expected) in [addresses.public, addresses.public_with_api].into_iter().zip(expected) {
+            assert_eq!(reaches_node(http, proxy, path).await, expected, "{proxy}{path}");
+        }
+    }
+    let outsider = reqwest::Client::builder().local_address(IpAddr::from([127, 0, 0, 2])).build().expect("a client");
+    for path in ["/console/sign-in", "/jobs/console/sign-in"] {
+        assert!(!reaches_node(&outsider, addresses.private, path).await, "{path}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn the_api_its_documentation_and_gifts_work_under_a_prefix() {
+async fn the_console_is_private_and_the_api_and_gifts_work_under_a_prefix() {
     let binary = find_nginx();
     let world = World::start(Options { nodes: 1, executors: 1, ..Options::default() }).await.expect("started");
     let (directory, mut ports) = (tempfile::tempdir().expect("a directory"), Ports::reserve().expect("ports"));
-    let listen = ports.take().expect("a port");
-    let nginx = start_nginx(binary, directory.path(), listen, world.addresses()[0]);
+    let [public, public_with_api, private] = [(); 3].map(|()| ports.take().expect("a port"));
+    let addresses = Addresses { public, public_with_api, private };
+    let nginx = start_nginx(binary, directory.path(), &addresses, world.addresses()[0]);
     #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let (http, base) = (reqwest::Client::new(), format!("http://{listen}/jobs"));
+    let (http, base) = (reqwest::Client::new(), format!("http://{private}/jobs"));
     let get = |path: &str| http.get(format!("{base}{path}"));
     let post = |path: &str, body: Value| {
         let request = http.post(format!("{base}/v1/namespaces/default/{path}"));
@@ -79,6 +142,7 @@ async fn the_api_its_documentation_and_gifts_work_under_a_prefix() {
         get("/readyz").send().await.and_then(reqwest::Response::error_for_status)
     });
     ready.await.unwrap_or_else(|error| panic!("{error}: {}", nginx.log_tail(20)));
+    assert_console_is_private(&http, &addresses).await;
 
     let (docs, _) = fetch(get("/docs")).await;
     assert_eq!(docs.path(), "/jobs/docs/");
@@ -94,7 +158,7 @@ async fn the_api_its_documentation_and_gifts_work_under_a_prefix() {
     let token = link.rsplit('/').next().expect("a token");
 
     // This location of the configuration sends no prefix, and hides `/g/`.
-    let (url, page) = submit(&http, fetch(http.get(format!("http://{listen}/gift/{token}"))).await, "").await;
+    let (url, page) = submit(&http, fetch(http.get(format!("http://{public}/gift/{token}"))).await, "").await;
     assert_eq!(url.path(), format!("/gift/{token}"));
     world.until_state("gift-behind-nginx", GiftState::Accepted).await.expect("accepted");
     let transfer = url.join(between(&page, "class=\"button quiet\" href=\"", "\"")).expect("an address");
@@ -107,8 +171,8 @@ async fn the_api_its_documentation_and_gifts_work_under_a_prefix() {
 
     // The libraries encode an id as one segment, which nginx must neither decode nor normalize.
     fetch(post("triggers", json!({ "id": "a//../{b}%?", "topic": "later", "when": { "after": "1h" } }))).await;
-    for prefix in ["", "/jobs"] {
-        let triggers = format!("http://{listen}{prefix}/v1/namespaces/default/triggers");
+    for (proxy, prefix) in [(private, ""), (private, "/jobs"), (public_with_api, "")] {
+        let triggers = format!("http://{proxy}{prefix}/v1/namespaces/default/triggers");
         let (_, trigger) = fetch(http.get(format!("{triggers}/a%2F%2F..%2F%7Bb%7D%25%3F"))).await;
         assert!(trigger.contains(r#""id":"a//../{b}%?""#), "{trigger}");
         let (_, list) = fetch(http.get(format!("{triggers}?topic=other"))).await;
