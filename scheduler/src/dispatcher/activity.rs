@@ -8,12 +8,14 @@ use crate::command::{CommandKind, DeliveryRef, FencingToken};
 use crate::lane::{Generation, LaneId, TopicId};
 use crate::record::error_group;
 use crate::reply::{Reply, TriggerStatus};
-use crate::time::{Now, Timestamp, Uptime};
+use crate::time::{Delay, Now, Timestamp, Uptime};
 
 /// Maximum number of a topic's minutes that are kept until the caller takes them.
 const MINUTES_MAX: usize = 16;
 /// Maximum number of different errors in one minute of a topic.
 const ERRORS_MAX: usize = 8;
+/// A trigger is *immediate* if it is due within this time after it enters its lane.
+const IMMEDIATE_WITHIN: Delay = Delay::from_secs(1);
 
 /// The work of one topic in one minute. Nodes exchange it, so its field numbers are a protocol. Times are milliseconds
 /// of replicated time.
@@ -33,7 +35,7 @@ pub struct MinuteActivity {
     /// Samples of the triggers that were due and not dispatched, evenly spaced. The dispatcher leaves it empty.
     #[prost(uint64, repeated, tag = "5")]
     pub backlog_samples: Vec<u64>,
-    /// Attempts that ended and whose run time is known. The remaining fields describe these.
+    /// Attempts that ended and whose run time is known. The fields up to 13 describe these.
     #[prost(uint64, tag = "6")]
     pub attempts_with_run_time: u64,
     /// The part of `attempts_with_run_time` that ended while other triggers waited for a free executor.
@@ -54,6 +56,9 @@ pub struct MinuteActivity {
     /// The most handlers that the topic's executors had together, or 0 if that is unknown. Field 12 is retired.
     #[prost(uint32, tag = "13")]
     pub peak_handler_count: u32,
+    /// Triggers that were due as soon as they were scheduled or unblocked, so that no forecast contained them.
+    #[prost(uint64, tag = "14")]
+    pub immediate: u64,
 }
 
 /// The failed attempts whose errors are similar: [`error_group`] reduces them to the same text.
@@ -87,6 +92,7 @@ impl MinuteActivity {
     pub fn add(&mut self, other: MinuteActivity) {
         self.completed += other.completed;
         self.failed += other.failed;
+        self.immediate += other.immediate;
         other.errors.into_iter().for_each(|error| error.merge_into_bounded_list(&mut self.errors, ERRORS_MAX));
         self.backlog_samples.resize(self.backlog_samples.len().max(other.backlog_samples.len()), 0);
         self.backlog_samples.iter_mut().zip(other.backlog_samples).for_each(|(sum, count)| *sum += count);
@@ -184,6 +190,16 @@ impl Dispatcher {
             *holders.entry(lease.executor.clone()).or_default() += 1;
         }
         holders
+    }
+
+    /// Counts a row that was just inserted, if it is immediate.
+    pub(super) fn count_if_immediate(&mut self, now: Now, lane: LaneId, due: Timestamp) {
+        if due <= self.watermark.after(IMMEDIATE_WITHIN)
+            && lane.class().is_deliverable()
+            && let Some(topic) = self.topics.get_mut(&lane.topic())
+        {
+            topic.activity_minute_mut(now.time).immediate += 1;
+        }
     }
 
     /// Counts the run time of an attempt that has just ended. That of an earlier leader's delivery is unknown.

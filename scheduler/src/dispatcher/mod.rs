@@ -380,6 +380,9 @@ impl Dispatcher {
     /// The positions of a run need not be listed as ended.
     pub fn handle_effects(&mut self, now: Now, effects: &[Effect]) {
         for effect in effects {
+            if let Effect::RowInserted { lane, position } = *effect {
+                self.count_if_immediate(now, lane, position.due);
+            }
             match *effect {
                 Effect::RowInserted { lane, position } if position.due <= self.watermark => {
                     self.topics.mark_newly_due(lane);

@@ -5,7 +5,7 @@
 //! attempts. Only such minutes show the executors' top speed.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use scheduler::dispatcher::{ErrorCount, MinuteActivity};
 
@@ -29,6 +29,8 @@ const BUSIEST_MINUTES: usize = 3;
 /// Shorter run times consist mostly of round trips, so a change in them does not show slower handlers.
 const SIGNIFICANT_RUN_MS_MIN: f64 = 100.0;
 const ERRORS_MAX: usize = 8;
+/// The number of whole minutes that show the rate of immediate triggers. This period does end now.
+const IMMEDIATE_MINUTES: usize = 5;
 
 /// The recent work of a topic in the whole cluster.
 #[derive(Clone, Debug, Default)]
@@ -44,6 +46,25 @@ pub struct RecentActivity {
     /// The most frequent error of those attempts, or empty.
     pub most_frequent_error: String,
     pub speed: Option<ExecutorSpeed>,
+    /// The latest values of [`MinuteActivity::immediate`], by the start of their minute.
+    pub immediate_by_minute: BTreeMap<u64, u64>,
+}
+
+impl RecentActivity {
+    /// Returns the mean time from dispatch to outcome.
+    pub fn mean_run_ms(&self) -> Option<f64> {
+        (self.ended_attempts > 0).then(|| self.total_run_ms as f64 / self.ended_attempts as f64)
+    }
+
+    /// Returns the median of the last whole minutes. A mean would take a single import for a lasting rate.
+    pub fn immediate_per_minute(&self, now_ms: u64) -> u64 {
+        let mut counts: [u64; IMMEDIATE_MINUTES] = std::array::from_fn(|age| {
+            let minute = (now_ms / MinuteActivity::MINUTE_MS).saturating_sub(age as u64 + 1);
+            self.immediate_by_minute.get(&(minute * MinuteActivity::MINUTE_MS)).copied().unwrap_or(0)
+        });
+        counts.sort_unstable();
+        counts[IMMEDIATE_MINUTES / 2]
+    }
 }
 
 /// The speed that the executors of a topic have shown together.
@@ -74,6 +95,8 @@ pub struct NodeActivitySummary {
     /// The minutes that show the speed and the latest outcomes, in order.
     #[prost(message, repeated, tag = "8")]
     reference_minutes: Vec<MinuteActivity>,
+    #[prost(btree_map = "uint64, uint64", tag = "9")]
+    immediate_by_minute: BTreeMap<u64, u64>,
 }
 
 impl NodeActivitySummary {
@@ -89,6 +112,13 @@ impl NodeActivitySummary {
         for error in latest_minutes_with_outcomes(minutes).flat_map(|minute| &minute.errors) {
             error.clone().merge_into_bounded_list(&mut summary.errors, ERRORS_MAX);
         }
+        // The last minute may not be whole yet.
+        summary.immediate_by_minute = minutes
+            .iter()
+            .rev()
+            .take(IMMEDIATE_MINUTES + 1)
+            .map(|minute| (minute.start_ms, minute.immediate))
+            .collect();
         let reference_starts = reference_minute_starts(minutes);
         let without_details =
             |minute: &MinuteActivity| MinuteActivity { errors: Vec::new(), backlog_samples: Vec::new(), ..*minute };
@@ -101,6 +131,9 @@ impl NodeActivitySummary {
     pub fn add(&mut self, other: NodeActivitySummary) {
         self.ended_attempts += other.ended_attempts;
         self.total_run_ms += other.total_run_ms;
+        for (start_ms, count) in other.immediate_by_minute {
+            *self.immediate_by_minute.entry(start_ms).or_default() += count;
+        }
         other.errors.into_iter().for_each(|error| error.merge_into_bounded_list(&mut self.errors, usize::MAX));
         other
             .reference_minutes
@@ -134,6 +167,7 @@ impl NodeActivitySummary {
                 None => 0,
             },
             most_frequent_error: error.unwrap_or_default().error,
+            immediate_by_minute: self.immediate_by_minute,
             speed: estimate_speed(
                 latest_period(&self.reference_minutes, SPEED_PERIOD_MS),
                 total_run_ms as f64 / ended_attempts.max(1) as f64,

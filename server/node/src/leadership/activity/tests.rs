@@ -165,6 +165,16 @@ fn busy_topics_share_the_limits_and_leave_room_for_quiet_ones() {
     assert_eq!(history.topics.lock().values().map(|topic| topic.minutes.len()).sum::<usize>(), 201);
 }
 
+#[test]
+fn the_rate_of_immediate_triggers_is_that_of_all_nodes_and_expires() {
+    let nodes = nodes();
+    for (number, immediate) in (0..).zip([10, 20, 9_000, 30, 40, 1]) {
+        let minute = MinuteActivity { immediate, ..MinuteActivity::empty_at(at(number * MinuteActivity::MINUTE_MS)) };
+        nodes.iter().for_each(|node| node.add("shop".into(), "mail".into(), [minute.clone()]));
+    }
+    assert_eq!([301_000, HOUR].map(|ms| recent(&nodes, ms).immediate_per_minute(T0 + ms)), [90, 0]);
+}
+
 /// Fails if a backlog that moves to another node within a minute is counted twice.
 #[test]
 fn only_simultaneous_samples_add_up() {
