@@ -215,6 +215,14 @@ PANELS = [
         red_from=86400,
         width=12,
     ),
+    graph(
+        "Handlers needed",
+        "short",
+        """How many jobs the workers of each topic must be able to run at once. Normal is a line that rises 15 minutes
+        before a peak, and falls after it. A gap means that the speed or some work is unknown.""",
+        query(f"max by (namespace, topic) (bosingak_topic_handlers_needed{{{CLUSTER}}})", "{{namespace}}/{{topic}}"),
+        width=24,
+    ),
 ]
 
 DASHBOARD = dashboard(

@@ -50,6 +50,8 @@ pub(super) struct TopicLoad {
     /// The number of triggers in the cells that cannot add to a backlog: their series skips or replaces an occurrence
     /// while the previous one has not ended.
     pub non_overlapping_series_triggers: u64,
+    /// The number of occurrences that its series have in each of the next minutes, without their peaks.
+    pub steady_occurrences_per_minute: u64,
     /// Some of its series are missing from the cells.
     pub has_uncounted_series: bool,
     /// Its work is in several lanes, so that later work may overtake earlier work.
@@ -216,6 +218,8 @@ fn add_series(
             }
         }
     }
+    let occurrences = |ahead: u64| minutes.get(&(now / 60_000 + ahead)).map_or(0, DueCell::worst_case_count);
+    load.steady_occurrences_per_minute = occurrences(1).min(occurrences(2));
     load.cells.extend(minutes.into_values());
 }
 

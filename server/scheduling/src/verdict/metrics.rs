@@ -101,4 +101,13 @@ pub(crate) async fn write_metrics(page: &mut MetricsPage, node: &Node) {
             problem.count as f64,
         );
     }
+    page.begin_gauge(
+        "bosingak_topic_handlers_needed",
+        "Handlers that a topic needs now and in the next 15 minutes, if that is known. Labels: namespace, topic.",
+    );
+    for demand in verdict.demands {
+        if let Some(handlers) = demand.handlers {
+            page.add_sample(&[("namespace", demand.namespace), ("topic", demand.topic)], handlers.into());
+        }
+    }
 }

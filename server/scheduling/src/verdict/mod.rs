@@ -23,10 +23,12 @@
 //!   create, and `blocking_runs` the runs that hold up their series.
 //! - `load`: adds up the evidence by namespace and topic, with the occurrences of series.
 //! - `model`: turns loads into findings and peaks, with the arithmetic of `queue`. Both are pure.
+//! - `demand`: the number of handlers that each load needs, by the same arithmetic.
 //! - `text`, `metrics`: the English sentences, and the gauges.
 //! - `nights`: tests that check the verdict against random nights.
 
 mod blocking_runs;
+mod demand;
 mod evidence;
 mod load;
 mod metrics;
@@ -128,7 +130,8 @@ async fn calculate_verdict(node: &Node, namespace: &str, call: CallContext) -> R
             };
             calendar_replica.as_ref()?.read_local(read).ok()?
         };
-        model::judge(&load::combine(evidence, node.default_lateness_targets(), occurrences_of))
+        let load = load::combine(evidence, node.default_lateness_targets(), occurrences_of);
+        v1::GetVerdictResponse { demands: demand::of_topics(&load), ..model::judge(&load) }
     };
     tokio::task::spawn_blocking(judge).await.map_err(|error| Error::Internal(error.to_string()))
 }

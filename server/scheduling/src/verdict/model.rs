@@ -31,11 +31,11 @@ use super::{LOOKAHEAD_MS, text};
 use crate::convert::timestamp_field_from_ms;
 
 /// Measured speeds and run times are trusted within this factor.
-const MEASUREMENT_MARGIN: f64 = 1.25;
+pub(super) const MEASUREMENT_MARGIN: f64 = 1.25;
 /// Executors that have reached this part of a limit keep up with it.
 const KEPT_UP_RATIO: f64 = 0.9;
 /// The time allowed between an outcome and the next dispatch to the same handler.
-const TURNAROUND_MS: f64 = 10.0;
+pub(super) const TURNAROUND_MS: f64 = 10.0;
 /// The number of attempts from which a run time can prove a problem, and failures are more than chance.
 const ATTEMPTS_MIN: u64 = 3;
 /// Failures are a doubt from one in this many attempts.
@@ -45,7 +45,7 @@ const BLOCKED_PROBLEM_AFTER_MS: u64 = 86_400_000;
 /// A worker may pause this long between two polls.
 const POLL_PAUSE_MS: u64 = 600_000;
 /// Work waits this long for a busy executor before another one gets it.
-const BUSY_EXECUTOR_WAIT_MS: f64 = 1_000.0;
+pub(super) const BUSY_EXECUTOR_WAIT_MS: f64 = 1_000.0;
 /// The number of triggers in a minute from which they can be a peak.
 const PEAK_TRIGGERS_PER_MINUTE_MIN: u64 = 10;
 const PEAKS_MAX: usize = 10;
@@ -135,7 +135,7 @@ struct TopicModel<'a> {
 impl<'a> TopicModel<'a> {
     fn new(cluster: &'a ClusterLoad, name: &'a NamespacedTopic, load: &'a TopicLoad) -> Self {
         let TopicLoad { recent_activity: recent, settings, .. } = load;
-        let run_ms = (recent.ended_attempts > 0).then(|| recent.total_run_ms as f64 / recent.ended_attempts as f64);
+        let run_ms = recent.mean_run_ms();
         let handlers = load.handlers_by_executor.values().sum::<u32>().max(1);
         // The speed was measured with a certain number of handlers. With fewer it is scaled down, and with more it is
         // no longer a maximum.

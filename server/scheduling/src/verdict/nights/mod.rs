@@ -3,6 +3,7 @@
 mod healthy;
 mod incidents;
 mod restarts;
+mod scaling;
 mod series;
 mod world;
 
