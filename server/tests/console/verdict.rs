@@ -117,6 +117,31 @@ async fn the_status_lists_each_idle_worker_of_a_large_fleet_once() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_handlers_that_a_burst_needs_are_in_the_api_the_console_and_the_metrics() {
+    let shop = Shop::start().await;
+    let kim = shop.person("operator").await;
+    shop.schedule("early", 1, json!({ "topic": "sms", "when": { "after": "0s" } })).await;
+    shop.work("sms", 1, json!({ "success": {} })).await;
+    // However fast that job was, the burst needs more than the limit.
+    shop.api("PATCH topics/sms", json!({ "limits": { "maxConcurrency": 7 } })).await;
+    shop.api("PUT topics/sms/target", json!({ "target": "0.05s" })).await;
+    shop.schedule("burst", 500, json!({ "topic": "sms", "when": { "after": "600s" } })).await;
+    shop.schedule("first", 1, json!({ "topic": "new", "when": { "after": "600s" } })).await;
+
+    let expected = json!([
+        { "namespace": "default", "topic": "new" },
+        { "namespace": "default", "topic": "sms", "handlers": 7 },
+    ]);
+    assert_eq!(shop.api("GET verdict", Value::Null).await["demands"], expected);
+    kim.until_shows("tonight", "7 none").await.assert_shows(&["Handlers needed", "unknown none"], &[]);
+    kim.open("tonight?lang=ko").await.assert_shows(&["필요 핸들러", "7 무제한", "알 수 없음 무제한"], &[]);
+    let gauge = "bosingak_topic_handlers_needed{";
+    let metrics = until(async || Some(shop.world.one.metrics().await).filter(|page| page.contains(gauge))).await;
+    let samples: Vec<_> = metrics.lines().filter(|line| line.starts_with(gauge)).collect();
+    assert!(matches!(samples[..], [only] if only.ends_with(r#"topic="sms"} 7"#)), "{samples:?}");
+}
+
 /// Reports a poll of each worker to the leaders of all partitions.
 async fn report_polls(shop: &Shop, workers: impl IntoIterator<Item = String>, topics: &[String]) {
     let poll = PollerActivity::Poll(topics.iter().map(|topic| topic.as_str().into()).collect());

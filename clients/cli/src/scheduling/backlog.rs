@@ -51,7 +51,7 @@ pub async fn fetch_verdict_and_findings(
     client: &Client,
     omits_duplicates: bool,
 ) -> (Result<GetVerdictResponse, String>, Vec<Finding>) {
-    let client = client.with_policy(Policy { total: CALL_TIMEOUT, attempt: CALL_TIMEOUT, ..client.policy() });
+    let client = with_short_timeout(client);
     let (mut verdict, backlog) = tokio::join!(
         client.send(GetVerdictRequest { namespace: "*".into() }),
         client.send(ListBacklogRequest { namespace: "*".into(), ..Default::default() })
@@ -75,6 +75,17 @@ pub async fn fetch_verdict_and_findings(
     let reason =
         |error| if pause::is_unsupported_by_node(&error) { "this release has none".into() } else { error.to_string() };
     (verdict.map_err(reason), findings)
+}
+
+/// Returns the handlers that a topic needs. Returns `None` if the verdict is unavailable or leaves the topic out.
+pub async fn fetch_demand(client: &Client, topic: &v1::Topic) -> Option<v1::TopicDemand> {
+    let verdict =
+        with_short_timeout(client).send(GetVerdictRequest { namespace: topic.namespace.clone() }).await.ok()?;
+    verdict.demands.into_iter().find(|demand| demand.topic == topic.name)
+}
+
+fn with_short_timeout(client: &Client) -> Client {
+    client.with_policy(Policy { total: CALL_TIMEOUT, attempt: CALL_TIMEOUT, ..client.policy() })
 }
 
 /// Returns a finding that needs no action.

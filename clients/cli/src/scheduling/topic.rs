@@ -14,11 +14,13 @@ use tonic::Code;
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
 use crate::common::table::{Table, escape_controls};
-use crate::common::{ConfirmOption, Context, duration, plural};
+use crate::common::{ConfirmOption, Context, duration, json, plural};
+use crate::scheduling::backlog;
 use crate::scheduling::pause::{self, PauseProgress};
 use crate::scheduling::retry::RetryOptions;
 use crate::scheduling::trigger::BatchResults;
 
+const LABEL_WIDTH: usize = 16;
 const CONCURRENT_DELETIONS: usize = 16;
 const SINGLE_TOPIC_ERRORS: [Code; 3] = [Code::FailedPrecondition, Code::InvalidArgument, Code::Aborted];
 
@@ -26,7 +28,7 @@ const SINGLE_TOPIC_ERRORS: [Code; 3] = [Code::FailedPrecondition, Code::InvalidA
 pub enum TopicSubcommand {
     /// Lists the topics of the namespace.
     List,
-    /// Shows the limits and counts of a topic.
+    /// Shows the limits and counts of a topic, and the handlers that it needs.
     #[command(visible_alias = "describe")]
     Get {
         /// The name of the topic.
@@ -123,7 +125,7 @@ pub async fn run(context: &mut Context, subcommand: TopicSubcommand) -> Result<u
     let client = &context.client;
     let topic = match subcommand {
         TopicSubcommand::List => return list(context).await,
-        TopicSubcommand::Get { name } => client.get_topic(GetTopicRequest { name, ..Default::default() }).await?,
+        TopicSubcommand::Get { name } => return get(context, name).await,
         TopicSubcommand::Update(update) => {
             let lateness_target = update.target.map(duration::to_proto);
             let topic = client.update_topic(update.into_request()).await?;
@@ -143,12 +145,26 @@ pub async fn run(context: &mut Context, subcommand: TopicSubcommand) -> Result<u
     Ok(0)
 }
 
+async fn get(context: &mut Context, name: String) -> Result<u8, Failure> {
+    let topic = context.client.get_topic(GetTopicRequest { name, ..Default::default() }).await?;
+    let demand = backlog::fetch_demand(&context.client, &topic).await;
+    if context.out.is_json() {
+        let mut value = json::to_value(&topic)?;
+        value["handlersNeeded"] = demand.and_then(|demand| demand.handlers).into();
+        context.out.write_json(&value)?;
+    } else {
+        let needed = demand.map(|demand| demand.handlers.map_or("unknown".to_owned(), |count| count.to_string()));
+        print_topic(context, &topic)?;
+        context.out.write_fields(LABEL_WIDTH, &[("HANDLERS NEEDED", needed.unwrap_or_default())])?;
+    }
+    Ok(0)
+}
+
 fn print_topic(context: &mut Context, topic: &Topic) -> Result<(), Failure> {
     if context.out.is_json() {
         context.out.write_as_json(topic)
     } else {
-        // The labels are padded to 16 columns.
-        context.out.write_fields(16, &detail_rows(topic))
+        context.out.write_fields(LABEL_WIDTH, &detail_rows(topic))
     }
 }
 

@@ -182,6 +182,18 @@ fn deliveries_can_be_printed() {
 }
 
 #[test]
+fn a_topic_shows_the_handlers_that_it_needs() {
+    for (topic, row, number) in
+        [("busy", Some("12"), Some(12)), ("new", Some("unknown"), None), ("gift.send", None, None)]
+    {
+        let output = run(&["topic", "get", topic]);
+        assert_eq!(text(&output.stdout).lines().find_map(|line| line.strip_prefix("HANDLERS NEEDED  ")), row);
+        let shown: Value = serde_json::from_slice(&run(&["topic", "get", topic, "-o", "json"]).stdout).expect("JSON");
+        assert_eq!((shown["name"].as_str(), shown["handlersNeeded"].as_u64()), (Some(topic), number));
+    }
+}
+
+#[test]
 fn partial_counts_and_an_unconfirmed_resume_are_marked() {
     let output = run(&["topic", "get", "partial"]);
     let shown = text(&output.stdout);

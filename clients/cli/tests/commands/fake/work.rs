@@ -31,6 +31,17 @@ impl namespace_service_server::NamespaceService for Fake {
         ok(ListNamespacesResponse { namespaces: vec![shop()] })
     }
 
+    /// For all namespaces, it responds like a release without a verdict.
+    async fn get_verdict(&self, request: Request<GetVerdictRequest>) -> Answer<GetVerdictResponse> {
+        let namespace = request.into_inner().namespace;
+        if namespace == "*" {
+            return Err(tonic::Status::unimplemented(""));
+        }
+        let demand =
+            |topic: &str, handlers| TopicDemand { namespace: namespace.clone(), topic: topic.into(), handlers };
+        ok(GetVerdictResponse { demands: vec![demand("new", None), demand("busy", Some(12))], ..Default::default() })
+    }
+
     async fn list_backlog(&self, _: Request<ListBacklogRequest>) -> Answer<ListBacklogResponse> {
         ok(ListBacklogResponse {
             topics: vec![TopicBacklog {

@@ -12,7 +12,7 @@ use proto::admin::v1::{LateCause, LateTrigger, ListLateRequest, StatusRequest};
 use proto::gift::v1::SummarizeGiftsRequest;
 use proto::v1::{
     Finding, ForecastResponse, GetVerdictRequest, ListBacklogRequest, ListBacklogResponse, ListTopicsRequest, Topic,
-    TopicBacklog,
+    TopicBacklog, TopicDemand,
 };
 
 use super::counts::{self, CountKind};
@@ -52,7 +52,8 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let figures =
         backlog.clone().and_then(|backlog| Ok(vec![summary_figures(cx, by_minute.clone().transpose()?, &backlog)]));
     let problems = verdict.as_ref().map_or(&[][..], |verdict| &verdict.problems);
-    let table = topics.and_then(|list| Ok(vec![topic_table(cx, &list.topics, &backlog?, problems)]));
+    let demands = verdict.as_ref().map_or(&[][..], |verdict| &verdict.demands);
+    let table = topics.and_then(|list| Ok(vec![topic_table(cx, &list.topics, &backlog?, problems, demands)]));
     let [verdict, peaks] = verdict::verdict_and_peak_sections(cx, verdict, status.as_ref());
     // A page refresh matches each section with its new version by its `refresh_id`. The figures have no title.
     let mut sections = vec![
@@ -158,7 +159,15 @@ fn forecast_figures(cx: &Cx, day_forecast: &ForecastResponse, other_namespaces: 
     ]
 }
 
-fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse, problems: &[Finding]) -> Block {
+fn topic_table(
+    cx: &Cx,
+    topics: &[Topic],
+    backlog: &ListBacklogResponse,
+    problems: &[Finding],
+    demands: &[TopicDemand],
+) -> Block {
+    let demands: BTreeMap<_, _> = demands.iter().map(|entry| ((&entry.namespace, &entry.topic), entry)).collect();
+    let unknown = || Cell::Number(Tone::Muted, cx.t("알 수 없음", "unknown").into());
     let backlogs: BTreeMap<_, _> =
         backlog.topics.iter().map(|entry| ((&entry.namespace, &entry.topic), entry)).collect();
     let row = |topic: &Topic| {
@@ -183,8 +192,12 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse, problem
             CountKind::Retrying.cell(cx, name, backlog.retrying),
             CountKind::DeadLetters.cell(cx, name, backlog.dead_lettered),
             match backlog.has_unlisted_executors() {
-                true => Cell::Number(Tone::Muted, cx.t("알 수 없음", "unknown").into()),
+                true => unknown(),
                 false => counts::linked_count_cell(cx, backlog.executors.into(), Tone::Plain, executors),
+            },
+            match demands.get(&(&topic.namespace, &topic.name)) {
+                Some(demand) => demand.handlers.map_or_else(unknown, Cell::number),
+                None => Cell::Number(Tone::Muted, String::new()),
             },
             rate.map_or_else(|| Cell::Number(Tone::Muted, cx.t("무제한", "none").into()), Cell::number),
             Cell::text(input::text::truncate_to_code_points(&backlog.last_error, 120)),
@@ -203,6 +216,7 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse, problem
         CountKind::Retrying.name(cx),
         CountKind::DeadLetters.name(cx),
         cx.t("실행기", "Executors"),
+        cx.t("필요 핸들러", "Handlers needed"),
         cx.t("초당 제한", "Rate limit"),
         cx.t("최근 오류", "Last error"),
         cx.t("작업", "Actions"),
