@@ -135,14 +135,18 @@ class Cluster:
     def completed(self) -> int:
         return sum(int(partition["completedTotal"]) for partition in self.partitions())
 
-    def start_worker(self, *handler: str) -> Process:
-        addresses = ",".join(node.addresses["client"] for node in self.nodes)
-        arguments = ["--address", addresses, "executor", "run", "--topic", TOPIC, "--concurrency", "16", *handler]
-        return self.machine.start(f"{self.name}-worker", self.machine.programs / "bosingak", *arguments)
+    def run_cli(self, *arguments: str) -> str:
+        command = [str(self.machine.programs / "bosingak"), "--address", self.address, *arguments]
+        return subprocess.check_output(command, env={}, text=True)
 
-    def schedule(self, due_times: list[float]) -> None:
+    def start_worker(self, *handler: str, concurrency: int = 16) -> Process:
+        addresses = ",".join(node.addresses["client"] for node in self.nodes)
+        arguments = ["--address", addresses, "executor", "run", "--topic", TOPIC, f"--concurrency={concurrency}"]
+        return self.machine.start(f"{self.name}-worker", self.machine.programs / "bosingak", *arguments, *handler)
+
+    def schedule(self, due_times: list[float], prefix: str = "job") -> None:
         moments = (datetime.datetime.fromtimestamp(due, datetime.UTC).isoformat() for due in due_times)
-        items = [{"id": f"job-{number}", "topic": TOPIC, "when": {"at": at}} for number, at in enumerate(moments)]
+        items = [{"id": f"{prefix}-{number}", "topic": TOPIC, "when": {"at": at}} for number, at in enumerate(moments)]
         for first in range(0, len(items), 500):
             response = call(self.address, "/v1/namespaces/default/batch/schedule", {"items": items[first:][:500]})
             assert not any("problem" in result for result in json.loads(response)["results"]), response
@@ -151,17 +155,27 @@ class Cluster:
 class Monitoring:
     """Prometheus and Alertmanager with the shipped files. Only the addresses and the integrations differ."""
 
-    def __init__(self, machine: Machine, clusters: list[Cluster]) -> None:
+    def __init__(self, machine: Machine, clusters: list[Cluster], *, notifies: bool = True) -> None:
         self.machine = machine
         self.notifications: list[dict[str, Any]] = []
-        self.prometheus = self.start_prometheus(clusters, self.start_alertmanager(self.start_webhook()))
+        alertmanager = self.start_alertmanager(self.start_webhook()) if notifies else machine.reserve_address()
+        self.prometheus = self.start_prometheus(clusters, alertmanager)
         nodes = sum(len(cluster.nodes) for cluster in clusters)
         wait_until("each node is scraped", lambda: len(self.query("up == 1")) == nodes)
 
     def query(self, expression: str) -> list[dict[str, str]]:
         """Returns the labels of each series."""
+        return [series["metric"] for series in self.evaluate(expression)]
+
+    def value(self, expression: str) -> float | None:
+        """Returns the value of the only series, if there is one."""
+        result = self.evaluate(expression)
+        assert len(result) <= 1, result
+        return float(result[0]["value"][1]) if result else None
+
+    def evaluate(self, expression: str) -> list[dict[str, Any]]:
         response = call(self.prometheus, f"/api/v1/query?query={urllib.parse.quote(expression)}")
-        return [series["metric"] for series in json.loads(response)["data"]["result"]]
+        return list(json.loads(response)["data"]["result"])
 
     def start_webhook(self) -> str:
         notifications = self.notifications
