@@ -51,21 +51,23 @@ async fn nothing_is_readable_on_disk_and_no_payload_is_plain_by_mistake() {
 
     let lacking = site.cluster.busiest_leader().await.unwrap();
     delete_key(lacking);
-    let sent = Cell::new(0);
-    site.until("a refusal", async || {
-        let Err(error) = schedule(&format!("t-{}", sent.replace(sent.get() + 1))).await else { return false };
-        assert_eq!(error.reason(), Some(&client::Reason::NotConfigured), "{error}");
-        assert!(error.to_string().contains(&format!("node {lacking} cannot seal")), "{error}");
-        true
-    })
-    .await;
     let warning = format!("node {lacking}: new payloads of the sealed namespace default are refused");
     site.until("a warning on every node", async || {
         let asked = futures::future::join_all(site.cluster.ids().into_iter().map(|id| site.cluster.status(id))).await;
         asked.iter().all(|status| format!("{status:?}").contains(&warning))
     })
     .await;
-    write_key(lacking);
+    // While another node has the key, that node takes over instead.
+    site.cluster.ids().into_iter().for_each(delete_key);
+    let sent = Cell::new(0);
+    site.until("a refusal", async || {
+        let Err(error) = schedule(&format!("t-{}", sent.replace(sent.get() + 1))).await else { return false };
+        assert_eq!(error.reason(), Some(&client::Reason::NotConfigured), "{error}");
+        assert!(error.to_string().contains("cannot seal"), "{error}");
+        true
+    })
+    .await;
+    site.cluster.ids().into_iter().for_each(write_key);
     assert_eq!(get().await.payload, SEALED);
 
     // The key rotates before the backup, and again after it.
