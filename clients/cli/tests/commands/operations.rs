@@ -1,5 +1,9 @@
 //! Commands that set up and operate a cluster.
 
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::Value;
 
 use crate::{error, run, text, utf16};
@@ -42,6 +46,67 @@ fn setup_writes_zones_replicas_and_partitions() {
         assert_eq!(config["node"].get("zone").and_then(toml::Value::as_str), zone);
         assert_eq!(config["cluster"]["replicas"].as_integer(), Some(3));
         assert_eq!(config["cluster"]["partitions"].as_integer(), Some(16));
+    }
+}
+
+#[test]
+fn setup_keeps_the_kubernetes_secret_equal_to_its_folder() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let folder = dir.path().to_str().expect("text");
+    let read = |file: &str| fs::read_to_string(dir.path().join(file)).expect(file);
+    for (line, pods) in [
+        ("setup --kubernetes jobs --pods 1 --node 1=bosingak-1.bosingak-nodes.jobs.svc,api.example.com", 1),
+        ("setup --kubernetes jobs --renew", 1),
+        ("setup --kubernetes jobs --pods 4 --zone 4=a", 4),
+        ("api-key new orders --role service --in", 4),
+        ("setup --renew", 4),
+    ] {
+        let output = run(&line.split(' ').chain([folder]).collect::<Vec<_>>());
+        let printed = text(&output.stdout);
+        assert!(printed.contains("kubectl apply") && !printed.contains("bosingakd serve"), "{line}: {output:?}");
+
+        let mut expected = Value::Null;
+        for file in ["ca.pem", "keys.toml", "gift.key"] {
+            expected[file] = BASE64_STANDARD.encode(read(&format!("node-1/{file}"))).into();
+        }
+        for pod in 1..=pods {
+            for (stem, extension) in [("bosingakd", "toml"), ("node", "pem"), ("node", "key")] {
+                let content = read(&format!("node-{pod}/{stem}.{extension}"));
+                expected[format!("bosingak-{pod}.{extension}")] = BASE64_STANDARD.encode(content).into();
+            }
+        }
+        let secret: Value = serde_json::from_str(&read("secret.json")).expect("JSON");
+        assert_eq!(secret["data"], expected, "{line}");
+        assert_eq!(secret["metadata"]["namespace"], "jobs");
+    }
+    assert!(read("setup.toml").contains("api.example.com"));
+    assert_eq!(fs::metadata(dir.path().join("secret.json")).expect("written").permissions().mode() & 0o777, 0o600);
+    assert!(text(&run(&["setup", folder]).stdout).contains("nothing was changed"));
+}
+
+#[test]
+fn setup_rejects_nodes_and_files_that_pods_cannot_have() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let folder = dir.path().to_str().expect("text");
+    let setup = |line: &str| run(&["setup", folder].into_iter().chain(line.split(' ')).collect::<Vec<_>>());
+    let files = || ["setup.toml", "secret.json"].map(|file| fs::read(dir.path().join(file)).expect(file));
+    assert!(text(&setup("--kubernetes jobs").stdout).contains("nodes=3"));
+    let before = files();
+    fs::write(dir.path().join("node-2/keys.toml"), "").expect("written");
+    for (wrong, code, message) in [
+        ("--kubernetes Jobs", 2, "DNS label"),
+        ("--kubernetes a.b", 2, "DNS label"),
+        ("--kubernetes jobs-", 2, "DNS label"),
+        ("--kubernetes=", 2, "--kubernetes"),
+        ("--kubernetes other", 2, "got bosingak-1.bosingak-nodes.jobs.svc"),
+        ("--kubernetes jobs --pods 0", 2, "--pods"),
+        ("--pods 4", 2, "--kubernetes"),
+        ("--node 4=10.0.0.4", 2, "expected node 4 at bosingak-4."),
+        ("--kubernetes jobs", 1, "node-2/keys.toml: expected the same file"),
+    ] {
+        let output = setup(wrong);
+        assert!(output.status.code() == Some(code) && error(&output).contains(message), "{wrong}: {output:?}");
+        assert!(files() == before, "{wrong}");
     }
 }
 

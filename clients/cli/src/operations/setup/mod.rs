@@ -7,6 +7,7 @@
 //! bootstrapping.
 
 pub mod initial_members;
+mod kubernetes;
 mod node;
 mod plan;
 
@@ -33,6 +34,12 @@ pub struct SetupOptions {
     /// the next two ports are for peers and metrics. Can be repeated.
     #[arg(long = "node", value_name = "N=HOST[:PORT][,NAME...]", value_parser = PlannedNode::parse)]
     nodes: Vec<PlannedNode>,
+    /// Makes the nodes pods of the Helm chart in this Kubernetes namespace, and writes their Secret to secret.json.
+    #[arg(long, value_name = "NAMESPACE", value_parser = kubernetes::parse_namespace)]
+    kubernetes: Option<String>,
+    /// Adds the missing pods from 1 to N (default in the first run: 3).
+    #[arg(long, value_name = "N", requires = "kubernetes", value_parser = clap::value_parser!(u64).range(1..=32))]
+    pods: Option<u64>,
     /// A node's number and its zone, such as a rack or an availability zone. Can be repeated.
     #[arg(long = "zone", value_name = "N=ZONE", value_parser = node::parse_zone)]
     zones: Vec<(u64, String)>,
@@ -54,7 +61,8 @@ pub struct SetupOptions {
 }
 
 /// Writes the missing files, and with `--renew` new certificates.
-pub fn run(out: &mut Output, options: SetupOptions) -> Result<(), Failure> {
+pub fn run(out: &mut Output, mut options: SetupOptions) -> Result<(), Failure> {
+    kubernetes::add_pods(&mut options)?;
     let plan = SetupPlan::from_options(&options)?;
     let node_ids = plan.node_ids();
     let addresses = plan.client_urls();
@@ -77,7 +85,9 @@ pub fn run(out: &mut Output, options: SetupOptions) -> Result<(), Failure> {
         if config.exists() {
             continue;
         }
-        next_steps.push(format!("bosingakd serve --config {}   # on {}", config.display(), node.hosts[0]));
+        if plan.kubernetes.is_none() {
+            next_steps.push(format!("bosingakd serve --config {}   # on {}", config.display(), node.hosts[0]));
+        }
         // A node that was added after the bootstrap must join the running cluster.
         if node.joins {
             next_steps.push(format!(
@@ -100,7 +110,8 @@ pub fn run(out: &mut Output, options: SetupOptions) -> Result<(), Failure> {
     }
     next_steps.push(format!("{operator_command} cluster status"));
     next_steps.push(format!("# keep {} off the nodes", options.folder.join("ca.key").display()));
-    print_summary(out, &folder, &next_steps)
+    let first_steps = kubernetes::write_secret(&options.folder, &plan, &mut folder)?;
+    print_summary(out, &folder, &[first_steps, next_steps].concat())
 }
 
 /// Fails if the secrets of an earlier run are gone. New ones would not match those of the running cluster.
@@ -120,11 +131,12 @@ pub fn add_api_key(out: &mut Output, dir: &Path, key: &ApiKey) -> Result<(), Fai
     let plan = SetupPlan::read(dir)?.ok_or_else(|| not_set_up_failure("--in", dir))?;
     let mut folder = SecretsFolder::open(dir, SystemTime::now())?;
     folder.add_api_key(&plan.node_ids(), key, &plan.client_urls())?;
-    let next_steps = format!(
+    let mut next_steps = kubernetes::write_secret(dir, &plan, &mut folder)?;
+    next_steps.push(format!(
         "# copy {API_KEYS_FILE} to each node (no restart), and {} to the caller",
         folder.access_file_path(&key.id).display()
-    );
-    print_summary(out, &folder, &[next_steps])
+    ));
+    print_summary(out, &folder, &next_steps)
 }
 
 fn not_set_up_failure(argument: &str, dir: &Path) -> Failure {

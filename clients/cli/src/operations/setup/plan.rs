@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tls::folder::{API_KEYS_FILE, GIFT_KEY_FILE, TLS_OPTIONS_AND_FILES};
 use toml::Value;
 
-use super::{EXAMPLE_COMMAND, PlannedNode, SetupOptions, not_set_up_failure};
+use super::{EXAMPLE_COMMAND, PlannedNode, SetupOptions, kubernetes, not_set_up_failure};
 use crate::common::failure::Failure;
 
 /// The name of the plan's file in the folder.
@@ -29,6 +29,8 @@ pub struct SetupPlan {
     /// Absent in a folder of release 0.2.0, whose nodes use the default of `cluster.partitions`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     partitions: Option<u32>,
+    /// The Kubernetes namespace, if the nodes are pods.
+    pub kubernetes: Option<String>,
     pub nodes: Vec<PlannedNode>,
     /// Whether an earlier run has created the keys. The plan is written after them, so its file proves this.
     #[serde(skip)]
@@ -90,6 +92,16 @@ impl SetupPlan {
         for (id, zone) in &options.zones {
             plan.set_zone(*id, zone)?;
         }
+        plan.kubernetes = options.kubernetes.clone().or(plan.kubernetes);
+        if let Some(namespace) = &plan.kubernetes {
+            for node in &plan.nodes {
+                let pod = kubernetes::pod_address(node.id, namespace);
+                if node.client_address() != pod {
+                    let message = format!("expected node {} at {pod}, got {}", node.id, node.client_address());
+                    return Err(Failure::usage("--kubernetes", message, "a new folder, or --pods instead of --node"));
+                }
+            }
+        }
         Ok(plan)
     }
 
@@ -110,6 +122,7 @@ impl SetupPlan {
             link_base: link_base.unwrap_or_else(|| format!("https://{}/g/", first.client_address())),
             replicas: Some(options.replicas.unwrap_or(DEFAULT_REPLICAS)),
             partitions: Some(options.partitions.unwrap_or(DEFAULT_PARTITIONS)),
+            kubernetes: None,
             nodes: Vec::new(),
             has_earlier_run: false,
             added: Vec::new(),
