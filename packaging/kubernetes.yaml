@@ -1,8 +1,22 @@
-# Three nodes in Kubernetes 1.31 or newer. docs/operations/containers.md explains how to create their secret.
+# Generated from packaging/helm by `scripts/check-chart --write`.
+# Three nodes in Kubernetes 1.31 or newer. docs/operations/containers.md explains how to create their Secret.
+# A ready pod can be evicted only while all others are ready. This also protects rollouts.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: bosingak
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: bosingak
+---
 apiVersion: v1
 kind: Service
 metadata:
   name: bosingak-nodes
+  labels:
+    app.kubernetes.io/name: bosingak
 spec:
   clusterIP: None
   # A node becomes ready only after it has reached the others.
@@ -23,17 +37,6 @@ spec:
     app.kubernetes.io/name: bosingak
   ports:
     - { name: client, port: 7300 }
----
-# A ready pod can be evicted only while all others are ready. This also protects rollouts.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: bosingak
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: bosingak
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -123,8 +126,11 @@ spec:
               sleep: { seconds: 5 }
           # There is no CPU limit, because throttling delays heartbeats. The node sizes its caches by the memory limit.
           resources:
-            requests: { cpu: "2", memory: 4Gi }
-            limits: { memory: 4Gi }
+            limits:
+              memory: 4Gi
+            requests:
+              cpu: "2"
+              memory: 4Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

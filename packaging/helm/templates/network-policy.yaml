@@ -1,0 +1,25 @@
+{{- if .Values.networkPolicy.enabled }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: bosingak
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: bosingak
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: bosingak
+    {{- /* A rule with an empty `from` would admit every caller, so it is left out. */}}
+    {{- with .Values.networkPolicy.clients }}
+    - ports: [{ port: 7300 }]
+      from: {{- toYaml . | nindent 8 }}
+    {{- end }}
+    {{- with .Values.networkPolicy.metrics }}
+    - ports: [{ port: 7302 }]
+      from: {{- toYaml . | nindent 8 }}
+    {{- end }}
+{{- end }}

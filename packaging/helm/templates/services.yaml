@@ -1,0 +1,26 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: bosingak-nodes
+  labels:
+    app.kubernetes.io/name: bosingak
+spec:
+  clusterIP: None
+  # A node becomes ready only after it has reached the others.
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: bosingak
+  ports:
+    - { name: client, port: 7300 }
+    - { name: peers, port: 7301 }
+    - { name: admin, port: 7302 }
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: bosingak
+spec:
+  selector:
+    app.kubernetes.io/name: bosingak
+  ports:
+    - { name: client, port: 7300 }
