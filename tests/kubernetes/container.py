@@ -22,6 +22,7 @@ class Container:
         self._user: Json = pod["spec"]["securityContext"]
         self._root = folder / "root"
         self.log = folder / "log"
+        self.variables: dict[str, str] = {}
         (self._root / "etc").mkdir(parents=True)
         (self._root / "etc/hosts").touch()
         (self._root / "etc/nsswitch.conf").write_text("hosts: files\n")
@@ -34,10 +35,10 @@ class Container:
             self._mounts.append((source, mount["mountPath"], mount.get("readOnly", False)))
 
     def start(self) -> subprocess.Popen[bytes]:
-        variables = {"PATH": "/image"}
+        self.variables = variables = {"PATH": "/image"}
 
         def expand(text: str) -> str:
-            return re.sub(r"\$\((\w+)\)", lambda match: variables.get(match[1], match[0]), text)
+            return re.sub(r"\$(\$)|\$\((\w+)\)", lambda match: match[1] or variables.get(match[2], match[0]), text)
 
         for variable in self.spec["env"]:
             if "valueFrom" in variable:

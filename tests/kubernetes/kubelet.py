@@ -1,4 +1,4 @@
-"""A fake of three machines and their storage. It runs, probes and stops the pods that the scheduler assigns to them."""
+"""A fake of the machines and their storage. It runs, probes and stops the pods that the scheduler assigns to them."""
 
 import http.client
 import itertools
@@ -16,6 +16,10 @@ from tasks import PAUSE_SECONDS, repeat, spawn
 
 RESTART_SECONDS = 3
 ZONE = "topology.kubernetes.io/zone"
+
+
+def zone_of(machine: int) -> str:
+    return "abc"[(machine - 1) % 3]
 
 
 class Pod:
@@ -124,13 +128,16 @@ class Kubelet:
         self._provisioned: set[str] = set()
         # Called just before a process gets SIGTERM.
         self.before_signal: Callable[[Pod], None] = lambda _: None
-        resources = {"cpu": "4", "memory": "8Gi", "pods": "10"}
-        for zone in "123":
-            name = f"machine-{zone}"
-            labels = {"kubernetes.io/hostname": name, ZONE: zone}
-            status = {"capacity": resources, "conditions": [{"type": "Ready", "status": "True"}]}
-            api.call("POST", "/api/v1/nodes", {"metadata": {"name": name, "labels": labels}, "status": status})
+        for number in (1, 2, 3):
+            self.add_machine(number)
         repeat(self._follow)
+
+    def add_machine(self, number: int) -> None:
+        name = f"machine-{number}"
+        labels = {"kubernetes.io/hostname": name, ZONE: zone_of(number)}
+        resources = {"cpu": "4", "memory": "8Gi", "pods": "10"}
+        status = {"capacity": resources, "conditions": [{"type": "Ready", "status": "True"}]}
+        self._api.call("POST", "/api/v1/nodes", {"metadata": {"name": name, "labels": labels}, "status": status})
 
     def pods(self) -> dict[str, Pod]:
         """Returns the pods that are on a machine and are not being deleted, by name."""
@@ -160,8 +167,8 @@ class Kubelet:
         uid = claim["metadata"]["uid"]
         path = self._folder / "volumes" / uid
         path.mkdir(parents=True)
-        # The volume of pod N is in zone N, so that pod runs only on machine N.
-        zone = {"key": ZONE, "operator": "In", "values": [claim["metadata"]["name"][-1]]}
+        # The volume of pod N is in the zone of machine N, so that pod runs only there.
+        zone = {"key": ZONE, "operator": "In", "values": [zone_of(int(claim["metadata"]["name"][-1]))]}
         spec = {
             "capacity": claim["spec"]["resources"]["requests"],
             "accessModes": claim["spec"]["accessModes"],

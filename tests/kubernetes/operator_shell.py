@@ -1,21 +1,23 @@
-"""The operator's terminal, with kubectl, the CLI, a copy of the manifest, and the steps of the manual."""
+"""The operator's terminal, with kubectl, Helm, the CLI, a copy of the chart, and the steps of the manual."""
 
+import contextlib
 import os
 import re
 import shutil
 import subprocess
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 from tasks import wait_for
 
 REPOSITORY = Path(__file__).resolve().parents[2]
-MANUAL = REPOSITORY / "docs/operations/containers.md"
+MANUAL = (REPOSITORY / "docs/operations/containers.md").read_text()
 
 
-def documented(heading: str) -> list[str]:
+def documented(heading: str, manual: str = MANUAL) -> list[str]:
     """Returns the shell blocks of a section of the manual."""
-    section = MANUAL.read_text().split(f"\n### {heading}\n")[1].split("\n##")[0]
+    section = manual.split(f"\n### {heading}\n")[1].split("\n##")[0]
     return re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
 
 
@@ -36,10 +38,13 @@ class Command:
         assert self.wait() == 0, f"{self._script}\nexited with {self.process.returncode}:\n{self.output()}"
         return self.output()
 
+    def fail_with(self, message: str) -> None:
+        assert self.wait() != 0 and message in self.output(), f"{self._script}\nexpected {message}:\n{self.output()}"
+
 
 class Shell:
     def __init__(self, folder: Path, path: list[Path], kubeconfig: Path) -> None:
-        (folder / "packaging").mkdir(parents=True)
+        shutil.copytree(REPOSITORY / "packaging/helm", folder / "packaging/helm")
         shutil.copy(REPOSITORY / "packaging/kubernetes-rollout", folder / "packaging")
         self._folder = folder
         self._variables = {
@@ -53,7 +58,10 @@ class Shell:
     def set_manifest(self, manifest: str, image: str) -> None:
         assert manifest.count("image: bosingak\n") == 1
         text = manifest.replace("image: bosingak\n", f"image: {image}\n")
-        (self._folder / "packaging/kubernetes.yaml").write_text(text)
+        self.write("packaging/kubernetes.yaml", text)
+
+    def write(self, name: str, text: str) -> None:
+        (self._folder / name).write_text(text)
 
     def start(self, script: str) -> Command:
         descriptor, log = tempfile.mkstemp(".log", dir=self._folder)
@@ -71,3 +79,12 @@ class Shell:
 
     def run(self, script: str) -> str:
         return self.start(script).succeed()
+
+    @contextlib.contextmanager
+    def running(self, program: str) -> Iterator[Command]:
+        command = self.start(f"exec {program}")
+        try:
+            yield command
+        finally:
+            command.process.terminate()
+        command.succeed()

@@ -1,10 +1,9 @@
-"""Checks packaging/kubernetes.yaml and the steps of docs/operations/containers.md with real nodes. Needs root.
+"""Checks the Helm chart, its manifest and the steps of docs/operations/containers.md with real nodes. Needs root.
 
-`./dev check-release kubernetes` calls this.
+`./dev check-release helm kubernetes` calls this.
 """
 
 import argparse
-import contextlib
 import json
 import os
 import shutil
@@ -12,134 +11,53 @@ import signal
 import subprocess
 import sys
 import tempfile
-import threading
 import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import chart_scenarios
 from container import WORKDIR
-from control_plane import CORE, NAMESPACE, ControlPlane
-from kubelet import Kubelet, Pod
-from network import Network, set_up_loopback
-from operator_shell import REPOSITORY, Command, Shell, documented
-from tasks import spawn, wait_for
+from control_plane import CORE, NAMESPACE
+from deployment import PODS, STATEFUL_SET, UPGRADE, Site
+from network import set_up_loopback
+from operator_shell import REPOSITORY, Command, documented
+from tasks import wait_for
 
-PODS = ["bosingak-1", "bosingak-2", "bosingak-3"]
 MANIFEST = (REPOSITORY / "packaging/kubernetes.yaml").read_text()
 EVICTED, REFUSED = 201, 429
 
 
-class Site:
-    """A Kubernetes cluster, its operator, and an application that schedules triggers."""
-
-    def __init__(self, options: argparse.Namespace, folder: Path) -> None:
-        current = make_image(folder / "images/current", options.programs)
-        previous = make_image(folder / "images/previous", options.previous_programs)
-        broken = folder / "images/broken"
-        broken.mkdir()
-        (broken / "bosingakd").symlink_to("/usr/bin/false")
-        images = {"bosingak": current, "bosingak:next": current, "bosingak:old": previous, "bosingak:broken": broken}
-        self.previous_manifest = subprocess.check_output(
-            ["git", "show", f"{options.previous_commit}:packaging/kubernetes.yaml"], cwd=REPOSITORY, text=True
-        )
-        self.api = ControlPlane(options.kubernetes, folder / "control-plane")
-        self.network = Network(self.api, folder / "hosts")
-        self.kubelet = Kubelet(self.api, folder / "pods", images, self.network.hosts)
-        self.shell = Shell(folder / "operator", [current, options.kubernetes], self.api.kubeconfig)
-        self.acknowledged: list[str] = []
-
-    def kubectl(self, arguments: str) -> str:
-        return self.shell.run(f"kubectl -n {NAMESPACE} {arguments}")
-
-    def evict(self, name: str) -> int:
-        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
-        return self.api.request("POST", f"{CORE}/pods/{name}/eviction", eviction)[0]
-
-    def start_rollout(self, image: str) -> Command:
-        self.shell.set_manifest(MANIFEST, image)
-        (steps,) = documented("Roll out a change")
-        return self.shell.start(steps)
-
-    def finish_rollout(self, rollout: Command, image: str) -> None:
-        rollout.succeed()
-        pods = self.kubelet.pods().values()
-        assert [(pod.container.spec["image"], pod.is_ready) for pod in pods] == [(image, True)] * len(PODS)
-
-    def wait_until_ready(self, names: list[str]) -> None:
-        """Waits until exactly these pods are ready, and the Service and the disruption budget know it."""
-
-        def is_settled() -> bool:
-            ready = {name: pod.address for name, pod in self.kubelet.pods().items() if pod.is_ready}
-            budget = self.api.call("GET", f"/apis/policy/v1/namespaces/{NAMESPACE}/poddisruptionbudgets/bosingak")
-            is_known = set(self.network.endpoints) == set(ready.values())
-            return sorted(ready) == names and is_known and budget["status"]["currentHealthy"] == len(names)
-
-        wait_for(f"exactly {names} to be ready", is_settled)
-
-    def verify(self) -> None:
-        """Checks that the cluster becomes healthy, and has every trigger that it has acknowledged."""
-        self.wait_until_ready(PODS)
-        _, status = documented("Start a cluster")
-        wait_for("a status without alarms", lambda: self.shell.start(status).wait() == 0)
-        stored = self.shell.run("bosingak trigger list --topic mail --limit 0 --quiet --timeout 1m").split()
-        assert set(self.acknowledged) <= set(stored), f"lost triggers: {set(self.acknowledged) - set(stored)}"
-
-    def schedule(self) -> None:
-        name = f"trigger-{len(self.acknowledged)}"
-        self.shell.run(f"bosingak trigger schedule --topic mail --id {name} --in 24h --timeout 30s")
-        self.acknowledged.append(name)
-
-    @contextlib.contextmanager
-    def without_downtime(self) -> Iterator[None]:
-        """Requires that all writes succeed, and that a node stops only while the others are ready."""
-        finished = threading.Event()
-
-        def write() -> None:
-            while not finished.wait(1):
-                self.schedule()
-
-        def check_stop(pod: Pod) -> None:
-            ready = [name for name, other in self.kubelet.pods().items() if other.is_ready]
-            assert len(ready) == len(PODS) - 1, f"{pod.name} stops while only {ready} are ready"
-            assert pod.address not in self.network.endpoints, f"{pod.name} stops while it gets calls"
-
-        self.kubelet.before_signal = check_stop
-        writer = spawn(write)
-        try:
-            yield
-        finally:
-            finished.set()
-        wait_for("the last write", lambda: not writer.is_alive())
-        self.kubelet.before_signal = lambda _: None
-
-
-def make_image(folder: Path, programs: Path) -> Path:
-    folder.mkdir(parents=True)
-    for name in ("bosingakd", "bosingak"):
-        shutil.copyfile(programs / name, folder / name)
-        (folder / name).chmod(0o755)
-    return folder
-
-
 def the_previous_manifest_is_replaced_without_downtime(site: Site) -> None:
-    site.shell.set_manifest(site.previous_manifest, "bosingak:old")
-    site.shell.run(documented("Start a cluster")[0])
+    site.shell.set_manifest(site.previous_file("packaging/kubernetes.yaml"), "bosingak:old")
+    steps, _ = documented("Start a cluster", site.previous_file("docs/operations/containers.md"))
+    site.shell.run(f"PATH={site.previous_programs}:$PATH\n{steps}")
     site.wait_until_ready(PODS)
     site.shell.set_manifest(MANIFEST, "bosingak")
     site.kubectl("apply --dry-run=server -f packaging/kubernetes.yaml")
     site.kubectl("apply --server-side --force-conflicts --dry-run=server -f packaging/kubernetes.yaml")
     with site.without_downtime():
-        site.finish_rollout(site.start_rollout("bosingak"), "bosingak")
+        site.finish_rollout(site.shell.start(documented("Without Helm")[0]), "bosingak")
+
+
+def helm_adopts_that_cluster_without_a_restart(site: Site) -> None:
+    before = site.kubelet.pods()
+    files = site.api.call("GET", f"{CORE}/secrets/bosingak")["data"]
+    (steps,) = documented("Move to Helm")
+    site.shell.run(f"IMAGE=bosingak\n{steps}packaging/kubernetes-rollout {NAMESPACE}")
+    assert site.kubelet.pods() == before
+    assert site.api.call("GET", f"{CORE}/secrets/bosingak")["data"] == files
+    # Helm must now be able to change the fields that kubectl has set.
+    site.shell.run(f"{UPGRADE} --set image=bosingak:next")
+    assert site.api.call("GET", STATEFUL_SET)["spec"]["template"]["spec"]["containers"][0]["image"] == "bosingak:next"
 
 
 def a_new_cluster_starts_with_the_documented_steps(site: Site) -> None:
-    site.kubectl("delete -f packaging/kubernetes.yaml")
+    site.shell.run(f"helm -n {NAMESPACE} uninstall bosingak")
+    site.kubectl("get secret/bosingak persistentvolumeclaim/data-bosingak-1")
     site.kubectl("delete persistentvolumeclaims,secrets --all")
     site.shell.run("rm -r shop")
     site.acknowledged.clear()
-    site.shell.set_manifest(MANIFEST, "bosingak")
-    site.shell.run(documented("Start a cluster")[0])
+    site.shell.run("IMAGE=bosingak\n" + documented("Start a cluster")[0])
 
 
 def one_of_three_simultaneous_evictions_is_admitted(site: Site) -> None:
@@ -184,7 +102,7 @@ def a_rollout_needs_the_budget(site: Site) -> None:
     site.kubectl("delete poddisruptionbudget bosingak")
     site.kubectl("rollout restart statefulset/bosingak")
     assert site.shell.start(f"packaging/kubernetes-rollout {NAMESPACE}").wait() == 1
-    site.kubectl("apply -f packaging/kubernetes.yaml")
+    site.shell.run(UPGRADE)
     site.wait_until_ready(PODS)
     assert site.kubelet.pods() == before
 
@@ -228,9 +146,9 @@ def a_majority_returns_after_all_pods_were_deleted(site: Site) -> None:
     site.kubectl("uncordon machine-1")
 
 
-# Each scenario continues with the cluster that the one before it has left.
 SCENARIOS = [
     the_previous_manifest_is_replaced_without_downtime,
+    helm_adopts_that_cluster_without_a_restart,
     a_new_cluster_starts_with_the_documented_steps,
     one_of_three_simultaneous_evictions_is_admitted,
     a_rollout_waits_while_a_pod_is_down,
@@ -239,13 +157,15 @@ SCENARIOS = [
     a_lost_volume_is_replaced_with_the_documented_steps,
     a_majority_returns_after_all_pods_were_deleted,
 ]
+# Each scenario of a suite continues with the cluster that the one before it has left.
+SUITES = {"helm": chart_scenarios.SCENARIOS, "kubernetes": SCENARIOS}
 
 
 def run(options: argparse.Namespace) -> None:
     os.umask(0o022)
     set_up_loopback()
     site = Site(options, options.inside)
-    for scenario in SCENARIOS:
+    for scenario in SUITES[options.suite]:
         print(scenario.__name__.replace("_", " "), end=": ", flush=True)
         started = time.monotonic()
         scenario(site)
@@ -258,8 +178,10 @@ def main() -> int:
         return Path(text).resolve(strict=True)
 
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("suite", choices=SUITES)
+    parser.add_argument("--helm", type=folder, required=True, help="the folder of helm")
     parser.add_argument("--kubernetes", type=folder, required=True, help="the folder of kubectl, etcd and the servers")
-    parser.add_argument("--programs", type=folder, required=True, help="the folder of bosingakd and bosingak")
+    parser.add_argument("--programs", type=folder, required=True, help="the folder of the three programs")
     parser.add_argument("--previous-programs", type=folder, required=True, help="the same for the previous release")
     parser.add_argument("--previous-commit", required=True, help="the commit of the previous release")
     parser.add_argument("--inside", type=folder, help=argparse.SUPPRESS)
