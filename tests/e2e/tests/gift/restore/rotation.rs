@@ -1,12 +1,14 @@
 //! Links, codes, vouchers and logins through rotations of the gift key and a restore.
 
 use std::fs;
+use std::time::SystemTime;
 
 use client::Reason;
 use jiff::{SignedDuration, Timestamp};
 use proto::gift::v1::{GiftState, Party, ReserveRequest, SendTime, send_time};
 use proto::sale::v1::{GetOrderRequest, GetVoucherRequest};
 use proto::user::v1::{LogInRequest, SignUpRequest};
+use proto::v1::{GetRequest, TriggerState};
 use rig::World;
 
 use super::Site;
@@ -60,6 +62,15 @@ async fn until_keys_are_used(site: &Site, count: usize) {
     }
 }
 
+/// Waits until a gift's partition has reached a time. Its leader follows a jump of the clock only once its peers agree.
+async fn until_partition_time(site: &Site, number: usize, time: Timestamp) {
+    let id = format!("clock-{{{}}}", id(number));
+    site.client.schedule("clock", &id).at(SystemTime::from(time)).send().await.unwrap();
+    let request = GetRequest { id, ..Default::default() };
+    let has_fired = async || site.client.get(request.clone()).await.unwrap().state() == TriggerState::Fired;
+    site.until("the time of the partition", has_fired).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn everything_issued_survives_rotations_and_a_restore() {
     let [sent_early, of_first_key, of_second_key, of_late_key] = [0, 1, 2, 3];
@@ -89,10 +100,12 @@ async fn everything_issued_survives_rotations_and_a_restore() {
     site.advance(10 * 60).await;
     until_keys_are_used(&site, 2).await;
     assert_eq!(world.open(&early_link).await.unwrap().nonce, nonce, "the forms of an open page stay valid");
+    until_partition_time(&site, of_second_key, minute(29)).await;
     reserve(&world, of_second_key, minute(60)).await;
     site.exits(0, "bosingak order place noon order-2 --item tea --user kim").await;
     let new_voucher = voucher(&site, "order-2").await;
     site.advance(10 * 60).await;
+    until_partition_time(&site, of_late_key, minute(39)).await;
     reserve(&world, of_late_key, minute(60)).await;
     site.exits(0, "bosingak cluster backup backup").await;
     site.advance(20 * 60).await;
