@@ -58,7 +58,7 @@ async fn nothing_is_readable_on_disk_and_no_payload_is_plain_by_mistake() {
     })
     .await;
     // While another node has the key, that node takes over instead.
-    site.cluster.ids().into_iter().for_each(delete_key);
+    site.cluster.ids().into_iter().filter(|id| *id != lacking).for_each(delete_key);
     let sent = Cell::new(0);
     site.until("a refusal", async || {
         let Err(error) = schedule(&format!("t-{}", sent.replace(sent.get() + 1))).await else { return false };
