@@ -132,7 +132,8 @@ async fn the_console_is_private_and_the_api_and_gifts_work_under_a_prefix() {
     let nginx = start_nginx(binary, directory.path(), &addresses, world.addresses()[0]);
     #[expect(deprecated, reason = "ring lacks post-quantum algorithms, but builds without cmake")]
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let (http, base) = (reqwest::Client::new(), format!("http://{private}/jobs"));
+    let http = reqwest::Client::new();
+    let base = format!("http://{private}/jobs");
     let get = |path: &str| http.get(format!("{base}{path}"));
     let post = |path: &str, body: Value| {
         let request = http.post(format!("{base}/v1/namespaces/default/{path}"));
