@@ -215,8 +215,8 @@ def protocol_files(protox: Package) -> list[Component]:
 
 def third_party() -> list[tuple[Component, list[str]]]:
     """Returns each component, with the programs that depend on it."""
-    host = output("rustc", "--print=host-tuple")
-    metadata = json.loads(cargo("metadata", "--format-version=1", f"--filter-platform={host}"))
+    target = os.environ.get("CARGO_BUILD_TARGET") or output("rustc", "--print=host-tuple")
+    metadata = json.loads(cargo("metadata", "--format-version=1", f"--filter-platform={target}"))
     by_name = {package["name"]: package for package in metadata["packages"]}
     lock = tomllib.loads((REPOSITORY / "Cargo.lock").read_text("utf-8"))
     checksums = {(it["name"], it["version"]): it.get("checksum", "") for it in lock["package"]}

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Paths and output functions for ./dev and the scripts in this folder. Source it from the repository root.
+# Paths and functions for ./dev and the scripts in this folder. Source it from the repository root.
 
 # Build output and downloaded tools live outside the clone, so that a second clone reuses them.
 CACHE=$(realpath -m "${XDG_CACHE_HOME:-$HOME/.cache}/bosingak")
@@ -16,6 +16,9 @@ PREVIOUS_RELEASE=0.5.0
 # The control planes on which the manifest is checked.
 # shellcheck disable=SC2034
 KUBERNETES_VERSIONS=(1.33 1.34)
+# Runs an arm64 program with the cross compiler's libraries. This processor has no instruction beyond ARMv8.0.
+# shellcheck disable=SC2034
+ARM64_EMULATOR=(qemu-aarch64 -cpu cortex-a72 -L /usr/aarch64-linux-gnu)
 
 say() { printf '\033[1m==>\033[0m %s\n' "$*" >&2; }
 die() { printf 'error: %s\n' "$*" >&2; exit 1; }
@@ -30,6 +33,28 @@ build_version() {
 }
 
 build_id() { LC_ALL=C readelf --notes "$1" | sed -n 's/^ *Build ID: //p'; }
+
+locked_version() { grep -A1 -Fx "name = \"$1\"" Cargo.lock | sed -n 's/^version = "\(.*\)"/\1/p'; }
+
+# claim_target_dir PROFILE: cargo identifies a workspace crate by its relative path and compares file times, so it would
+# take the output of another clone for ours.
+claim_target_dir() {
+    local owner=$CARGO_TARGET_DIR/clone.$1
+    if [ -f "$owner" ] && [ "$(<"$owner")" != "$(pwd -P)" ]; then
+        cargo clean --quiet --workspace --profile "$1"
+    fi
+    mkdir -p "$CARGO_TARGET_DIR"
+    pwd -P >"$owner"
+}
+
+# Cargo does not track these variables, so plain cargo can share the build without them.
+shorten_dev_build() {
+    export RUSTC_WRAPPER=${RUSTC_WRAPPER-$PWD/scripts/rustc-wrapper}
+    # jemalloc is the only dependency with a makefile. It gets a lower optimization level and no debug information.
+    export EXTRA_CFLAGS=${EXTRA_CFLAGS--O1 -g0}
+    # Rust links only jemalloc's position-independent objects. This leaves out the others, and the dependency files.
+    export MAKEFLAGS="${MAKEFLAGS:-} C_OBJS= CC_MM="
+}
 
 # stage NAME COMMAND...: runs the command, then prints its elapsed time and CPU time.
 stage() {
