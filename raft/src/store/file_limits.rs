@@ -11,7 +11,13 @@ const PER_STORE_MIN: u64 = 32;
 /// process share the rest.
 const STORES_DIVISOR: u64 = 4;
 
-/// Raises the process's limit of open files to the hard limit, and returns the limit in effect.
+/// Returns the most open files that a process can ask for. macOS reports no hard limit, but may reject more than its
+/// `OPEN_MAX`.
+pub fn reachable_file_limit(hard_limit: u64) -> u64 {
+    if cfg!(target_os = "macos") { hard_limit.min(10_240) } else { hard_limit }
+}
+
+/// Raises the process's limit of open files as far as it can, and returns the limit in effect.
 pub(super) fn raise_and_get_limit() -> u64 {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     #[expect(unsafe_code, reason = "no safe form in std; both calls read and write the one value they are given")]
@@ -19,8 +25,8 @@ pub(super) fn raise_and_get_limit() -> u64 {
         if libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) != 0 {
             return u64::MAX;
         }
-        let raised = libc::rlimit { rlim_cur: limit.rlim_max, ..limit };
-        if limit.rlim_cur < limit.rlim_max && libc::setrlimit(libc::RLIMIT_NOFILE, &raw const raised) == 0 {
+        let raised = libc::rlimit { rlim_cur: reachable_file_limit(limit.rlim_max), ..limit };
+        if limit.rlim_cur < raised.rlim_cur && libc::setrlimit(libc::RLIMIT_NOFILE, &raw const raised) == 0 {
             limit = raised;
         }
     }
@@ -79,6 +85,6 @@ mod tests {
         assert_eq!((set, limit().rlim_cur), (0, 200));
         let dir = tempfile::tempdir().unwrap();
         Store::open_standalone(dir.path(), &StoreConfig::default(), None).unwrap();
-        assert_eq!(limit().rlim_cur, limit().rlim_max);
+        assert_eq!(limit().rlim_cur, reachable_file_limit(limit().rlim_max));
     }
 }

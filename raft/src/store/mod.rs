@@ -27,6 +27,7 @@ use tokio::sync::watch;
 use crate::error::StoreError;
 
 pub use batch::Batch;
+pub use file_limits::reachable_file_limit;
 pub use in_memory::InMemoryRows;
 pub use options::StoreConfig;
 

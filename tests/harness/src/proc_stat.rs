@@ -78,7 +78,7 @@ fn number(text: &str, label: &str) -> u64 {
 #[must_use]
 pub fn disk_written_bytes(directory: &Path) -> u64 {
     let Ok(metadata) = fs::metadata(directory) else { return 0 };
-    let device = metadata.dev();
+    let device = metadata.dev() as libc::dev_t;
     let place = format!("/sys/dev/block/{}:{}/stat", libc::major(device), libc::minor(device));
     let stat = fs::read_to_string(place).unwrap_or_default();
     // The unit is always 512 bytes, whatever the disk's sector size is.

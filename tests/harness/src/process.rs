@@ -193,6 +193,20 @@ pub fn tail(file: &Path, lines: usize) -> String {
     all[all.len().saturating_sub(lines)..].join("\n")
 }
 
+/// Asks the kernel to kill this process when its parent dies. Only Linux can, so elsewhere a killed parent leaves its
+/// children running.
+fn die_with_parent() -> std::io::Result<()> {
+    #[cfg(target_os = "linux")]
+    {
+        #[expect(unsafe_code, reason = "prctl with two integers, async-signal-safe")]
+        let set = unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) };
+        if set != 0 {
+            return Err(std::io::Error::last_os_error());
+        }
+    }
+    Ok(())
+}
+
 type Job = (Command, mpsc::Sender<std::io::Result<Child>>);
 
 /// Starts a command whose process the kernel kills when this process dies.
@@ -203,11 +217,7 @@ fn spawn(mut command: Command) -> std::io::Result<Child> {
     static SPAWNER: OnceLock<mpsc::Sender<Job>> = OnceLock::new();
     let parent = std::process::id();
     let hook = move || {
-        #[expect(unsafe_code, reason = "prctl with two integers, async-signal-safe")]
-        let set = unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) };
-        if set != 0 {
-            return Err(std::io::Error::last_os_error());
-        }
+        die_with_parent()?;
         // The parent may have died before the call above.
         if std::os::unix::process::parent_id() != parent {
             return Err(std::io::Error::from_raw_os_error(libc::ESRCH));

@@ -59,7 +59,7 @@ impl StorageSizes {
 }
 
 /// Returns the memory that this process may use: the lowest of the machine's memory, the limits of its control groups,
-/// and `RLIMIT_DATA`.
+/// and `RLIMIT_DATA`. Returns `None` on a system without `/proc`, such as macOS.
 pub fn process_memory_limit_bytes() -> Option<u64> {
     read_memory_limit(Path::new("/"))
 }

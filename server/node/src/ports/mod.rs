@@ -205,7 +205,8 @@ fn open_files_max() -> usize {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     #[expect(unsafe_code, reason = "std has no safe form; the call writes only the value that it is given")]
     let is_known = unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) } == 0;
-    usize::try_from(limit.rlim_max).ok().filter(|_| is_known).unwrap_or(usize::MAX)
+    let hard_limit = raft::store::reachable_file_limit(limit.rlim_max);
+    usize::try_from(hard_limit).ok().filter(|_| is_known).unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]

@@ -62,7 +62,9 @@ fn free_bytes(dir: &Path) -> std::io::Result<u64> {
     }
     // SAFETY: the call succeeded, so it has filled the buffer.
     let stats = unsafe { stats.assume_init() };
-    Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
+    #[allow(clippy::useless_conversion, reason = "the count has 32 bits on macOS")]
+    let free_blocks = u64::from(stats.f_bavail);
+    Ok(free_blocks.saturating_mul(stats.f_frsize))
 }
 
 #[cfg(test)]
