@@ -6,13 +6,14 @@ import importlib.resources
 import io
 import os
 import re
+import sqlite3
 import subprocess
 import sys
 import unittest
 from pathlib import Path
 
 from bosingak import Client
-from support import PATIENCE, in_state
+from support import PATIENCE, ask, in_state
 
 REPOSITORY = Path(__file__).resolve().parents[3]
 
@@ -53,10 +54,32 @@ class Readme(unittest.TestCase):
         printed = subprocess.check_output([sys.executable, "-c", program], env=variables, text=True, timeout=PATIENCE)
         self.assertEqual(printed.splitlines(), re.findall(r"print\(.*\)  # (.*)", program))
 
-    def run_worker(self, example: str, trigger_id: str) -> str:
+    def test_the_worker_of_the_events_guide_stores_each_order_event_once(self) -> None:
+        topic = "order-events"
+        items = [{"id": "coffee", "stock": 2, "topic": topic}]
+        times = {"opensAt": "2020-01-01T00:00:00Z", "closesAt": "2090-01-01T00:00:00Z"}
+        ask("PUT", "sales/noon", {"items": items, **times})
+        ask("POST", "sales/noon/orders", {"id": "order-1", "itemId": "coffee", "userId": "kim"})
+        ask("POST", "sales/noon/orders", {"id": "order-2", "itemId": "coffee", "userId": "lee"})
+        ask("POST", "sales/noon/orders/order-1/cancel", {"reason": "not wanted"})
+
+        client = Client()
+        events = [client.get(trigger.id) for trigger in client.list(topic=topic)]
+        duplicates = [client.schedule(topic, after=0, json=event.json()) for event in events]
+        of_item = client.schedule(topic, after=0, json={"event": "item.dates_changed", "saleId": "noon"})
+        trigger_ids = [trigger.id for trigger in [*events, *duplicates, of_item]]
+        self.run_worker(examples("docs/commerce/events.md")[0], *trigger_ids)
+
+        with contextlib.closing(sqlite3.connect("shop.db")) as database:
+            rows = database.execute("SELECT order_id, event FROM order_event ORDER BY order_id, version").fetchall()
+        expected = [("order-1", "order.completed"), ("order-1", "order.cancelled"), ("order-2", "order.completed")]
+        self.assertEqual(rows, expected)
+
+    def run_worker(self, example: str, *trigger_ids: str) -> str:
         with subprocess.Popen([sys.executable, "-c", example], stdout=subprocess.PIPE, text=True) as process:
             try:
-                in_state(Client(), trigger_id, "completed")
+                for trigger_id in trigger_ids:
+                    in_state(Client(), trigger_id, "completed")
             finally:
                 process.terminate()
             printed, _ = process.communicate(timeout=PATIENCE)
