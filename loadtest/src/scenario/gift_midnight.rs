@@ -39,7 +39,8 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
         let gifts = count.max(1) as f64;
         report.add("gifts_sent_per_s", gifts / report.drain_s.max(0.001));
         report.add("commands_per_gift_reserving", eve.spent.1.commands_since(&eve.spent.0) as f64 / gifts);
-        report.add("commands_per_gift_sending", after.commands_since(&before) as f64 / gifts);
+        // `before` is read while gifts are already being sent, so it would hide some of the commands.
+        report.add("commands_per_gift_sending", after.commands_since(&prepared) as f64 / gifts);
         let (preparing, sending) = (prepared.node_seconds_since(&unprepared), arrived.node_seconds_since(&before));
         let settling = settled.node_seconds_since(&arrived);
         let micros = |seconds: f64| (seconds * 1e6 / gifts).round();
