@@ -69,7 +69,7 @@ pub struct Arguments {
     /// Give each trigger three labels: `customer`, `order` and `kind`.
     #[arg(long)]
     pub labelled: bool,
-    /// burst: the topic keeps the payloads of ended triggers.
+    /// burst and soak: the topic keeps the payloads of ended triggers.
     #[arg(long)]
     pub keep_payloads: bool,
     /// Number of executor processes (default: by scenario).

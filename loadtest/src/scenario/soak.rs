@@ -32,7 +32,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let target = Target::start(&run.arguments).await?;
     let mut report = target.report("soak");
     let load = run.load("soak", target.router.partitions());
-    forget_soon(&target, &load).await?;
+    configure_topic(run, &target, &load).await?;
     let processes = run.arguments.executors.unwrap_or(2);
     let mut executors = run.executors(processes, &target.endpoints, &load).await?;
     let (rate, seconds) = (run.arguments.rate.unwrap_or(200), run.arguments.seconds);
@@ -72,12 +72,13 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// Shortens the retention of the topic.
-async fn forget_soon(target: &Target, load: &Load) -> anyhow::Result<()> {
+/// Shortens the retention of the topic, and applies `--keep-payloads`.
+async fn configure_topic(run: &Run, target: &Target, load: &Load) -> anyhow::Result<()> {
+    let history = run.arguments.keep_payloads.then_some(v1::HistoryLevel::Full.into());
     let request = v1::UpdateTopicRequest {
         namespace: "default".into(),
         name: load.topic.clone(),
-        limits: Some(v1::TopicLimits { retention: Some(clock::duration(RETENTION)), ..Default::default() }),
+        limits: Some(v1::TopicLimits { retention: Some(clock::duration(RETENTION)), history, ..Default::default() }),
         expected_version: 0,
     };
     Caller::new(&target.endpoints)?.send(request).await.context("settings of the topic")?;
