@@ -26,6 +26,7 @@
 //! - [`provider_process`]: the fake providers in a process of their own.
 //! - `business`, `sales`: the actions of users with gifts and in sales.
 //! - `midnight`, [`record`]: many gifts that are due together, and their history for the checkers.
+//! - `rush`: the requests of many users who compete for few units.
 //! - `showcase`: a shop's data for every screen of the console.
 
 mod business;
@@ -35,6 +36,7 @@ mod nodes;
 mod options;
 pub mod provider_process;
 pub mod record;
+mod rush;
 mod sales;
 pub mod settings;
 mod showcase;
@@ -46,5 +48,6 @@ pub use clock::ClusterClock;
 pub use midnight::Midnight;
 pub use nodes::{append_key, write_key};
 pub use options::{Options, Time};
+pub use rush::Rush;
 pub use showcase::Showcase;
 pub use world::World;

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use harness::Cluster;
+use rig::Rush;
 
 use super::Run;
-use super::rush::Rush;
+use super::rush;
 use super::shop::{self, Phase, Shop};
 use crate::measure::histogram::Times;
 use crate::report::Report;
@@ -27,7 +28,8 @@ pub async fn run(run: &Run) -> Result<Report> {
         is_over.store(true, Ordering::Relaxed);
         times
     };
-    let (times, (phase, shops)) = tokio::try_join!(killing, sell(Rush::of(run), &router, &is_over))?;
+    let (times, (phase, shops)) =
+        tokio::try_join!(killing, sell(rush::from_arguments(&run.arguments), &router, &is_over))?;
     phase.headline(&mut report);
     for shop in &shops {
         let unsold = shop.judge(&mut report).await?.sale.items.into_iter().filter(|item| item.sold != item.stock);
@@ -53,7 +55,7 @@ fn shops(router: &Arc<Router>, name: &str) -> impl Iterator<Item = Shop> {
 async fn sell(rush: Rush, router: &Arc<Router>, is_over: &AtomicBool) -> Result<(Phase, Vec<Shop>)> {
     let (mut all, mut done) = (Phase::default(), Vec::new());
     for shop in shops(router, "flash").take_while(|_| !is_over.load(Ordering::Relaxed)) {
-        shop.put(rush.sale(&shop.id)).await?;
+        shop.put(shop::open_sale(&shop.id, rush.sale_items())).await?;
         let want = move |shop: Shop, number| async move {
             shop.order(rush.request(&shop.id, number), &["SOLD_OUT", "LIMIT_REACHED"]).await.map(drop)
         };

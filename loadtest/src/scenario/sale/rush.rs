@@ -9,15 +9,14 @@ use std::time::{Duration, Instant};
 use harness::call::Problem;
 use parking_lot::Mutex;
 use proto::sale::v1::sale_service_client::SaleServiceClient;
-use proto::sale::v1::{
-    GetSaleRequest, Item, Order, OrderState, PayOrderRequest, PlaceOrderRequest, PlaceOrderResponse, Sale,
-};
+use proto::sale::v1::{GetSaleRequest, Order, OrderState, PayOrderRequest, PlaceOrderRequest, PlaceOrderResponse};
+use rig::Rush;
 use tokio::task::JoinSet;
 
 use super::shop::{self, CALL_WITHIN, Shop};
 use super::users::Users;
 use super::{Run, approval};
-use crate::arguments::Scenario;
+use crate::arguments::{Arguments, Scenario};
 use crate::gifts::World;
 use crate::measure::histogram::Times;
 use crate::report::Report;
@@ -32,20 +31,6 @@ const EXPECTED: [&str; 2] = ["SOLD_OUT", "LIMIT_REACHED"];
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(50);
 /// One in this many payments is declined.
 const DECLINED_OF: u64 = 10;
-
-/// The size and options of a rush.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Rush {
-    pub requests: u64,
-    users: u64,
-    items: u64,
-    stock: u32,
-    pub callers: usize,
-    /// Whether every third request is a duplicate of the request two before it.
-    repeats: bool,
-    price_won: u64,
-    needs_approval: bool,
-}
 
 /// The processes of a run. With a price they include executors and a payment provider.
 enum Stage {
@@ -70,69 +55,17 @@ impl Stage {
     }
 }
 
-impl Rush {
-    pub fn of(run: &Run) -> Rush {
-        let arguments = &run.arguments;
-        let rush = match arguments.scenario {
-            Scenario::FlashSale | Scenario::SaleFailover => Rush {
-                requests: 10_000,
-                users: 1_000,
-                items: 4,
-                stock: 100,
-                callers: 16,
-                repeats: false,
-                price_won: arguments.price,
-                needs_approval: arguments.approval,
-            },
-            _ => Rush {
-                requests: 1_000_000,
-                users: 300_000,
-                items: 1,
-                stock: 100_000,
-                callers: 256,
-                repeats: true,
-                price_won: 0,
-                needs_approval: false,
-            },
-        };
-        let requests = arguments.count.unwrap_or(rush.requests);
-        // Scale the users and the stock with the number of requests.
-        let share = |whole: u64| (whole * requests).div_ceil(rush.requests).max(1);
-        Rush {
-            requests,
-            users: share(rush.users),
-            stock: u32::try_from(share(rush.stock.into())).unwrap_or(u32::MAX),
-            callers: arguments.concurrency.unwrap_or(rush.callers),
-            ..rush
+/// Returns the rush that the arguments select.
+pub fn from_arguments(arguments: &Arguments) -> Rush {
+    let approval_topic = arguments.approval.then_some(approval::TOPIC);
+    let rush = match arguments.scenario {
+        Scenario::FlashSale | Scenario::SaleFailover => {
+            Rush { price_won: arguments.price, approval_topic, ..Rush::FLASH_SALE }
         }
-    }
-
-    /// Builds the request with this number.
-    pub fn request(&self, sale: &str, number: u64) -> PlaceOrderRequest {
-        let order = match (self.repeats, number / 3, number % 3) {
-            (true, triple, 0 | 2) => triple * 2,
-            (true, triple, _) => triple * 2 + 1,
-            (false, ..) => number,
-        };
-        PlaceOrderRequest {
-            sale_id: sale.to_owned(),
-            id: format!("order-{order}"),
-            item_id: format!("coupon-{}", order / self.users % self.items),
-            user_id: format!("user-{}", order % self.users),
-            ..PlaceOrderRequest::default()
-        }
-    }
-
-    pub fn sale(&self, id: &str) -> Sale {
-        let item = |number| Item {
-            id: format!("coupon-{number}"),
-            stock: self.stock,
-            price_won: self.price_won,
-            approval_topic: if self.needs_approval { approval::TOPIC.into() } else { String::new() },
-            ..Item::default()
-        };
-        shop::open_sale(id, (0..self.items).map(item).collect())
-    }
+        _ => Rush::COUPONS,
+    };
+    let callers = arguments.concurrency.unwrap_or(rush.callers);
+    Rush { callers, ..rush.scaled_to(arguments.count.unwrap_or(rush.requests)) }
 }
 
 /// The responses that callers have received.
@@ -162,19 +95,14 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let stage = Arc::new(Stage::start(run).await?);
     let target = stage.target();
     let mut report = target.report(run.arguments.scenario.name());
-    let rush = Rush::of(run);
+    let rush = from_arguments(&run.arguments);
     // The id has at most 24 characters, and differs for every run against a cluster.
     let sale = format!("load-{:x}", harness::clock::now_ms());
     let shop = Shop::new(&target.router, &sale);
-    shop.put(rush.sale(&sale)).await?;
-    let _approver = if rush.needs_approval { Some(approval::start_executor(&target.endpoints).await?) } else { None };
+    shop.put(shop::open_sale(&sale, rush.sale_items())).await?;
+    let _approver = if rush.needs_approval() { Some(approval::start_executor(&target.endpoints).await?) } else { None };
     let users = Arc::new(Users::sign_up(&shop, if run.arguments.user_tokens { rush.users } else { 0 }).await?);
-    run.progress.say(&format!(
-        "{} requests of {} users for {} coupons",
-        rush.requests,
-        rush.users,
-        u64::from(rush.stock) * rush.items
-    ));
+    run.progress.say(&format!("{} requests of {} users for {} coupons", rush.requests, rush.users, rush.units()));
     let (responses, next) = (Arc::new(Responses::default()), Arc::new(AtomicU64::new(0)));
     let bar = run.progress.bar("requests", rush.requests);
     let start = Instant::now();
@@ -189,7 +117,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
                 if number >= rush.requests {
                     return;
                 }
-                let approver = rush.needs_approval.then_some(&shop);
+                let approver = rush.needs_approval().then_some(&shop);
                 want(&stage, &users, approver, rush.request(&sale, number), number, &responses).await;
                 bar.inc(1);
             }
@@ -333,7 +261,7 @@ fn judge(report: &mut Report, rush: &Rush, responses: &Responses, (start, end): 
     );
     report.add("seconds", (end - start).as_secs_f64());
     report.add("orders", won);
-    if rush.needs_approval {
+    if rush.needs_approval() {
         report.add("rejected_orders", responses.rejected.load(Ordering::Relaxed));
     }
     report.add("repeats", responses.repeated.load(Ordering::Relaxed));
@@ -349,7 +277,7 @@ fn judge(report: &mut Report, rush: &Rush, responses: &Responses, (start, end): 
     if twice > 0 {
         report.findings.push(format!("{twice} users got an item twice"));
     }
-    let units = u64::from(rush.stock) * rush.items;
+    let units = rush.units();
     if won != units && report.errors.is_empty() {
         report.findings.push(format!("{won} of {units} units were sold"));
     }
@@ -393,30 +321,4 @@ async fn check_ledger(report: &mut Report, world: &World, rush: &Rush, responses
         report.findings.push(format!("the provider has kept {kept} won, {sold} were to be paid"));
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Fails if a duplicate gets another order id, or the requests do not cover all items.
-    #[test]
-    fn a_third_of_a_rush_repeats() {
-        let rush = Rush {
-            requests: 9,
-            users: 3,
-            items: 1,
-            stock: 2,
-            callers: 1,
-            repeats: true,
-            price_won: 0,
-            needs_approval: false,
-        };
-        let asked: Vec<String> = (0..9).map(|number| rush.request("s", number).id).collect();
-        let distinct: HashSet<&String> = asked.iter().collect();
-        assert_eq!((distinct.len(), &asked[0]), (6, &asked[2]));
-        let sale = Rush { users: 2, items: 4, repeats: false, ..rush };
-        let items: HashSet<String> = (0..8).map(|number| sale.request("s", number).item_id).collect();
-        assert_eq!(items.len(), 4);
-    }
 }
