@@ -59,7 +59,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let killed = kill_leader(target.own()?, &oracle).await?;
     run.progress.say(&format!("killed node {killed} with SIGKILL; it led the most partitions"));
     let mut failover = Times::default();
-    for took_us in new_leaders(&oracle).await? {
+    for took_us in new_leaders(&target, &load).await? {
         failover.add_us(took_us);
     }
     run.progress.say(&format!(

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use futures::future::join_all;
 use harness::cluster::Cluster;
 
 use super::burst::{PATIENCE, report_missing, store};
@@ -16,8 +17,8 @@ use crate::measure::histogram::Times;
 use crate::report::Report;
 use crate::target::Target;
 
-/// After each burst, one more trigger per partition falls due at this interval. A new leader therefore always has
-/// something to complete.
+/// After each burst, one more trigger per partition falls due at this interval. A new leader therefore has
+/// something to complete at once.
 const TRICKLE_EVERY_MS: i64 = 10;
 /// The period over which those triggers fall due.
 const TRICKLE_FOR_MS: i64 = 8_000;
@@ -39,7 +40,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
         until_ms(due_ms).await;
         let oracle = load.oracle.clone();
         let killed = kill_leader(target.own()?, &oracle).await?;
-        for took_us in new_leaders(&oracle).await? {
+        for took_us in new_leaders(&target, &load).await? {
             times.add_us(took_us);
         }
         let complete = drained(&load.oracle, PATIENCE).await;
@@ -75,7 +76,7 @@ async fn trickle(target: &Target, load: &Arc<Load>, due_ms: i64) {
 /// Kills the node that leads the most partitions, and makes the oracle watch for completions under new leaders.
 pub async fn kill_leader(cluster: &mut Cluster, oracle: &SharedOracle) -> anyhow::Result<u64> {
     let leader = cluster.busiest_leader().await?;
-    let status = cluster.status(leader).await.context("status of the leader")?;
+    let status = cluster.answering(leader).await.context("status of the leader")?;
     let terms: BTreeMap<u32, u64> = status
         .partitions
         .iter()
@@ -90,7 +91,15 @@ pub async fn kill_leader(cluster: &mut Cluster, oracle: &SharedOracle) -> anyhow
 }
 
 /// Waits for a completion in every partition that lost its leader. Returns the microseconds since the kill for each.
-pub async fn new_leaders(oracle: &SharedOracle) -> anyhow::Result<Vec<i64>> {
+pub async fn new_leaders(target: &Target, load: &Load) -> anyhow::Result<Vec<i64>> {
+    let oracle = &load.oracle;
+    // The kill waits until all nodes agree on the leaders. On a busy machine, a partition may have completed all its
+    // triggers by then. So each gets one more, which only its new leader can complete.
+    let partitions = oracle.lock().unprobed();
+    let numbers = partitions.into_iter().flat_map(|partition| load.of(partition, 1));
+    let due_ms = harness::clock::now_ms();
+    join_all(numbers.map(|number| generate::one(&target.router, load, number, due_ms, false))).await;
+
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
         let probed = oracle.lock().probed_us();
