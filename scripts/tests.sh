@@ -3,7 +3,7 @@
 # .config/nextest.toml defines the quick tier, and the slow tier has every other test.
 
 # The programs that tests start as processes.
-TESTED_PROGRAMS=(bosingakd bosingakd-next bosingak bosingak-{executor,loadtest,fakes,gift-demo,concert-demo})
+TESTED_PROGRAMS=(bosingakd bosingakd-next bosingak bosingak-{executor,loadtest,fakes,demo})
 
 # The quick tier has no test of these packages, so it does not compile them.
 SLOW_PACKAGES=(bosingak-{chaos,conformance,sim})

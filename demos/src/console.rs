@@ -1,37 +1,16 @@
-//! `bosingak-console-demo`: a cluster with data for every screen of the console.
+//! The console demo: a cluster with data for every screen.
 
 use anyhow::Result;
-use clap::Parser;
 use proto::v1::{ScheduleRequest, When, when};
-use rig::{Midnight, Options, Showcase, World};
-use tokio::signal::unix::{SignalKind, signal};
+use rig::{Midnight, Showcase, World};
 
-/// Starts a shop at five minutes to midnight, and keeps it running until Ctrl-C.
-///
-/// Three nodes on a virtual clock hold gifts, sales, triggers and dead letters. A coupon campaign is due at midnight,
-/// and its topic has no executor. All processes that it started end with it.
-#[derive(Parser)]
-#[command(name = "bosingak-console-demo", version)]
-struct Args {}
-
-#[tokio::main]
-async fn main() -> Result<()> {
-    Args::parse();
-    let mut terminate = signal(SignalKind::terminate())?;
-    // Dropping the world stops every process that it has started.
-    tokio::select! {
-        failed = run() => failed,
-        _ = tokio::signal::ctrl_c() => Ok(()),
-        _ = terminate.recv() => Ok(()),
-    }
-}
-
-async fn run() -> Result<()> {
-    println!("Starting three nodes on a virtual clock, and filling them with a shop's data.");
-    let world = World::start(Options::default()).await?;
-    let shop = Showcase::fill(&world).await?;
+/// Stores gifts, sales, triggers and dead letters, and advances to five minutes before midnight. A coupon campaign is
+/// due at midnight, and its topic has no executor.
+pub async fn fill(world: &World) -> Result<()> {
+    println!("Filling three nodes on a virtual clock with a shop's data.");
+    let shop = Showcase::fill(world).await?;
     let morning = shop.midnight + jiff::SignedDuration::from_hours(9);
-    Midnight::reserve(&world, 150, |_| morning).await?;
+    Midnight::reserve(world, 150, |_| morning).await?;
     let midnight = prost_types::Timestamp { seconds: shop.midnight.as_second(), nanos: 0 };
     let coupon = |number| ScheduleRequest {
         id: format!("new-year-{number:04}"),
@@ -51,11 +30,7 @@ async fn run() -> Result<()> {
         world.client().send(request).await?;
     }
     world.clock().advance_to(shop.midnight - jiff::SignedDuration::from_secs(299)).await?;
-    let (node, provider) = (world.addresses()[0], world.fakes().addr());
-    println!("\n  Console:  http://{node}/console/\n  Messages: http://{provider}/inbox\n");
     println!("It is 23:55 in Seoul, and the campaign of midnight has no executor.");
     println!("Under Customers, search for {} or the user jiwoo.", Showcase::PHONE);
-    println!("The clock stands still. Move it with: bosingak --address {node} clock advance 10m");
-    println!("Running until Ctrl-C.");
-    std::future::pending().await
+    Ok(())
 }

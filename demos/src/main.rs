@@ -1,79 +1,115 @@
-//! `bosingak-gift-demo`: follows eight gifts from reservation to the ledger, on a virtual clock.
+//! `bosingak-demo`: a short story for each built-in business, and a shop for the console.
 //!
-//! The demo checks its own result, and fails if a check does. The modules of `demo`, in reading order:
+//! Each story checks its own result, and fails if a check does. The modules, in reading order:
 //!
-//! - `cast`: the gifts and their expected final states.
-//! - `story`: the steps. `midnight` is the step that kills processes.
-//! - `timeline`: the output while the demo runs.
-//! - `ending`: the checks and the final report.
+//! - `sales`: coupons, a flash sale, a gift card and a concert.
+//! - `gift`: eight gifts, from reservation to the ledger.
+//! - `console`: sample data for every screen of the console.
+//! - `keep`: the addresses and variables that `--keep` prints.
 
-mod demo;
+mod console;
+mod gift;
+mod keep;
+mod sales;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
-use clap::Parser;
+use anyhow::Result;
+use clap::{Parser, Subcommand};
+use rig::{Options, World};
 use tokio::signal::unix::{SignalKind, signal};
 
-use demo::Story;
+/// The time limit of a call with its retries. A demo often shares its machine with a compiler.
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Follows eight gifts from payment to redemption or refund.
+/// Shows one of Bosingak's built-in businesses.
 ///
-/// Starts three nodes on a virtual clock, two executors and fake providers. The gifts are paid, edited, cancelled,
-/// accepted, transferred, redeemed or left to expire. While they are being sent at midnight, an executor and all nodes
-/// are killed.
+/// Starts three nodes on a virtual clock, two executors and fake providers. Each story kills all nodes halfway through,
+/// and checks its result at the end.
 ///
-/// Exits with 1 and names the failed check if the ledgers differ, a code or message is duplicated, or a gift ends in
-/// the wrong state. All processes that it started end with it.
+/// Exits with 1 if a check fails. All processes that it started end with it.
 #[derive(Parser)]
-#[command(name = "bosingak-gift-demo", version)]
+#[command(name = "bosingak-demo", version)]
 struct Args {
-    /// Print one JSON document instead of text.
-    #[arg(long)]
-    json: bool,
-    /// Send one more gift for you to open, print the addresses, and keep everything running until Ctrl-C.
-    #[arg(long, conflicts_with = "json")]
+    #[command(subcommand)]
+    demo: Demo,
+    /// Keep everything running until Ctrl-C, and print the variables for the guide's example on standard error.
+    #[arg(long, global = true)]
     keep: bool,
 }
 
-#[tokio::main]
-async fn main() -> ExitCode {
-    let args = Args::parse();
-    let (mut interrupt, mut terminate) = match (signal(SignalKind::interrupt()), signal(SignalKind::terminate())) {
-        (Ok(interrupt), Ok(terminate)) => (interrupt, terminate),
-        (Err(error), _) | (_, Err(error)) => {
-            eprintln!("bosingak-gift-demo: {error}");
-            return ExitCode::FAILURE;
-        }
-    };
-    // Dropping the story stops every process that it has started, even halfway through.
-    let result = tokio::select! {
-        result = run(&args) => result,
-        _ = interrupt.recv() => return ExitCode::from(130),
-        _ = terminate.recv() => return ExitCode::from(143),
-    };
-    match result {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::FAILURE,
-        Err(error) => {
-            eprintln!("bosingak-gift-demo: {error:#}");
-            ExitCode::FAILURE
+#[derive(Clone, Copy, Subcommand)]
+enum Demo {
+    /// Follow eight gifts from payment to redemption or refund.
+    Gift {
+        /// Print one JSON document instead of text.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Issue 500 coupons to the first of 1,500 users.
+    Coupon,
+    /// Sell 100 units by card, and sell the unpaid ones again.
+    FlashSale,
+    /// Spend a gift card at several tills, and refund the rest.
+    GiftCard,
+    /// Sell 50 seats to a waiting line of 2,000 users.
+    Concert,
+    /// Start a shop at five minutes to midnight for the web console. Implies --keep.
+    Console,
+}
+
+impl Demo {
+    fn guide(self) -> &'static str {
+        match self {
+            Demo::Gift { .. } => "docs/commerce/gift.md#reserve-a-gift",
+            Demo::Coupon => "docs/commerce/sales.md#a-coupon-campaign",
+            Demo::FlashSale => "docs/commerce/sales.md#a-flash-sale",
+            Demo::GiftCard => "docs/commerce/vouchers.md#gift-cards",
+            Demo::Concert => "docs/commerce/tickets.md#a-concert",
+            Demo::Console => "docs/operations/console.md",
         }
     }
 }
 
-/// Runs the demo, and returns whether all checks passed.
-async fn run(args: &Args) -> anyhow::Result<bool> {
-    let story = Story::begin(!args.json).await?;
-    let (ending, story) = story.play().await?;
-    if args.json {
-        println!("{:#}", ending.to_json());
-    } else {
-        ending.print();
+#[tokio::main]
+async fn main() -> Result<ExitCode> {
+    let args = Args::parse();
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    // Dropping the world stops every process that it has started, even halfway through a story.
+    tokio::select! {
+        result = run(&args) => result.map(|()| ExitCode::SUCCESS),
+        _ = interrupt.recv() => Ok(ExitCode::from(130)),
+        _ = terminate.recv() => Ok(ExitCode::from(143)),
     }
-    if args.keep {
-        story.stay_open().await?;
+}
+
+async fn run(args: &Args) -> Result<()> {
+    let mut world = World::start(Options { call_timeout: CALL_TIMEOUT, ..Options::default() }).await?;
+    match args.demo {
+        Demo::Gift { json } => {
+            let mut story = gift::Story::begin(&mut world, !json).await?;
+            story.play().await?.report(json)?;
+            if args.keep {
+                eprintln!("\nA gift for you to open: {}", story.send_extra_gift().await?);
+            }
+        }
+        Demo::Coupon => sales::coupon::play(&mut world).await?,
+        Demo::FlashSale => sales::flash_sale::play(&mut world).await?,
+        Demo::GiftCard => sales::gift_card::play(&mut world).await?,
+        Demo::Concert => {
+            sales::concert::play(&mut world).await?;
+            if args.keep {
+                eprintln!("\nBuy tickets in your browser: http://{}/try", world.addresses()[0]);
+            }
+        }
+        Demo::Console => console::fill(&world).await?,
+    }
+
+    if args.keep || matches!(args.demo, Demo::Console) {
+        keep::print_instructions(&world, args.demo.guide()).await?;
         std::future::pending::<()>().await;
     }
-    story.end().await?;
-    Ok(ending.is_good())
+    world.end().await
 }

@@ -225,7 +225,8 @@ async fn gift_cards_and_wallets(terminal: &Terminal) {
 
 /// Runs the example that creates a sale.
 async fn sale_example(terminal: &Terminal, page: &str, sale: &str) {
-    for line in commands(page, &format!("sale put {sale}")) {
+    // Each line has its own shell, so a variable would be lost. `with_code` inserts the code instead.
+    for line in commands(page, &format!("sale put {sale}")).into_iter().filter(|line| !line.starts_with("CODE=")) {
         terminal.run(&with_code(terminal, sale, &line).await).await;
     }
 }

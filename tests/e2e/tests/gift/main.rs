@@ -1,7 +1,8 @@
 //! End-to-end tests of gifts and sales: real nodes (most on a virtual clock), gift executors and fake providers.
 //!
-//! - Gifts: `story`, `faults`, `late_executor`, `provider_alarms`, `demo`.
+//! - Gifts: `story`, `faults`, `late_executor`, `provider_alarms`.
 //! - Sales and payments: `sales`, `checkout`, `compare`.
+//! - The demos of all businesses, and the first examples of their guides: `demo`.
 //! - The CLI: `cli`, `sales_cli`, `import`, and `released` for compatibility with releases.
 //! - Operations: `console`, `migrate`, `proxy`, `restore`, `scrub`.
 

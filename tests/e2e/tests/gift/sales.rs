@@ -15,7 +15,6 @@ use proto::calls::Request;
 use proto::sale::v1::*;
 use proto::wallet::v1::ChargeWalletRequest;
 use rig::{Options, Time, World};
-use tokio::process::Command;
 
 const SALE: &str = "bell";
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -214,19 +213,4 @@ async fn one_payment_pays_for_one_thing(world: &World) {
     .await;
     assert_eq!((order.state(), world.fakes().toss().ledger(0).refunded_won), (OrderState::Failed, refunded));
     assert_eq!(bosingak(world, &reserve(&order.payment_order_id).split(' ').collect::<Vec<_>>()).await.code, 2);
-}
-
-/// Fails if `./dev demo concert` misses a step of its story or violates a guarantee.
-#[tokio::test]
-async fn the_concert_demo_sells_out() {
-    let demo = Command::new(harness::binary::find("bosingak-concert-demo").unwrap())
-        .kill_on_drop(true)
-        .output()
-        .await
-        .unwrap();
-    let told = String::from_utf8_lossy(&[demo.stdout, demo.stderr].concat()).into_owned();
-    assert!(demo.status.success(), "{told}");
-    for part in ["position 1980", "declined", "left a seat unpaid", "could not pay", "2,750,000 won at the provider"] {
-        assert!(told.contains(part), "{part}: {told}");
-    }
 }

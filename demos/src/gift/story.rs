@@ -9,7 +9,7 @@ use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use proto::gift::v1::{self as gift, GiftState};
 use proto::v1::LocalTime;
-use rig::{Options, World};
+use rig::World;
 
 use super::cast::{
     self, CAKE_WON, COFFEE_WON, DOYUN, EMMA, HAYOON, JIHO, MINJUN, ROLES, Role, SEOYEON, SUA, SUA_BEFORE, YEJUN,
@@ -19,8 +19,8 @@ use super::midnight;
 use super::timeline::{Timeline, say};
 
 /// A running demo.
-pub struct Story {
-    world: World,
+pub struct Story<'a> {
+    world: &'a mut World,
     timeline: Timeline,
     /// The day on which all gifts are sent.
     day: Date,
@@ -30,10 +30,9 @@ pub struct Story {
     refusals: Vec<String>,
 }
 
-impl Story {
-    /// Starts the system, and puts two products on sale. With `aloud`, the timeline is printed as it happens.
-    pub async fn begin(aloud: bool) -> Result<Self> {
-        let world = World::start(Options::default()).await?;
+impl<'a> Story<'a> {
+    /// Puts two products on sale. With `aloud`, the timeline is printed as it happens.
+    pub async fn begin(world: &'a mut World, aloud: bool) -> Result<Self> {
         let timeline = Timeline::new(aloud)?;
         let now = world.clock().now().await?;
         let day = timeline.in_seoul(now).date().checked_add(jiff::Span::new().days(2))?;
@@ -52,7 +51,7 @@ impl Story {
     }
 
     /// Runs all steps, and returns the final report.
-    pub async fn play(mut self) -> Result<(Ending, Self)> {
+    pub async fn play(&mut self) -> Result<Ending> {
         let day = self.day;
         let (seoul, new_york) = (TimeZone::get("Asia/Seoul")?, TimeZone::get("America/New_York")?);
         let at = |zone: &TimeZone, date: Date, hour: i8, minute: i8| -> Result<Timestamp> {
@@ -64,7 +63,7 @@ impl Story {
         self.edit().await?;
         self.cancel_in_time().await?;
         self.go_to(at(&seoul, day, 0, 0)? - SignedDuration::from_mins(1)).await?;
-        midnight::pass(&mut self.world, &mut self.timeline, at(&seoul, day, 0, 0)?).await?;
+        midnight::pass(self.world, &mut self.timeline, at(&seoul, day, 0, 0)?).await?;
         self.cancel_too_late().await?;
 
         self.go_to(at(&seoul, day, 8, 30)?).await?;
@@ -77,7 +76,7 @@ impl Story {
         self.redeem_again(MINJUN, "별다방 강남점").await?;
         self.go_to(at(&new_york, day, 0, 0)?).await?;
         self.world.until_state(EMMA.id, GiftState::Sent).await?;
-        self.timeline.gather(&self.world).await?;
+        self.timeline.gather(self.world).await?;
         self.accept(EMMA).await?;
         self.redeem(HAYOON, "별다방 서촌점").await?;
 
@@ -93,14 +92,13 @@ impl Story {
             self.world.until_state(role.id, role.end).await?;
         }
         let books = self.world.books().await?;
-        self.timeline.gather(&self.world).await?;
+        self.timeline.gather(self.world).await?;
         let midnights = Midnights { seoul: at(&seoul, day, 0, 0)?, new_york: at(&new_york, day, 0, 0)? };
-        let ending = Ending::of(&self.world, &self.timeline, books, &self.codes, &self.refusals, &midnights).await?;
-        Ok((ending, self))
+        Ending::of(self.world, &self.timeline, books, &self.codes, &self.refusals, &midnights).await
     }
 
-    /// Reserves and sends one more gift, and prints the addresses at which the user can explore.
-    pub async fn stay_open(&self) -> Result<()> {
+    /// Reserves and sends one more gift, and returns its link.
+    pub async fn send_extra_gift(&self) -> Result<String> {
         let role = Role { id: "coffee-open", name: "당신", address: "010-1000-0008", ..MINJUN };
         let now = self.world.clock().now().await?;
         let send_at = now + SignedDuration::from_mins(11);
@@ -109,27 +107,12 @@ impl Story {
         self.world.reserve(request).await?;
         self.world.clock().advance_to(send_at).await?;
         self.world.until_state(role.id, GiftState::Sent).await?;
-        let links = self.world.links(role.address);
-        let link = links.first().context("the gift that was sent has no link")?;
-        let addresses = self.world.addresses();
-        let node = addresses.first().context("no node")?;
-        say("\nRunning until Ctrl-C:");
-        say(&format!("  a gift to open      {link}"));
-        say(&format!("  delivered messages  http://{}/inbox", self.world.fakes().addr()));
-        say(&format!("  HTTP API docs       http://{node}/docs"));
-        say(&format!("  list the gifts      bosingak --address http://{node} gift list --sender bosin"));
-        say(&format!("  advance the clock   bosingak --address http://{node} clock advance 1h"));
-        Ok(())
-    }
-
-    /// Stops all processes.
-    pub async fn end(self) -> Result<()> {
-        self.world.end().await
+        self.last_link(role.address)
     }
 
     async fn go_to(&mut self, to: Timestamp) -> Result<()> {
         self.world.clock().advance_to(to).await?;
-        self.timeline.gather(&self.world).await
+        self.timeline.gather(self.world).await
     }
 
     fn request(&self, role: Role, recipient: gift::Party, when: gift::send_time::When) -> Result<gift::ReserveRequest> {
@@ -171,7 +154,7 @@ impl Story {
         ensure!(gift.state() == expected, "{} is {:?}, {expected:?} expected", role.id, gift.state());
         // Wait for the sender's notification before the next step.
         self.world.clock().advance_to(now).await?;
-        self.timeline.gather(&self.world).await
+        self.timeline.gather(self.world).await
     }
 
     async fn edit(&mut self) -> Result<()> {
@@ -185,7 +168,7 @@ impl Story {
             ..Default::default()
         };
         self.world.client().edit_gift(request).await.context("edit")?;
-        self.timeline.gather(&self.world).await
+        self.timeline.gather(self.world).await
     }
 
     async fn cancel_in_time(&mut self) -> Result<()> {
@@ -199,7 +182,7 @@ impl Story {
             format!("succeeded; the receipt is log entry {} of partition {}", receipt.log_index, receipt.partition);
         self.timeline.act(now, "cancel", words);
         self.world.clock().advance_to(now).await?;
-        self.timeline.gather(&self.world).await
+        self.timeline.gather(self.world).await
     }
 
     async fn cancel_too_late(&mut self) -> Result<()> {
@@ -221,7 +204,7 @@ impl Story {
         let again = self.world.open(&link).await?.code;
         self.codes.entry(role.id).or_default().extend([code, again]);
         self.world.clock().advance_to(now).await?;
-        self.timeline.gather(&self.world).await
+        self.timeline.gather(self.world).await
     }
 
     async fn pass_on(&mut self) -> Result<()> {
@@ -232,7 +215,7 @@ impl Story {
         let gift = self.world.transfer(&link, to).await?;
         ensure!(gift.transferred, "a transferred gift is not marked as transferred");
         self.world.clock().advance_to(now).await?;
-        self.timeline.gather(&self.world).await?;
+        self.timeline.gather(self.world).await?;
         let old = self.world.open(&link).await?;
         ensure!(old.passed_on && old.code.is_empty(), "the old link still leads to the gift");
         let request = gift::AcceptGiftRequest {
@@ -249,7 +232,7 @@ impl Story {
         let now = self.world.clock().now().await?;
         self.timeline.act(now, "redeem", format!("{shop} redeems code {}", masked(&code)));
         self.world.redeem(&code, shop).await.with_context(|| format!("redeem {}", role.id))?;
-        self.timeline.gather(&self.world).await
+        self.timeline.gather(self.world).await
     }
 
     async fn redeem_again(&mut self, role: Role, shop: &str) -> Result<()> {

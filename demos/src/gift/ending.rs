@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use client::amount::format_with_commas;
 use jiff::Timestamp;
 use proto::payment::v1::Balance;
@@ -113,13 +113,24 @@ impl Ending {
         })
     }
 
+    /// Prints the report, and fails unless all checks passed.
+    pub fn report(&self, as_json: bool) -> Result<()> {
+        if as_json {
+            println!("{:#}", self.to_json());
+        } else {
+            self.print();
+        }
+        ensure!(self.is_good(), "a check failed");
+        Ok(())
+    }
+
     /// Returns whether all checks passed.
-    pub fn is_good(&self) -> bool {
+    fn is_good(&self) -> bool {
         self.checks.iter().all(|check| check.is_kept)
     }
 
     /// Prints the report as text.
-    pub fn print(&self) {
+    fn print(&self) {
         say("\nSample messages, as they were delivered");
         for (name, message) in &self.phones {
             say(&format!("  {name} ({})", message.channel));
@@ -154,7 +165,7 @@ impl Ending {
     }
 
     /// Returns the report for `--json`.
-    pub fn to_json(&self) -> Value {
+    fn to_json(&self) -> Value {
         let balance = |balance: &Balance| {
             json!({ "capturedWon": balance.captured_won, "heldWon": balance.held_won, "inTransitWon": balance.in_transit_won,
                     "deliveredWon": balance.delivered_won, "refundedWon": balance.refunded_won })

@@ -1,0 +1,14 @@
+//! The gift demo. Its modules, in reading order:
+//!
+//! - `cast`: the gifts and their expected final states.
+//! - `story`: the steps. `midnight` is the step that kills processes.
+//! - `timeline`: the output while the demo runs.
+//! - `ending`: the checks and the final report.
+
+mod cast;
+mod ending;
+mod midnight;
+mod story;
+mod timeline;
+
+pub use story::Story;
