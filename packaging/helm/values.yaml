@@ -37,7 +37,10 @@ spread:
   zones: true
 nodeSelector: {}
 tolerations: []
+priorityClassName: ""
 podAnnotations: {}
+# Any labels but app.kubernetes.io/name, by which the chart selects its pods.
+podLabels: {}
 
 # Closes the peer port to all but the nodes. Each list is the `from` of an ingress rule, and by default admits the pods
 # of this namespace. An empty list admits only the nodes.
@@ -53,6 +56,7 @@ serviceMonitor:
   enabled: false
   # Required: the name that `bosingak cluster status` shows.
   cluster: ""
+  # In seconds. Keep it at 30s or less, because an alert rule needs two samples in a minute.
   interval: 15s
   labels: {}
 # The rules cover every cluster that a Prometheus scrapes, so enable them for only one.

@@ -3,6 +3,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: bosingak
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- toYaml .Values.alertRules.labels | nindent 4 }}
 spec:
   groups:

@@ -3,6 +3,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: bosingak
+  namespace: {{ quote .Release.Namespace }}
 spec:
   maxUnavailable: 1
   selector:

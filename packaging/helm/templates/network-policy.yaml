@@ -3,6 +3,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: bosingak
+  namespace: {{ quote .Release.Namespace }}
 spec:
   podSelector:
     matchLabels:

@@ -4,6 +4,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: bosingak
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- toYaml .Values.serviceMonitor.labels | nindent 4 }}
 spec:
   selector:

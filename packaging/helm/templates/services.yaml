@@ -2,6 +2,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: bosingak-nodes
+  namespace: {{ quote .Release.Namespace }}
   labels:
     app.kubernetes.io/name: bosingak
 spec:
@@ -19,6 +20,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: bosingak
+  namespace: {{ quote .Release.Namespace }}
 spec:
   selector:
     app.kubernetes.io/name: bosingak

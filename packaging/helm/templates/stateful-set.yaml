@@ -4,6 +4,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: bosingak
+  namespace: {{ quote .Release.Namespace }}
 spec:
   replicas: {{ .Values.nodes }}
   # The pod bosingak-N is node N.
@@ -25,6 +26,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: bosingak
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -43,6 +45,9 @@ spec:
           type: RuntimeDefault
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
       {{- end }}
       {{- with .Values.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
