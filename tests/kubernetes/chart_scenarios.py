@@ -4,7 +4,7 @@ import json
 import re
 
 import monitoring
-from control_plane import NAMESPACE, Json
+from control_plane import CORE, NAMESPACE, Json
 from deployment import PODS, STATEFUL_SET, UPGRADE, Site
 from operator_shell import REPOSITORY, documented
 from tasks import wait_for
@@ -20,6 +20,14 @@ def three_commands_start_a_secure_cluster(site: Site) -> None:
     assert site.shell.start("bosingak --api-key-file wrong.key cluster status").wait() == 7
 
 
+def the_secret_of_another_folder_is_rejected(site: Site) -> None:
+    before = site.api.call("GET", f"{CORE}/secrets/bosingak")
+    for heading in ("Start a cluster", "Add a node", "Replace a lost volume", "Move to Helm"):
+        steps = re.findall(r"^(?:bosingak setup|kubectl apply) .*\n", documented(heading)[0], re.MULTILINE)
+        site.shell.start('cd "$(mktemp -d -p .)"\n' + "".join(steps)).fail_with("field is immutable")
+    assert site.api.call("GET", f"{CORE}/secrets/bosingak") == before
+
+
 def wrong_values_are_named_and_change_nothing(site: Site) -> None:
     site.shell.run("helm lint --strict packaging/helm --set image=bosingak --kube-version 1.31.0")
     for value, message in [
@@ -32,6 +40,7 @@ def wrong_values_are_named_and_change_nothing(site: Site) -> None:
         ("options.tls.mode=false", "/options/tls/mode"),
         ("options.storage.threads=65", "/options/storage/threads"),
         ("options.node.id=1", "'node' not allowed"),
+        (r"'podLabels.app\.kubernetes\.io/name=shop'", "/podLabels/app.kubernetes.io"),
         ("serviceMonitor.enabled=true", "serviceMonitor.cluster: expected"),
     ]:
         site.shell.start(f"{UPGRADE} --set {value}").fail_with(message)
@@ -42,6 +51,7 @@ def values_reach_the_stateful_set(site: Site) -> None:
     copied = {
         "imagePullSecrets": [{"name": "registry"}],
         "nodeSelector": {"disk": "ssd"},
+        "priorityClassName": "high",
         "tolerations": [{"key": "database", "operator": "Exists"}],
         "terminationGracePeriodSeconds": 90,
     }
@@ -53,16 +63,18 @@ def values_reach_the_stateful_set(site: Site) -> None:
         "storage": {"size": "1Ti", "className": "fast"},
         "spread": {"machines": False, "zones": False},
         "podAnnotations": {"team": "shop"},
+        "podLabels": {"cost-center": "42"},
     }
     site.shell.write("values.json", json.dumps(values))
-    site.shell.run("helm template packaging/helm -f values.json -s templates/stateful-set.yaml >rendered.yaml")
-    spec = json.loads(site.shell.run("kubectl -n default create --dry-run=server -o json -f rendered.yaml"))["spec"]
+    site.shell.run("helm -n default template packaging/helm -f values.json -s templates/stateful-set.yaml >set.yaml")
+    spec = json.loads(site.shell.run("kubectl create --dry-run=server -o json -f set.yaml"))["spec"]
 
     pod = spec["template"]["spec"]
     assert {name: pod[name] for name in copied} == copied
     assert "affinity" not in pod and "topologySpreadConstraints" not in pod
     assert pod["containers"][0]["resources"] == resources
     assert spec["template"]["metadata"]["annotations"] == {"team": "shop"}
+    assert spec["template"]["metadata"]["labels"] == {**spec["selector"]["matchLabels"], "cost-center": "42"}
     claim = spec["volumeClaimTemplates"][0]["spec"]
     assert claim["storageClassName"] == "fast"
     assert claim["resources"]["requests"]["storage"] == "1Ti"
@@ -154,6 +166,7 @@ def set_values(site: Site, values: Json) -> None:
 
 SCENARIOS = [
     three_commands_start_a_secure_cluster,
+    the_secret_of_another_folder_is_rejected,
     wrong_values_are_named_and_change_nothing,
     values_reach_the_stateful_set,
     an_upgrade_under_load_changes_the_image_and_options,

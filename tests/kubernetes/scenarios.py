@@ -42,13 +42,22 @@ def the_previous_manifest_is_replaced_without_downtime(site: Site) -> None:
 def helm_adopts_that_cluster_without_a_restart(site: Site) -> None:
     before = site.kubelet.pods()
     files = site.api.call("GET", f"{CORE}/secrets/bosingak")["data"]
-    (steps,) = documented("Move to Helm")
+    steps, _ = documented("Move to Helm")
     site.shell.run(f"IMAGE=bosingak\n{steps}packaging/kubernetes-rollout {NAMESPACE}")
     assert site.kubelet.pods() == before
     assert site.api.call("GET", f"{CORE}/secrets/bosingak")["data"] == files
     # Helm must now be able to change the fields that kubectl has set.
     site.shell.run(f"{UPGRADE} --set image=bosingak:next")
     assert site.api.call("GET", STATEFUL_SET)["spec"]["template"]["spec"]["containers"][0]["image"] == "bosingak:next"
+
+
+def the_adopted_secret_gets_its_own_type(site: Site) -> None:
+    files = site.api.call("GET", f"{CORE}/secrets/bosingak")["data"]
+    site.shell.run("cp shop/secret.json opaque.json")
+    site.shell.run(documented("Move to Helm")[1])
+    site.shell.start("kubectl apply -f opaque.json").fail_with("field is immutable")
+    site.shell.run("kubectl apply -f shop/secret.json")
+    assert site.api.call("GET", f"{CORE}/secrets/bosingak")["data"] == files
 
 
 def a_new_cluster_starts_with_the_documented_steps(site: Site) -> None:
@@ -149,6 +158,8 @@ def a_majority_returns_after_all_pods_were_deleted(site: Site) -> None:
 SCENARIOS = [
     the_previous_manifest_is_replaced_without_downtime,
     helm_adopts_that_cluster_without_a_restart,
+    chart_scenarios.the_secret_of_another_folder_is_rejected,
+    the_adopted_secret_gets_its_own_type,
     a_new_cluster_starts_with_the_documented_steps,
     one_of_three_simultaneous_evictions_is_admitted,
     a_rollout_waits_while_a_pod_is_down,

@@ -64,6 +64,7 @@ fn setup_keeps_the_kubernetes_secret_equal_to_its_folder() {
         let output = run(&line.split(' ').chain([folder]).collect::<Vec<_>>());
         let printed = text(&output.stdout);
         assert!(printed.contains("kubectl apply") && !printed.contains("bosingakd serve"), "{line}: {output:?}");
+        assert!(!printed.contains("to each node"), "{line}: {output:?}");
 
         let mut expected = Value::Null;
         for file in ["ca.pem", "keys.toml", "gift.key"] {
@@ -82,6 +83,35 @@ fn setup_keeps_the_kubernetes_secret_equal_to_its_folder() {
     assert!(read("setup.toml").contains("api.example.com"));
     assert_eq!(fs::metadata(dir.path().join("secret.json")).expect("written").permissions().mode() & 0o777, 0o600);
     assert!(text(&run(&["setup", folder]).stdout).contains("nothing was changed"));
+}
+
+#[test]
+fn setup_gives_each_new_kubernetes_folder_its_own_secret_type() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let setup = |name: &str, line: &str| {
+        let folder = dir.path().join(name);
+        let output = run(&line.split(' ').chain(folder.to_str()).collect::<Vec<_>>());
+        assert!(output.status.success(), "{line}: {output:?}");
+        folder
+    };
+    let secret_type = |name: &str, line: &str| {
+        let secret = fs::read(setup(name, line).join("secret.json")).expect("written");
+        serde_json::from_slice::<Value>(&secret).expect("JSON")["type"].clone()
+    };
+    let first = secret_type("shop", "setup --kubernetes jobs");
+    assert_ne!(secret_type("other", "setup --kubernetes jobs --cluster shop"), first);
+
+    // The type outlasts a replacement of the CA.
+    for file in ["ca.pem", "ca.key"] {
+        fs::copy(dir.path().join("other").join(file), dir.path().join("shop").join(file)).expect(file);
+    }
+    for line in ["setup --renew", "setup --kubernetes jobs --pods 4", "api-key new orders --role service --in"] {
+        assert_eq!(secret_type("shop", line), first, "{line}");
+    }
+
+    // In release 0.5.0, the operator made an Opaque Secret from such a folder.
+    setup("released", "setup --node 1=bosingak-1.bosingak-nodes.jobs.svc");
+    assert_eq!(secret_type("released", "setup --kubernetes jobs"), "Opaque");
 }
 
 #[test]

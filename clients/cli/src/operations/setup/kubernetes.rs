@@ -60,6 +60,8 @@ pub fn write_secret(dir: &Path, plan: &SetupPlan, folder: &mut SecretsFolder) ->
         "apiVersion": "v1",
         "kind": "Secret",
         "metadata": { "name": "bosingak", "namespace": namespace },
+        // Without a type, an update could keep that of another folder, and succeed.
+        "type": plan.secret_type.as_deref().unwrap_or("Opaque"),
         "data": data,
     });
     let path = dir.join("secret.json");

@@ -104,9 +104,7 @@ pub fn run(out: &mut Output, mut options: SetupOptions) -> Result<(), Failure> {
     }
     if options.renew {
         folder.renew_access_files(&addresses)?;
-        next_steps.push(
-            "# copy node.pem and node.key to each node (no restart), and the access files to their callers".into(),
-        );
+        next_steps.push(copy_step(&plan, "node.pem and node.key", "the access files to their callers"));
     }
     next_steps.push(format!("{operator_command} cluster status"));
     next_steps.push(format!("# keep {} off the nodes", options.folder.join("ca.key").display()));
@@ -132,11 +130,17 @@ pub fn add_api_key(out: &mut Output, dir: &Path, key: &ApiKey) -> Result<(), Fai
     let mut folder = SecretsFolder::open(dir, SystemTime::now())?;
     folder.add_api_key(&plan.node_ids(), key, &plan.client_urls())?;
     let mut next_steps = kubernetes::write_secret(dir, &plan, &mut folder)?;
-    next_steps.push(format!(
-        "# copy {API_KEYS_FILE} to each node (no restart), and {} to the caller",
-        folder.access_file_path(&key.id).display()
-    ));
+    let for_caller = format!("{} to the caller", folder.access_file_path(&key.id).display());
+    next_steps.push(copy_step(&plan, API_KEYS_FILE, &for_caller));
     print_summary(out, &folder, &next_steps)
+}
+
+/// Tells the operator which files to copy. Pods get theirs from the Secret.
+fn copy_step(plan: &SetupPlan, node_files: &str, for_callers: &str) -> String {
+    match plan.kubernetes {
+        Some(_) => format!("# copy {for_callers}"),
+        None => format!("# copy {node_files} to each node (no restart), and {for_callers}"),
+    }
 }
 
 fn not_set_up_failure(argument: &str, dir: &Path) -> Failure {

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use tls::folder::{API_KEYS_FILE, GIFT_KEY_FILE, TLS_OPTIONS_AND_FILES};
+use tls::new_secret;
 use toml::Value;
 
 use super::{EXAMPLE_COMMAND, PlannedNode, SetupOptions, kubernetes, not_set_up_failure};
@@ -31,6 +32,11 @@ pub struct SetupPlan {
     partitions: Option<u32>,
     /// The Kubernetes namespace, if the nodes are pods.
     pub kubernetes: Option<String>,
+    /// The type of the Secret, unique to this folder. Kubernetes cannot change a Secret's type, so it rejects the
+    /// Secret of another folder. It is random, because the CA, the keys and the cluster's name can all be replaced.
+    ///
+    /// Absent if the first run had no `--kubernetes`, as in release 0.5.0. Such a cluster may have an `Opaque` Secret.
+    pub secret_type: Option<String>,
     pub nodes: Vec<PlannedNode>,
     /// Whether an earlier run has created the keys. The plan is written after them, so its file proves this.
     #[serde(skip)]
@@ -123,6 +129,7 @@ impl SetupPlan {
             replicas: Some(options.replicas.unwrap_or(DEFAULT_REPLICAS)),
             partitions: Some(options.partitions.unwrap_or(DEFAULT_PARTITIONS)),
             kubernetes: None,
+            secret_type: options.kubernetes.is_some().then(|| format!("bosingak/setup-folder-{:.16}", new_secret())),
             nodes: Vec::new(),
             has_earlier_run: false,
             added: Vec::new(),
