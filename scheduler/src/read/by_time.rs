@@ -72,7 +72,10 @@ pub fn list_by_time(
             lanes.push((scan, VecDeque::new()));
         }
     }
-    let rows_per_lane = query.limit.div_ceil(lanes.len().max(1));
+    let even_share = query.limit.div_ceil(lanes.len().max(1));
+    // The first lane often supplies the whole page, and each chunk costs seeks. So the first chunk has the size of the
+    // page, and each further one half as much, down to an even share.
+    let mut rows_wanted = query.limit;
     let mut items = Vec::<TriggerView>::new();
     let mut rows_read = 0;
     let mut bytes = 0;
@@ -93,7 +96,8 @@ pub fn list_by_time(
             return Ok(TimePage { items, next, rows_read });
         } else {
             let begins_search = scan.is_search && scan.chunk_size == 0;
-            let chunk = scan.read_chunk(store, rows_per_lane.min(rows_max))?;
+            let chunk = scan.read_chunk(store, rows_wanted.min(rows_max))?;
+            rows_wanted = even_share.max(rows_wanted / 2);
             // Each page of a search reads from every lane. Hundreds of topics must not leave it without a budget.
             if begins_search {
                 rows_max = rows_max.saturating_add(2 * chunk.rows_read);
