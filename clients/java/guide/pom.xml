@@ -9,7 +9,7 @@
     <version>0.6.0</version>
   </parent>
   <artifactId>spring-guide</artifactId>
-  <description>The code of docs/guides/spring.md, and tests that run it</description>
+  <description>The code of spring.md and migration.md in docs/guides, and tests that run it</description>
 
   <properties>
     <!-- Kafka brings the annotation processor of Log4j. -->
