@@ -22,8 +22,8 @@ use tokio::sync::mpsc;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-/// The timeout of every wait. A test that reaches it has failed.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+/// The timeout of every wait. A test that reaches it has failed. `scripts/cross` sets the variable for qemu.
+pub const PATIENCE: Duration = Duration::from_secs(if option_env!("BOSINGAK_EMULATED").is_some() { 600 } else { 20 });
 
 pub const HOUR: Duration = Duration::from_secs(3_600);
 

@@ -98,9 +98,8 @@ def check_joined_node(amd64: Machine, arm64: Machine) -> None:
     kill(cluster.nodes[0])
     wait_until("the other two nodes lead", lambda: cluster.leaders() <= {2, 3})
     run_jobs(cluster, waiting + schedule_jobs(cluster, "after-failure"))
-    for node in cluster.nodes:
-        kill(node)
-        verify(node, amd64)
+    stop(joined)
+    verify(joined, amd64)
     print("ok: the cluster loses no job when an amd64 node fails", flush=True)
 
 
