@@ -192,6 +192,7 @@ impl Server {
                 () = self.wait_until_majority_lost() => tracing::info!("{name} cannot finish without a majority"),
             }
         }
+        self.node.partitions()[0].node_activity_history().save_speeds(&self.node.config().data_dir);
         self.node.raft().shutdown().await;
         tracing::info!("stopped");
     }

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use node::time::clock::Clock;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
+use proto::v1::namespace_service_client::NamespaceServiceClient;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::topic_service_client::TopicServiceClient;
 
-use crate::support::{Work, after, channel, cluster_with_clock, until, within};
+use crate::support::{One, Work, after, channel, cluster_with_clock, until, within};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_reports_the_work_of_earlier_leaders() {
@@ -37,4 +39,25 @@ async fn every_node_reports_the_work_of_earlier_leaders() {
         .await;
     }
     cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_needed_handlers_are_known_after_a_restart() {
+    let needed_handlers = async |one: &One| {
+        let mut namespaces = NamespaceServiceClient::new(one.channel.clone());
+        let verdict = namespaces.get_verdict(v1::GetVerdictRequest::default()).await.ok()?.into_inner();
+        verdict.demands.first()?.handlers
+    };
+    let one = One::start_with(|config| config.partition_count = 1).await;
+    let mut work = Work::open(one.executor(), "w", "mail", 0, Vec::new()).await;
+    for (id, delay_s) in [("now", 0), ("tonight", 600)] {
+        within(one.scheduler().schedule(after(id, "mail", Duration::from_secs(delay_s)))).await.expect("scheduled");
+    }
+    let deliveries = work.deliveries().await;
+    work.complete(&deliveries).await;
+    until(async || needed_handlers(&one).await).await;
+    drop(work);
+
+    let one = One::open(one.stop().await, Clock::real(), |config| config.partition_count = 1).await;
+    assert_eq!(until(async || needed_handlers(&one).await).await, 1);
 }

@@ -55,7 +55,7 @@ impl Node {
             rounds: SharedProposalRounds::start(raft.runtime()),
             late_triggers: LateTriggers::default(),
             // The recent statistics of each topic, by minute.
-            activity_history: ActivityHistory::new(clock.wall_time()),
+            activity_history: ActivityHistory::new(clock.wall_time()).with_saved_speeds(&config.data_dir),
             clock,
             payload_keyring,
             time_zones,

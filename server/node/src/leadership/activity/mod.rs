@@ -1,4 +1,4 @@
-//! The recent work of each topic, in the partitions that this node has led. It is kept only in memory. In this file, a
+//! The recent work of each topic, in the partitions that this node has led. It is kept in memory. In this file, a
 //! *minute* is a topic's counters and most frequent errors for one minute.
 //!
 //! Each dispatcher keeps a topic's counters for each minute, and hands them over on request and at the end of its term.
@@ -7,6 +7,7 @@
 //! A topic's **reference minutes** are the few minutes that show the speed of its executors and its latest outcomes.
 //! They are kept beyond [`RETENTION`], so the speed of a topic that runs once a night is still known the next night.
 
+mod saved_speeds;
 mod summary;
 #[cfg(test)]
 mod tests;

@@ -38,6 +38,8 @@ pub struct RecentActivity {
     /// The latest attempts that ended, and the sum of their times from dispatch to outcome.
     pub ended_attempts: u64,
     pub total_run_ms: u64,
+    /// Most of those attempts failed, and no better minute is known.
+    pub is_run_time_of_failures: bool,
     /// The latest completed triggers and failed attempts. `completed` is 0 if the topic has since begun to fail.
     pub completed: u64,
     pub failed: u64,
@@ -91,10 +93,10 @@ pub struct NodeActivitySummary {
     total_run_ms: u64,
     // Release 0.5.0 still sends the tags 5 and 6.
     #[prost(message, repeated, tag = "7")]
-    errors: Vec<ErrorCount>,
+    pub(super) errors: Vec<ErrorCount>,
     /// The minutes that show the speed and the latest outcomes, in order.
     #[prost(message, repeated, tag = "8")]
-    reference_minutes: Vec<MinuteActivity>,
+    pub(super) reference_minutes: Vec<MinuteActivity>,
     #[prost(btree_map = "uint64, uint64", tag = "9")]
     immediate_by_minute: BTreeMap<u64, u64>,
 }
@@ -104,7 +106,7 @@ impl NodeActivitySummary {
         let mut summary =
             NodeActivitySummary { namespace: namespace.into(), topic: topic.into(), ..NodeActivitySummary::default() };
         for minute in minutes.iter().rev() {
-            if summary.ended_attempts < RUN_TIME_ATTEMPTS {
+            if summary.ended_attempts < RUN_TIME_ATTEMPTS && !has_mostly_failures(minute) {
                 summary.ended_attempts += minute.attempts_with_run_time;
                 summary.total_run_ms += minute.total_run_ms;
             }
@@ -146,7 +148,7 @@ impl NodeActivitySummary {
         latest_minutes_with_outcomes(&self.reference_minutes).for_each(|minute| latest.add(minute.clone()));
         let is_slower = latest.attempts_with_run_time >= ATTEMPTS_TO_SUPERSEDE
             && latest.total_run_ms / latest.attempts_with_run_time > self.total_run_ms / self.ended_attempts.max(1);
-        let (ended_attempts, total_run_ms) = if is_slower {
+        let (ended_attempts, total_run_ms) = if is_slower || self.ended_attempts == 0 {
             (latest.attempts_with_run_time, latest.total_run_ms)
         } else {
             (self.ended_attempts, self.total_run_ms)
@@ -155,6 +157,7 @@ impl NodeActivitySummary {
         RecentActivity {
             ended_attempts,
             total_run_ms,
+            is_run_time_of_failures: self.ended_attempts == 0 && ended_attempts > 0,
             completed: if has_begun_to_fail(&self.reference_minutes) { 0 } else { latest.completed },
             failed: latest.failed,
             failures_known_until_ms: match self
@@ -216,6 +219,11 @@ pub(super) fn reference_minute_starts(minutes: &[MinuteActivity]) -> BTreeSet<u6
     latest.sort_by_key(|minute| Reverse(minute.attempts_with_run_time));
     starts.extend(latest.iter().take(BUSIEST_MINUTES).map(|minute| minute.start_ms));
     starts
+}
+
+/// An attempt often fails at once, so such a minute does not show how long the retries will take.
+pub(super) fn has_mostly_failures(minute: &MinuteActivity) -> bool {
+    minute.failed > minute.completed
 }
 
 fn is_saturated(minute: &MinuteActivity) -> bool {

@@ -100,6 +100,45 @@ fn a_few_slow_jobs_replace_many_earlier_fast_ones() {
     assert_eq!(recent(&nodes, 2 * HOUR).total_run_ms, 30_000);
 }
 
+/// Records a minute in which 600 attempts fail.
+fn outage(history: &ActivityHistory, ms: u64, run_ms: u64) {
+    let mut minute = MinuteActivity { failed: 600, ..MinuteActivity::empty_at(at(ms)) };
+    (0..600).for_each(|_| minute.count_attempt(T0 + ms, T0 + ms + run_ms, true));
+    history.add("shop".into(), "mail".into(), [minute]);
+}
+
+#[test]
+fn failures_can_lengthen_the_run_time_but_not_shorten_it() {
+    for (successes, failure_ms, expected_ms) in [(20, 2, 1_000.0), (20, 9_000, 9_000.0), (0, 2, 2.0)] {
+        let nodes = nodes();
+        burst(&nodes[..1], 0, successes, (4, 1_000), false);
+        outage(&nodes[1], HOUR, failure_ms);
+        let found = recent(&nodes, 2 * HOUR);
+        assert_eq!((found.mean_run_ms(), found.is_run_time_of_failures), (Some(expected_ms), successes == 0));
+    }
+}
+
+#[test]
+fn restarts_keep_the_speed_but_no_outcome_and_no_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("SPEEDS");
+    let start = || [ActivityHistory::new(at(0)).with_saved_speeds(dir.path())];
+    let mut nodes = start();
+    burst(&nodes, 0, 2_000, (10, 100), true);
+    outage(&nodes[0], HOUR, 2);
+    fail(&nodes[0], "mail", HOUR, "010-1234-5678");
+    for _ in 0..2 {
+        nodes[0].save_speeds(dir.path());
+        assert!(!String::from_utf8_lossy(&std::fs::read(&file).unwrap()).contains("010-1234"));
+        nodes = start();
+        assert_speed(&nodes, 24 * HOUR, 100.0, true);
+        let found = recent(&nodes, 24 * HOUR);
+        assert_eq!((found.mean_run_ms(), found.completed, found.failed), (Some(100.0), 0, 0));
+    }
+    std::fs::write(file, "damaged").unwrap();
+    assert_eq!(recent(&start(), HOUR).mean_run_ms(), None);
+}
+
 #[test]
 fn a_limit_is_that_of_the_latest_capacity() {
     let nodes = nodes();
