@@ -20,15 +20,27 @@ use tokio::sync::Notify;
 
 /// The shortest pause between two calculations.
 const REFRESH_PAUSE: Duration = Duration::from_secs(5);
-/// An older verdict is not reported. It may be from an earlier term as the leader.
+/// An older verdict is not reported.
 const AGE_MAX: Duration = Duration::from_secs(330);
 /// The most problems that are reported, earliest first.
 const REPORTED_PROBLEMS_MAX: usize = 100;
 
 #[derive(Default)]
 struct VerdictCache {
-    verdict: Mutex<Option<(Instant, GetVerdictResponse)>>,
+    verdict: Mutex<Option<CachedVerdict>>,
     refresh_requested: Notify,
+}
+
+#[derive(Clone)]
+struct CachedVerdict {
+    calculated_at: Instant,
+    /// The term of partition 0. Since an earlier term, another node may have reported newer verdicts.
+    term: u64,
+    verdict: GetVerdictResponse,
+}
+
+fn current_term(partition: &Partition) -> u64 {
+    partition.raft_group().watch_leadership().borrow().term
 }
 
 /// Asks a node for its latest verdict, which is empty if there is none.
@@ -40,12 +52,12 @@ impl NodeQuery for LatestVerdictQuery {
     type Response = GetVerdictResponse;
     type State = Arc<VerdictCache>;
 
-    async fn run(self, cache: Arc<Arc<VerdictCache>>, _: Partition) -> Result<GetVerdictResponse, Error> {
+    async fn run(self, cache: Arc<Arc<VerdictCache>>, partition: Partition) -> Result<GetVerdictResponse, Error> {
         cache.refresh_requested.notify_one();
         let verdict = cache.verdict.lock().clone();
         Ok(verdict
-            .filter(|(calculated_at, _)| calculated_at.elapsed() < AGE_MAX)
-            .map(|(_, verdict)| verdict)
+            .filter(|cached| cached.calculated_at.elapsed() < AGE_MAX && cached.term == current_term(&partition))
+            .map(|cached| cached.verdict)
             .unwrap_or_default())
     }
 }
@@ -64,7 +76,8 @@ pub(crate) fn metrics_refresh_task(node: &Node) -> impl Future<Output = ()> + us
                 verdict.problems.truncate(REPORTED_PROBLEMS_MAX);
                 // Doubts, the things that only may go wrong, are not exported.
                 verdict.doubts.clear();
-                *cache.verdict.lock() = Some((Instant::now(), verdict));
+                let term = current_term(&node.partitions()[0]);
+                *cache.verdict.lock() = Some(CachedVerdict { calculated_at: Instant::now(), term, verdict });
             }
             tokio::time::sleep(REFRESH_PAUSE).await;
         }
