@@ -10,12 +10,11 @@ use proto::v1::TopicDemand;
 use scheduler::record::is_built_in_topic;
 
 use super::evidence::DueCell;
-use super::load::{ClusterLoad, TopicLoad};
+use super::load::{ClusterLoad, TopicLoad, merge_cells};
 use super::model::{BUSY_EXECUTOR_WAIT_MS, MEASUREMENT_MARGIN, TURNAROUND_MS};
 use super::queue::{self, Bottleneck, TopicFlow};
+use super::{LEAD_TIME_MS, LOOKAHEAD_MS};
 
-/// Work counts from this long before its due time.
-const LEAD_TIME_MS: u64 = 15 * 60_000;
 /// Workers release a prefetched job that has waited this long for a handler.
 const PREFETCH_WAIT_MAX_MS: f64 = 250.0;
 
@@ -55,7 +54,7 @@ fn handlers_needed(load: &TopicLoad, now: u64) -> Option<u32> {
 /// Returns the time for which a job occupies a handler. It does not depend on the handlers that are connected now,
 /// because scaling would then change the demand.
 fn handler_ms_per_job(recent: &RecentActivity) -> Option<f64> {
-    let run_ms = recent.mean_run_ms()? + TURNAROUND_MS;
+    let run_ms = recent.mean_run_ms().filter(|_| !recent.is_run_time_of_failures)? + TURNAROUND_MS;
     // The run time includes a prefetched job's wait for a handler. The speed does not.
     let speed = recent.speed.filter(|speed| speed.handler_count > 0);
     let measured_ms = speed.map_or(run_ms, |speed| f64::from(speed.handler_count) * 1e3 / speed.attempts_per_second);
@@ -69,20 +68,34 @@ fn handlers_for_cells(load: &TopicLoad, running: u64, run_ms: f64, now: u64) -> 
     let target_ms = load.lateness_target_ms - busy_wait_ms.min(load.lateness_target_ms / 4);
     // A backlog with no time left would need a handler for each job. It always gets a quarter of the target.
     let oldest_due = now.saturating_sub(target_ms - target_ms / 4);
-    let due_soon = load.cells.iter().take_while(|cell| cell.from <= now + LEAD_TIME_MS);
-    let cells: Vec<_> = due_soon.map(|cell| DueCell { from: cell.from.max(oldest_due), ..*cell }).collect();
+    let unblocked = &load.cells[..load.cells.partition_point(|cell| cell.from <= now + LEAD_TIME_MS)];
+    let due_soon = unblocked.iter().chain(&load.blocked_cells).copied().chain(blocked_backlog(load, now));
+    let mut cells: Vec<_> = due_soon.map(|cell| DueCell { from: cell.from.max(oldest_due), ..cell }).collect();
+    merge_cells(&mut cells);
     let jobs = |cells: &[DueCell]| running + cells.iter().map(DueCell::worst_case_count).sum::<u64>();
 
     // Plan for every occurrence, so that no series skips for lack of handlers. But one that does not overlap can use
-    // only one handler.
+    // only one handler. Likewise, a blocked job takes over the handler of the job that it waits for.
     let unfinished_max = jobs(&cells);
-    let usable = unfinished_max.min(jobs(&load.cells) - load.non_overlapping_series_triggers);
+    let usable = jobs(unblocked).min(jobs(&load.cells) - load.non_overlapping_series_triggers);
+    // However long the target is, the handlers must keep up with the series.
+    let daily_mean_per_ms = load.non_overlapping_series_triggers as f64 / LOOKAHEAD_MS as f64;
+    let busy_with_series = daily_mean_per_ms.max(load.steady_occurrences_per_minute as f64 / 60e3) * run_ms;
     least_sufficient(usable.try_into().unwrap_or(u32::MAX), |handlers| {
         let handlers = f64::from(handlers);
         let bottleneck = Bottleneck { parallel_triggers: handlers, ms_per_trigger: run_ms / handlers, run_ms };
         let flow = TopicFlow { cells: &cells, bottleneck, target_ms, running, unfinished_max };
-        queue::worst_case_missed_targets(&[flow], !load.has_several_lanes, now)[0].is_none()
+        handlers >= busy_with_series
+            && queue::worst_case_missed_targets(&[flow], !load.has_several_lanes, now)[0].is_none()
     })
+}
+
+/// Returns the blocked jobs that are due. After a long delay, they probably wait for something other than handlers.
+fn blocked_backlog(load: &TopicLoad, now: u64) -> Option<DueCell> {
+    let is_stuck = load.longest_blocked_ms > load.lateness_target_ms + LEAD_TIME_MS;
+    let from = now.saturating_sub(load.longest_blocked_ms);
+    let backlog = DueCell { from, to: now, certain_count: load.due_blocked, possible_extra_count: 0 };
+    (load.due_blocked > 0 && !is_stuck).then_some(backlog)
 }
 
 /// Returns the least sufficient number from 1 to `max`, or else `max`. Most topics need few handlers, so the search
@@ -146,6 +159,33 @@ mod tests {
     }
 
     #[test]
+    fn jobs_behind_keys_count_with_at_most_one_handler_for_each_key() {
+        for (keys, expected) in [(990, 100), (60, 60), (1, 1), (0, 0)] {
+            let blocked_cells = burst(NOW + MINUTE, 9_990 - keys).cells;
+            assert_eq!(handlers_needed(&TopicLoad { blocked_cells, ..burst(NOW + MINUTE, keys) }, NOW), Some(expected));
+        }
+        for (longest_blocked_ms, expected) in [(0, 100), (60 * MINUTE, 10)] {
+            let load = TopicLoad { due_blocked: 9_000, longest_blocked_ms, ..burst(NOW, 990) };
+            assert_eq!(handlers_needed(&load, NOW), Some(expected));
+        }
+    }
+
+    #[test]
+    fn a_long_target_leaves_enough_handlers_for_the_rate_of_series() {
+        for (period_minutes, steady_occurrences_per_minute, expected) in [(1, 2_990, 50), (5, 0, 10)] {
+            let runs = 24 * 60 / period_minutes;
+            let load = TopicLoad {
+                lateness_target_ms: 60 * MINUTE,
+                cells: (0..runs).flat_map(|run| burst(NOW + run * period_minutes * MINUTE, 2_990).cells).collect(),
+                non_overlapping_series_triggers: (runs - 1) * 2_990,
+                steady_occurrences_per_minute,
+                ..burst(NOW, 0)
+            };
+            assert_eq!(handlers_needed(&load, NOW), Some(expected));
+        }
+    }
+
+    #[test]
     fn running_jobs_keep_their_handlers_and_prefetched_ones_have_none() {
         let needed = |running| {
             let handlers_by_executor = [("worker".to_owned(), 16)].into();
@@ -195,6 +235,7 @@ mod tests {
         assert_eq!(demands("mail", burst(NOW, 1), vec![1]), [None]);
         assert_eq!(demands("mail", TopicLoad { has_uncounted_series: true, ..burst(NOW, 1) }, vec![]), [None]);
         assert_eq!(demands("mail", TopicLoad::default(), vec![]), [None]);
+        assert_eq!(needed_after(|load| load.recent_activity.is_run_time_of_failures = true), None);
     }
 
     #[test]

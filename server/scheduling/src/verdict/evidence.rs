@@ -23,8 +23,8 @@ use scheduler::time::Timestamp;
 use scheduler::wheel::Wheel;
 use scheduler::{keys, read};
 
-use super::LOOKAHEAD_MS;
 use super::blocking_runs::{BlockingRun, Candidates};
+use super::{LEAD_TIME_MS, LOOKAHEAD_MS};
 use crate::series::upcoming::{self, SeriesGroup};
 use crate::topics::{delivery, pause};
 
@@ -114,6 +114,12 @@ pub(super) struct TopicEvidence {
     pub latest_failure_ms: Option<u64>,
     #[prost(bool, tag = "23")]
     pub has_unlisted_executors: bool,
+    /// The part of `blocked` that is already due.
+    #[prost(uint64, tag = "24")]
+    pub due_blocked: u64,
+    /// The part of `blocked` that becomes due within [`LEAD_TIME_MS`].
+    #[prost(message, repeated, tag = "25")]
+    pub blocked_cells: Vec<DueCell>,
 }
 
 /// A *cell*: the number of triggers that are due from `from` up to and including `to`, in Unix milliseconds.
@@ -310,6 +316,12 @@ fn read_topic_evidence(
         settings_version: topic.settings_version,
         ..TopicEvidence::default()
     };
+    let cell_of_slot = |&(from, to, certain_count): &(u64, u64, u64)| DueCell {
+        from: from.max(now).min(to),
+        to,
+        certain_count,
+        possible_extra_count: 0,
+    };
     for class in Class::ALL {
         let lane = topic.lane(class);
         let (unfinished, _) = read::unfinished_and_completed_counts(rows, lane)?;
@@ -320,8 +332,10 @@ fn read_topic_evidence(
             evidence.latest_failure_ms = evidence.latest_failure_ms.max(failed_at.map(Timestamp::as_millis));
         }
         if class == Class::Blocked {
-            evidence.blocked = due
-                + wheel_counts.blocked_slots.get(&topic.id).into_iter().flatten().map(|(.., count)| count).sum::<u64>();
+            let cells = wheel_counts.blocked_slots.get(&topic.id).into_iter().flatten().map(cell_of_slot);
+            evidence.due_blocked = due;
+            evidence.blocked = due + cells.clone().map(|cell| cell.certain_count).sum::<u64>();
+            evidence.blocked_cells = cells.filter(|cell| cell.from <= now + LEAD_TIME_MS).collect();
         } else if unfinished > 0 && class.is_deliverable() {
             evidence.lane_class_bits |= 1 << class as u32;
             let status = dispatch_state.lanes_of(topic.id).find(|status| status.lane == lane);
@@ -340,13 +354,7 @@ fn read_topic_evidence(
             evidence.longest_undispatched_ms = evidence.longest_undispatched_ms.max(now - from);
         }
     }
-    let slots = wheel_counts.deliverable_slots.get(&topic.id).into_iter().flatten();
-    evidence.cells.extend(slots.map(|&(from, to, certain)| DueCell {
-        from: from.max(now).min(to),
-        to,
-        certain_count: certain,
-        possible_extra_count: 0,
-    }));
+    evidence.cells.extend(wheel_counts.deliverable_slots.get(&topic.id).into_iter().flatten().map(cell_of_slot));
     Ok(evidence)
 }
 

@@ -62,6 +62,9 @@ pub(super) struct TopicLoad {
     pub due_undispatched: u64,
     pub longest_undispatched_ms: u64,
     pub blocked: u64,
+    pub due_blocked: u64,
+    /// The blocked triggers that become due soon, in no order.
+    pub blocked_cells: Vec<DueCell>,
     pub longest_blocked_ms: u64,
     pub dead_or_retrying: u64,
     pub latest_failure_ms: Option<u64>,
@@ -126,7 +129,7 @@ pub(super) fn combine(
 }
 
 /// Sorts cells by time, and adds up those that cover the same span.
-fn merge_cells(cells: &mut Vec<DueCell>) {
+pub(super) fn merge_cells(cells: &mut Vec<DueCell>) {
     // The sort is stable, so it merges the sorted cells of the partitions.
     cells.sort_by_key(|cell| (cell.from, cell.to));
     cells.dedup_by(|next, cell| {
@@ -168,6 +171,8 @@ fn sum_topic(parts: Vec<TopicEvidence>) -> (TopicLoad, Vec<SeriesGroup>) {
         load.due_undispatched += part.due_undispatched;
         load.longest_undispatched_ms = load.longest_undispatched_ms.max(part.longest_undispatched_ms);
         load.blocked += part.blocked;
+        load.due_blocked += part.due_blocked;
+        load.blocked_cells.append(&mut part.blocked_cells);
         load.longest_blocked_ms = load.longest_blocked_ms.max(part.longest_blocked_ms);
         load.dead_or_retrying += part.dead_or_retrying;
         load.latest_failure_ms = load.latest_failure_ms.max(part.latest_failure_ms);

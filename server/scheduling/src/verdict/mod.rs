@@ -57,6 +57,8 @@ use load::ClusterEvidence;
 
 /// How far ahead the verdict looks.
 const LOOKAHEAD_MS: u64 = 86_400_000;
+/// Work counts for a topic's demand from this long before its due time.
+const LEAD_TIME_MS: u64 = 15 * 60_000;
 /// The time that a partition has to respond. After it, the partition's work counts as unknown.
 const PARTITION_TIMEOUT: Duration = Duration::from_secs(2);
 
