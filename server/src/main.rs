@@ -22,7 +22,8 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 /// Options that jemalloc reads at startup. The environment variable `MALLOC_CONF` overrides them.
 ///
 /// Rows are inserted at random memory addresses, so with 4 KiB pages much of the time goes to address translation.
-/// Debian's kernel gives huge pages only to processes that request them.
+/// Debian's kernel gives huge pages only to processes that request them. On arm64, one huge page can have 512 MiB.
+#[cfg(target_arch = "x86_64")]
 #[expect(unsafe_code, reason = "only jemalloc uses this symbol name")]
 #[unsafe(export_name = "malloc_conf")]
 pub static MALLOC_CONF: &[u8; 11] = b"thp:always\0";
