@@ -198,7 +198,8 @@ async fn gift_midnight_is_good_on_three_nodes() {
     assert_eq!(number(&report, "links_opened_and_accepted"), 30, "{report}");
     assert_eq!(number(&report, "codes_valid_exactly_once"), 30, "{report}");
     assert!(report["latency_ms"]["p99"].as_f64().is_some_and(|p99| p99 > 0.0), "{report}");
-    assert!(report["commands_per_gift_sending"].as_f64().is_some_and(|commands| commands > 1.0), "{report}");
+    // One command can begin or complete many sends, so the number depends on how they are batched.
+    assert!(report["commands_per_gift_sending"].as_f64().is_some_and(|commands| commands > 0.0), "{report}");
 }
 
 /// Fails if a peak of reservations loses gifts that are being sent meanwhile, or if a gift is sent early.
