@@ -403,6 +403,9 @@ pub async fn cluster(dir: &std::path::Path, nodes: u32, settings: &[&str]) -> Cl
 
 /// Like [`cluster`], with a choice of the clock.
 pub async fn cluster_with_clock(dir: &std::path::Path, nodes: u32, virtual_clock: bool, settings: &[&str]) -> Cluster {
+    for node in 1..=nodes {
+        unlocked(&dir.join(format!("node-{node}"))).await;
+    }
     let mut values = cluster_values();
     for setting in ["storage.free_space_min=0B"].iter().chain(settings) {
         values.set_from_flag(setting).expect("an option");
