@@ -362,8 +362,8 @@ impl Engine {
                 partition.credit_window.on_delivery_ended();
                 return;
             }
-            // The server has moved on from the earlier delivery, so its report no longer matters.
-            partition.outbox.remove(sequence);
+            // The server has moved on from the earlier delivery, so its report must not be repeated.
+            partition.outbox.on_overtaken(sequence);
         }
         if let Some(older) = self.held_work.find_by_trigger(&delivery.id, delivery.generation) {
             // The older delivery has lost its lease, and two handlers must not run the same work.
@@ -384,6 +384,9 @@ impl Engine {
         let partition = self.partitions.entry(partition_id).or_default();
         let verdict = result.verdict();
         let is_transient = is_transient(&result);
+        // A quick retry can arrive before the result of the failure that caused it.
+        let overtaken =
+            partition.outbox.take_overtaken(result.sequence).filter(|_| verdict == OutcomeVerdict::Accepted);
         if let Some(error) = result.error.as_ref().filter(|_| verdict == OutcomeVerdict::Error)
             && let Some(report) = partition.outbox.success_with_output(result.sequence)
         {
@@ -408,7 +411,7 @@ impl Engine {
             }
         } else if is_transient {
             partition.outbox.retry_later(now, result.sequence, &REPORT_BACKOFF, random);
-        } else if let Some(report) = partition.outbox.remove(result.sequence) {
+        } else if let Some(report) = partition.outbox.remove(result.sequence).or(overtaken) {
             partition.dropped_without_report_count += u64::from(verdict == OutcomeVerdict::Error);
             let delivery = report.delivery;
             let outcome = report.outcome;

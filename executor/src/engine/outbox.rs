@@ -31,6 +31,8 @@ pub(super) struct Outbox {
     releases: BTreeMap<ShardPosition, u64>,
     /// The sequence numbers of the reports of offers whose handlers have run.
     offer_reports: BTreeSet<u64>,
+    /// Sent reports whose triggers were delivered again before the results arrived. They are never resent.
+    overtaken: BTreeMap<u64, Report>,
 }
 
 /// The position of a delivery in its shard: topic, shard, due time (seconds and nanoseconds) and generation.
@@ -69,6 +71,7 @@ impl Outbox {
     /// Marks all reports as unsent, because the stream that carried them has ended.
     pub fn on_disconnect(&mut self) {
         self.backing_off.clear();
+        self.overtaken.clear();
         for (sequence, report) in &mut self.reports {
             report.retry_at = None;
             self.unsent.insert(*sequence);
@@ -118,6 +121,18 @@ impl Outbox {
             self.backing_off.remove(&(until, sequence));
         }
         Some(report)
+    }
+
+    /// Withdraws a report whose trigger was delivered again. If its result is on the way, the report waits for it.
+    pub fn on_overtaken(&mut self, sequence: u64) {
+        let is_sent = !self.unsent.contains(&sequence);
+        if let Some(report) = self.remove(sequence).filter(|report| is_sent && report.retry_at.is_none()) {
+            self.overtaken.insert(sequence, report);
+        }
+    }
+
+    pub fn take_overtaken(&mut self, sequence: u64) -> Option<Report> {
+        self.overtaken.remove(&sequence)
     }
 
     /// Turns the selected successes into interruptions, so that their work is delivered again. It skips successes that

@@ -260,6 +260,24 @@ fn a_failure_that_was_counted_otherwise_gives_way_to_the_next_attempt() {
 }
 
 #[test]
+fn an_accepted_failure_is_settled_although_its_retry_arrived_first() {
+    for (verdict, expected) in [
+        (OutcomeVerdict::Accepted, &["settled x OUTCOME_VERDICT_ACCEPTED"][..]),
+        (OutcomeVerdict::Superseded, &[]),
+        (OutcomeVerdict::Error, &[]),
+    ] {
+        let mut script = Script::connected(Settings::default());
+        script.deliver(1, "x", 1, 1);
+        script.finish(script.last_work, Outcome::retry("no"));
+        script.deliver(1, "x", 1, 2);
+        script.logged();
+        script.result(1, 1, verdict);
+        script.advance(60 * MS);
+        assert_eq!(script.logged(), expected);
+    }
+}
+
+#[test]
 fn a_newer_delivery_replaces_the_handler_at_work() {
     let mut script = Script::connected(Settings::default());
     script.deliver(1, "x", 1, 1);
