@@ -150,7 +150,8 @@ impl Story<'_> {
         seat: Option<String>,
         is_down: bool,
     ) -> Result<(Turn, Option<Order>)> {
-        let (client, sale_id) = (self.shop.world.client(), || SALE.to_owned());
+        let client = self.shop.world.client();
+        let sale_id = || SALE.to_owned();
         if number % 11 == 5 {
             return Ok((Turn::Absent, None));
         }
