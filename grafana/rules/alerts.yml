@@ -531,6 +531,8 @@ groups:
       - alert: BosingakProviderFails
         expr: max by (cluster, namespace, provider) (bosingak_provider_failing) > 0
         for: 1m
+        # The retries can keep the nodes so busy that scrapes fail.
+        keep_firing_for: 5m
         labels:
           severity: warning
         annotations:

@@ -32,13 +32,16 @@ tests:
     alert_rule_test:
       - eval_time: 2m
         alertname: BosingakProviderFails
-        exp_alerts:
+        exp_alerts: &provider_fails
           - exp_labels: {cluster: 'c', namespace: 'shop', provider: 'toss', severity: 'warning'}
             exp_annotations:
               summary: 'Provider toss fails for shop in cluster c'
               description: 'It rejects the account or holds up gifts. `bosingak cluster status` shows its error.'
               runbook_url: 'docs/runbooks/BosingakProviderFails.md'
-      - eval_time: 8m
+      - eval_time: 10m
+        alertname: BosingakProviderFails
+        exp_alerts: *provider_fails
+      - eval_time: 14m
         alertname: BosingakProviderFails
         exp_alerts: []
   - name: 'gifts on two nodes need manual review'
