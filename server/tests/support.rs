@@ -22,8 +22,11 @@ use tokio::sync::mpsc;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-/// The timeout of every wait. A test that reaches it has failed. `scripts/cross` sets the variable for qemu.
-pub const PATIENCE: Duration = Duration::from_secs(if option_env!("BOSINGAK_EMULATED").is_some() { 600 } else { 20 });
+/// Whether `scripts/cross` has compiled the tests for qemu.
+pub const IS_EMULATED: bool = option_env!("BOSINGAK_EMULATED").is_some();
+
+/// The timeout of every wait. A test that reaches it has failed.
+pub const PATIENCE: Duration = Duration::from_secs(if IS_EMULATED { 600 } else { 20 });
 
 pub const HOUR: Duration = Duration::from_secs(3_600);
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use prost::Message;
 use prost::bytes::{Buf, BufMut, Bytes};
-use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor, SerializeOptions};
+use prost_reflect::{DynamicMessage, MethodDescriptor, SerializeOptions};
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -150,8 +150,7 @@ impl Caller {
     /// their presence does not depend on details such as whether the log was already purged.
     async fn over_grpc(&self, path: &str, body: &str) -> Value {
         let (service, method) = path.split_once('/').expect("a method");
-        let pool = DescriptorPool::decode(proto::DESCRIPTORS).expect("made by the build");
-        let service = pool.get_service_by_name(service).expect("a service");
+        let service = protojson::DESCRIPTOR_POOL.get_service_by_name(service).expect("a service");
         let method = service.methods().find(|one| one.name() == method).expect("a method");
         let mut body = serde_json::Deserializer::from_str(body);
         let message = DynamicMessage::deserialize(method.input(), &mut body).expect("a message");

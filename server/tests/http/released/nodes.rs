@@ -19,7 +19,11 @@ use server::verify::{self, verify};
 use tokio::task::block_in_place;
 
 use super::golden_file;
-use crate::support::{until, within};
+use crate::support::{IS_EMULATED, until, within};
+
+/// An emulated node can stall for longer than the default timeouts, and a replay does not retry a failed call.
+const EMULATION_OPTIONS: [&str; 4] =
+    ["raft.heartbeat=1s", "raft.election_min=7s", "raft.election_max=9s", "limits.call_timeout=2m"];
 
 /// A cluster whose data and keys are in one folder.
 #[derive(Clone, Debug)]
@@ -161,7 +165,8 @@ impl Setup {
         ];
         // The default target of the releases before 0.5.0.
         let former_target = self.recording.is_none_or(|number| number < 5).then_some("late.bound=1s");
-        fixed.into_iter().chain(former_target).map(str::to_owned).chain(own).collect()
+        let timeouts = EMULATION_OPTIONS.into_iter().filter(|_| IS_EMULATED);
+        fixed.into_iter().chain(former_target).chain(timeouts).map(str::to_owned).chain(own).collect()
     }
 
     fn flags(&self) -> impl Iterator<Item = String> {
