@@ -12,6 +12,7 @@ mod gift;
 mod keep;
 mod sales;
 
+use std::io::IsTerminal;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -82,7 +83,14 @@ async fn main() -> Result<ExitCode> {
         result = run(&args) => result.map(|()| ExitCode::SUCCESS),
         _ = interrupt.recv() => Ok(ExitCode::from(130)),
         _ = terminate.recv() => Ok(ExitCode::from(143)),
+        // The condition keeps `nohup` working, because it redirects the output.
+        result = wait_for_hangup(), if std::io::stdout().is_terminal() => result.map(|()| ExitCode::from(129)),
     }
+}
+
+async fn wait_for_hangup() -> Result<()> {
+    signal(SignalKind::hangup())?.recv().await;
+    Ok(())
 }
 
 async fn run(args: &Args) -> Result<()> {

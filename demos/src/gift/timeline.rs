@@ -81,7 +81,7 @@ impl Timeline {
                 }
                 let at = event.at.unwrap_or_default();
                 let state = event.state().as_str_name().trim_start_matches("GIFT_STATE_");
-                let text = format!("{state}: {}", event.what);
+                let text = format!("{state}: {}", tables::events::stored_text_to_english(&event.what));
                 let at = Timestamp::new(at.seconds, at.nanos)?;
                 news.push(Entry { at, kind: "gift", about: role.id.into(), text });
             }

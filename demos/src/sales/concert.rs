@@ -198,12 +198,7 @@ async fn check_ending(shop: &Shop<'_>) -> Result<()> {
 
     let end = shop.check_sale().await?;
     let line = end.sale.line.unwrap_or_default();
-    println!(
-        "\nWaiting line\n  {} users were admitted and placed {} orders; {} were still waiting",
-        line.entered,
-        end.orders.len(),
-        line.waiting
-    );
+    println!("\nWaiting line\n  {} users were admitted and placed {} orders", line.entered, end.orders.len());
     shop.check_ledger(u64::from(SEATS) * PRICE_WON).await?;
     println!("\nGOOD: every seat has one owner, and no money was kept without a ticket.");
     Ok(())

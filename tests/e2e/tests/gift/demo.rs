@@ -141,7 +141,7 @@ async fn the_gift_demo_and_its_guide_work() {
     assert_eq!((&provider["capturedWon"], &provider["refundedWon"]), (&59_000.into(), &18_000.into()), "{provider}");
     let timeline = told["timeline"].as_array().expect("a timeline");
     for text in
-        ["sms → 하윤", "email → Emma", "executor-1 and all three nodes are killed", "a reminder goes to the recipient"]
+        ["sms → 하윤", "email → Emma", "executor-1 and all three nodes are killed", "Sending an expiry reminder"]
     {
         let found = timeline.iter().any(|entry| entry["text"].as_str().is_some_and(|told| told.contains(text)));
         assert!(found, "{text:?} is not in the timeline: {timeline:#?}");
