@@ -32,6 +32,11 @@ impl Output {
         self.format != Format::Table
     }
 
+    /// Returns whether a person reads the output, and not a script.
+    pub fn is_terminal(&self) -> bool {
+        self.stdout.get_ref().is_terminal()
+    }
+
     /// Prints one JSON document.
     pub fn write_json(&mut self, value: &Value) -> Result<(), Failure> {
         match self.format {

@@ -2,6 +2,7 @@
 //!
 //! Node numbers start at 1, so a `leader` or `pinned_to` of 0 means none.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -265,7 +266,14 @@ fn print_status(out: &mut Output, status: &StatusResponse, findings: &[backlog::
     }
     out.write_line("")?;
     out.write_table(&partition_table(status))?;
-    out.append_table_unless_empty(&executor::table(&executor::all_executors(status)))?;
+    let executors = executor::all_executors(status);
+    if out.is_terminal() {
+        // The table has a row for each executor and partition, so the alarms would scroll out of view.
+        let names: BTreeSet<_> = executors.iter().map(|row| &row.executor).collect();
+        out.write_line(&format!("\n{}; see `bosingak executor list`", plural(names.len(), "executor")))?;
+    } else {
+        out.append_table_unless_empty(&executor::table(&executors))?;
+    }
     if status.partitions.iter().any(|partition| partition.leader != 0 && partition.leader != node) {
         out.write_line("a partition's IN FLIGHT is known only to its leader; `bosingak top` shows them all")?;
     }

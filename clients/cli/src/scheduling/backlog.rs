@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::common::failure::Failure;
 use crate::common::output::Output;
 use crate::common::table::{escape_controls, truncate_to_width};
-use crate::common::{duration, timestamp};
+use crate::common::{duration, plural, timestamp};
 use crate::scheduling::pause;
 
 /// The timeout of each call. It is short because `cluster status` must also work without a quorum.
@@ -146,7 +146,9 @@ fn remedy_command(problem: &v1::Finding) -> String {
         FindingKind::NoExecutor | FindingKind::SlowExecutors => start_executor_command(namespace, topic),
         FindingKind::RateLimit => format!("bosingak -n {namespace} topic update {topic} --rate N"),
         FindingKind::ConcurrencyLimit => format!("bosingak -n {namespace} topic update {topic} --max-concurrency N"),
-        FindingKind::Failing | FindingKind::DeadLetter => {
+        // The topic's dead letters have a finding of their own.
+        FindingKind::Failing => format!("bosingak -n {namespace} trigger list --topic {topic} --state fired"),
+        FindingKind::DeadLetter => {
             format!("bosingak -n {namespace} dead-letter list --topic {topic}")
         }
         FindingKind::FailingProvider => format!("bosingak -n {namespace} gift summary --due today"),
@@ -232,10 +234,7 @@ fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Findi
         );
     }
     if *dead_lettered > 0 {
-        add(
-            format!("{dead_lettered} dead letters"),
-            format!("bosingak -n {namespace} dead-letter list --topic {topic}"),
-        );
+        add(plural(*dead_lettered, "dead letter"), format!("bosingak -n {namespace} dead-letter list --topic {topic}"));
     }
     findings
 }

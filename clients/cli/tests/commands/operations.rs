@@ -184,6 +184,14 @@ fn cluster_status_is_one_screen_with_the_worst_first() {
     assert!(stdout.lines().count() <= 24, "{stdout}");
 }
 
+#[test]
+#[cfg(target_os = "linux")]
+fn cluster_status_only_counts_the_executors_on_a_terminal() {
+    let shown = crate::terminal::run_in_shell(&crate::bosingak(&["cluster", "status"]), "$COMMAND");
+    assert!(shown.contains("1 executor; see `bosingak executor list`"), "{shown}");
+    assert!(!shown.contains("CREDIT"), "{shown}");
+}
+
 /// Fails if the causes are not shown by name, or if an unresponsive node is not mentioned.
 #[test]
 fn late_triggers_are_listed_with_their_causes() {

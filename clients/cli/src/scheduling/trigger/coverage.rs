@@ -4,7 +4,10 @@ use std::io::{IsTerminal, Write};
 
 use proto::v1::{HistoryGap, ListCoverage, ListRequest, ListResponse, TriggerFilter, TriggerState};
 
-use crate::common::timestamp;
+use crate::common::{plural, timestamp};
+
+/// After an upgrade, each of hundreds of topics may have a gap in its history.
+const GAPS_SHOWN_MAX: usize = 5;
 
 /// The progress of a search on standard error. Dropping it erases the line.
 pub struct ProgressLine;
@@ -32,7 +35,11 @@ pub fn warnings(request: &ListRequest, last_page: &ListResponse) -> Vec<String> 
     let Some(coverage) = &last_page.coverage else {
         return request.filter.iter().filter_map(why_ended_triggers_are_missing).map(str::to_owned).collect();
     };
-    let mut warnings: Vec<String> = coverage.gaps.iter().map(describe_gap).collect();
+    let mut warnings: Vec<String> = coverage.gaps.iter().take(GAPS_SHOWN_MAX).map(describe_gap).collect();
+    if coverage.gaps.len() > GAPS_SHOWN_MAX {
+        let others = plural(coverage.gaps.len() - GAPS_SHOWN_MAX, "more topic");
+        warnings.push(format!("labels are also missing in {others}; use --topic to check one"));
+    }
     if request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some()) {
         warnings.push("only dead letters were searched, because the filter is on their errors or times".to_owned());
     }
@@ -66,4 +73,16 @@ fn describe_gap(HistoryGap { topic, ended_before }: &HistoryGap) -> String {
     let topic = if topic.is_empty() { "all topics" } else { topic };
     let period = ended_before.map(|time| format!(" before {}", timestamp::format(Some(time)))).unwrap_or_default();
     format!("triggers of {topic} that ended{period} were not searched: their labels were not kept")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_gaps_are_counted() {
+        let coverage = ListCoverage { gaps: vec![HistoryGap::default(); 200], ..Default::default() };
+        let lines = warnings(&ListRequest::default(), &ListResponse { coverage: Some(coverage), ..Default::default() });
+        assert_eq!(lines[GAPS_SHOWN_MAX..], ["labels are also missing in 195 more topics; use --topic to check one"]);
+    }
 }
