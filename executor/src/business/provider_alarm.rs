@@ -29,7 +29,7 @@ impl ProviderAlarm {
         ProviderAlarm { client: client.clone(), last_report_at: Arc::default() }
     }
 
-    /// Reports an error in the background. If the report fails, the job's retry makes another.
+    /// Logs an error, and reports it in the background. If the report fails, the job's retry makes another.
     pub(super) fn raise(&self, delivery: &Delivery, provider: &'static str, code: &str) {
         let mut last_report_at = self.last_report_at.lock();
         if last_report_at.get(provider).is_some_and(|at| at.elapsed() < REPORT_INTERVAL) {
@@ -42,6 +42,7 @@ impl ProviderAlarm {
             provider: provider.to_owned(),
             code: code.chars().filter(|c| !c.is_control()).take(64).collect(),
         };
+        tracing::warn!(id = delivery.id(), provider, code, "the provider fails: check its key, balance and sender");
         let client = self.client.clone();
         tokio::spawn(async move {
             if let Err(error) = client.send(request).await {

@@ -83,11 +83,7 @@ impl FindGift {
         let provider_id = if response == FindOutcome::NotFound { String::new() } else { work.provider_id.clone() };
         if is_account_failure && let Some(provider) = self.messengers.provider_for_lookup(work.channel()) {
             self.alarm.raise(delivery, provider.account_name(), "accepted and not delivered");
-            tracing::warn!(
-                gift = work.gift,
-                provider_id,
-                "not delivered: check the account's balance, quota and sender"
-            );
+            tracing::debug!(gift = work.gift, provider_id, "not delivered because of the account");
         }
         SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id, account: is_account_failure }.to_outcome()
     }

@@ -152,7 +152,7 @@ impl Turn<'_> {
         let is_account_error = self.provider.is_account_error(code);
         if is_account_error {
             self.alarm.raise(self.delivery, self.provider.account_name(), code);
-            tracing::warn!(gift, provider, code, "the provider rejects the account: check its key, balance and sender");
+            tracing::debug!(gift, provider, code, "the provider rejects the account");
         } else {
             tracing::info!(gift, provider, code, "rejected; trying the next channel");
         }
