@@ -47,6 +47,7 @@ use node::error::Error;
 use node::health::report::{provider_errors, survey_all_nodes};
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
+use scheduler::record::is_built_in_topic;
 use scheduler::store::Read;
 
 pub(crate) use metrics::{metrics_refresh_task, write_metrics};
@@ -82,9 +83,28 @@ impl AnyNodeHandler<v1::GetVerdictRequest> for TopicHandler {
         let mut verdict = verdict?;
         if !providers.is_empty() {
             verdict.set_readiness(v1::Readiness::NotReady);
+            disregard_measured_speeds(&mut verdict, &providers);
             verdict.problems.splice(..0, providers);
         }
         Ok(verdict)
+    }
+}
+
+/// Removes the conclusions from the speed of the work that may need a failing provider. That speed counts rejected
+/// attempts, so it predicts no finish time, and more executors would not help.
+fn disregard_measured_speeds(verdict: &mut v1::GetVerdictResponse, failing_providers: &[v1::Finding]) {
+    let is_affected = |namespace: &str, topic: &str| {
+        is_built_in_topic(topic) && failing_providers.iter().any(|provider| provider.namespace == namespace)
+    };
+    for peak in verdict.peaks.iter_mut().filter(|peak| is_affected(&peak.namespace, &peak.topic)) {
+        peak.finish = None;
+        peak.not_before = None;
+        peak.set_bound(v1::FindingKind::FailingProvider);
+    }
+    for findings in [&mut verdict.problems, &mut verdict.doubts] {
+        findings.retain(|finding| {
+            finding.kind() != v1::FindingKind::SlowExecutors || !is_affected(&finding.namespace, &finding.topic)
+        });
     }
 }
 

@@ -325,6 +325,7 @@ fn peak_row(cx: &Cx, peak: &Peak) -> [Cell; 5] {
         FindingKind::ConcurrencyLimit => cx.t("동시 실행 제한", "Concurrency limit"),
         FindingKind::SlowExecutors => cx.t("실행기의 최근 속도", "Recent speed"),
         FindingKind::UnknownSpeed => cx.t("속도가 아직 확인되지 않음", "Speed not shown yet"),
+        FindingKind::FailingProvider => cx.t("외부 업체 호출 실패", "A provider fails"),
         _ => cx.t("일부 작업을 확인할 수 없음", "Some work is unknown"),
     };
     [
