@@ -98,7 +98,8 @@ async fn a_topic_whose_worker_cannot_be_listed_has_unknown_executors() {
     assert_eq!(status["hasUnlistedExecutors"], true);
     assert_eq!(status["executorPartitions"], json!([]));
     poll().await;
-    kim.until_shows("topic?topic=excess", "State Unknown").await.assert_shows(&["are unknown"], &["No executor"]);
+    let page = kim.until_shows("topic?topic=excess", "State Unknown").await;
+    page.assert_shows(&["are unknown"], &["No executor", "No attempt has failed", "There was no work"]);
     let metrics = shop.world.one.metrics().await;
     let is_unknown = |line: &&str| line.starts_with("bosingak_executor_connected{") && line.ends_with(" NaN");
     assert_eq!(metrics.lines().filter(is_unknown).count(), shop.world.one.partitions().len(), "one for each leader");
@@ -204,6 +205,14 @@ async fn a_failing_provider_is_a_problem_tonight() {
     assert_eq!(findings(&shop, "problems").await, ["default/ FAILING_PROVIDER 0"]);
     let other_tenant = shop.person("tenant").await;
     other_tenant.open("tonight").await.assert_shows(&[], &["NotEnoughBalance"]);
+
+    for topic in ["notify.sms", "report"] {
+        shop.schedule(topic, 20, json!({ "topic": topic, "when": { "at": MIDNIGHT } })).await;
+    }
+    let verdict = shop.api("GET verdict", Value::Null).await;
+    let bound = |topic| &verdict["peaks"].as_array().unwrap().iter().find(|it| it["topic"] == topic).unwrap()["bound"];
+    assert_eq!(bound("notify.sms"), "FINDING_KIND_FAILING_PROVIDER");
+    assert_eq!(bound("report"), "FINDING_KIND_NO_EXECUTOR");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -195,7 +195,7 @@ fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
         cx.t("목록", "List"),
     ];
     let label = cx.t("오류", "Errors");
-    let empty = cx.t("실패한 시도가 없습니다.", "No attempt has failed.");
+    let empty = empty_text(cx, activity, cx.t("실패한 시도가 없습니다.", "No attempt has failed."));
     let mut blocks = vec![Block::table(label, headers, activity.errors.iter().map(row), empty)];
     let failed: u64 = activity.steps.iter().map(|step| step.failed).sum();
     let others = failed.saturating_sub(activity.errors.iter().map(|group| group.count).sum());
@@ -210,11 +210,20 @@ fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
     blocks
 }
 
+/// Returns the text for a part without rows. Incomplete figures do not prove that nothing has happened.
+fn empty_text(cx: &Cx, activity: &GetTopicActivityResponse, if_complete: &'static str) -> &'static str {
+    match activity.partial {
+        true => cx.t("일부 수치가 빠져 있어 알 수 없습니다.", "Unknown, because some figures are missing."),
+        false => if_complete,
+    }
+}
+
 fn recent_work_blocks(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) -> Vec<Block> {
     // An `ActivityStep` holds the counts of one minute.
     let steps: Vec<_> = activity.steps.iter().filter_map(|step| Some((from_proto_time(step.start)?, step))).collect();
     let (Some((first, _)), Some(end)) = (steps.first(), from_proto_time(activity.as_of)) else {
-        return vec![Block::Text(cx.t("이 기간에는 작업이 없었습니다.", "There was no work in this time.").into())];
+        let no_work = cx.t("이 기간에는 작업이 없었습니다.", "There was no work in this time.");
+        return vec![Block::Text(empty_text(cx, activity, no_work).into())];
     };
     let covered_s = end.duration_since(*first).as_secs();
     let span_s = CHART_SPANS_S.into_iter().find(|span_s| covered_s <= *span_s).unwrap_or(covered_s);

@@ -137,7 +137,7 @@ impl TriggerPage {
                 cx.t("검색할 수 있는 범위에서는 찾지 못했습니다.", "No match in the part that could be searched.")
             }
             true if cx.has_non_empty_param("page") => cx.t("더 이상 없습니다.", "There are no more."),
-            true => cx.t("조건에 맞는 트리거가 없습니다.", "No trigger matches."),
+            true => cx.t("이 네임스페이스에는 조건에 맞는 트리거가 없습니다.", "No trigger matches in this namespace."),
             false => cx.t(
                 "아직 찾지 못했습니다. 다음 페이지에서 계속 찾습니다.",
                 "No match so far. The next page continues the search.",
