@@ -17,7 +17,7 @@
 //! - `campaigns`: the progress of the triggers that share a label.
 //! - [`series`]: recurring schedules and their calendars.
 //! - `verdict`: judges whether the work of the next 24 hours will be on time.
-//! - `zone_moves`: reschedules triggers after an update of the time zone data.
+//! - `zone_moves`: reschedules triggers after an update of the time zone data; `scan_pace` slows its scans.
 //! - [`unblocking`]: advances the virtual clock of tests by one millisecond, so that a trigger fires once it is
 //!   unblocked.
 //! - `alerts`: schedules the node's alerts as triggers.
@@ -27,6 +27,7 @@ mod bulk;
 mod campaigns;
 pub mod convert;
 pub mod executors;
+mod scan_pace;
 pub mod series;
 mod topics;
 pub mod triggers;
@@ -97,8 +98,9 @@ impl Scheduling {
         let mut tasks = vec![alerts::run(self.alerts.clone()).boxed()];
         tasks.push(topics::activity::run_sampling(node.clone()).boxed());
         tasks.push(verdict::metrics_refresh_task(node).boxed());
+        let scan_pace = scan_pace::ScanPace::default();
         for partition in node.partitions() {
-            tasks.push(zone_moves::run(node.clone(), partition.clone()).boxed());
+            tasks.push(zone_moves::run(node.clone(), partition.clone(), scan_pace.clone()).boxed());
             if node.clock().is_virtual() {
                 tasks.push(unblocking::advance_clock_for_unblocked(node.clone(), partition.clone()).boxed());
             }

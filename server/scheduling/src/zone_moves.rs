@@ -28,6 +28,8 @@ use scheduler::command::{CommandKind, LocalTime, Reschedule, When};
 use scheduler::read::{self, LocalTimeTrigger};
 use scheduler::reply::Reply;
 
+use crate::scan_pace::ScanPace;
+
 /// The number of rows in one read, which is also the maximum number of commands in flight.
 const PAGE_ROWS: usize = 1_000;
 /// Pages of series are smaller, because each series needs a calculation of dates.
@@ -37,7 +39,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 const UNRESOLVED_LOGGED_MAX: u64 = 100;
 
 /// Runs a pass in each term that this node leads, until one has run while all nodes had the same zone data.
-pub(crate) async fn run(node: Node, partition: Partition) {
+pub(crate) async fn run(node: Node, partition: Partition, pace: ScanPace) {
     let mut dispatcher_changes = partition.watch_dispatcher();
     let mut agreement_at_last_pass = None;
     loop {
@@ -48,7 +50,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
         let agreement = node::health::warnings::tzdb_agreement_token(&node);
         if leads && (agreement.is_none() || agreement != agreement_at_last_pass) {
             tokio::select! {
-                () = run_pass_with_retry(&node, &partition) => agreement_at_last_pass = agreement,
+                () = run_pass_with_retry(&node, &partition, &pace) => agreement_at_last_pass = agreement,
                 Ok(()) = dispatcher_changes.changed() => continue,
             }
         }
@@ -58,11 +60,11 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     }
 }
 
-async fn run_pass_with_retry(node: &Node, partition: &Partition) {
+async fn run_pass_with_retry(node: &Node, partition: &Partition, pace: &ScanPace) {
     // Without a replica the term is about to end.
     let Some(replica) = &partition.local_replica() else { return std::future::pending().await };
     let number = replica.number();
-    let mut pass = ZoneMovePass { node, replica, zones: node.time_zones(), moved: 0, unresolved: 0 };
+    let mut pass = ZoneMovePass { node, replica, pace, zones: node.time_zones(), moved: 0, unresolved: 0 };
     while let Err(error) = pass.move_all().await {
         tracing::debug!(partition = number, %error, "cannot move local times to the new zone data; retrying");
         tokio::time::sleep(RETRY_AFTER).await;
@@ -84,6 +86,7 @@ async fn run_pass_with_retry(node: &Node, partition: &Partition) {
 struct ZoneMovePass<'a> {
     node: &'a Node,
     replica: &'a Replica,
+    pace: &'a ScanPace,
     zones: &'a TimeZones,
     moved: u64,
     unresolved: u64,
@@ -118,9 +121,12 @@ impl ZoneMovePass<'_> {
             return Ok(());
         }
         loop {
-            let (page, next) = replica.read_local(|rows| {
-                stored::scan_table_page::<Series>(rows, "series", keys::SERIES, cursor.as_deref(), SERIES_PAGE_ROWS)
-            })?;
+            let read = || {
+                replica.read_local(|rows| {
+                    stored::scan_table_page::<Series>(rows, "series", keys::SERIES, cursor.as_deref(), SERIES_PAGE_ROWS)
+                })
+            };
+            let (page, next) = self.pace.read_page(read).await?;
             let mut moves = Vec::new();
             for (namespace, series) in page.into_iter().filter(|(_, series)| !series.settings.rule.zone.is_empty()) {
                 moves.push(async move {
@@ -137,14 +143,14 @@ impl ZoneMovePass<'_> {
             if cursor.is_none() {
                 return Ok(());
             }
-            tokio::task::yield_now().await;
         }
     }
 
     async fn move_triggers(&mut self) -> Result<(), Error> {
         let mut after = None;
         loop {
-            let (page, next) = self.replica.read_local(|rows| read::local_time_triggers(rows, after, PAGE_ROWS))?;
+            let read = || self.replica.read_local(|rows| read::local_time_triggers(rows, after, PAGE_ROWS));
+            let (page, next) = self.pace.read_page(read).await?;
             let mut moves = Vec::new();
             // Internal triggers move with the record that owns them.
             for trigger in page.into_iter().filter(|trigger| !trigger.id.starts_with(INTERNAL_NAME_PREFIX)) {
@@ -171,19 +177,22 @@ impl ZoneMovePass<'_> {
             if after.is_none() {
                 return Ok(());
             }
-            tokio::task::yield_now().await;
         }
     }
 
     async fn move_records_of_extension(&mut self) -> Result<(), Error> {
         let replica = self.replica;
+        let pace = self.pace;
         let mut cursor = None::<Vec<u8>>;
         loop {
             let mut resolve_again =
                 |namespace: &str, id: &str, old_ms, local| self.resolve_again(namespace, id, old_ms, local);
-            let (page, next) = replica.read_local(|rows| {
-                replica.extension().local_time_moves(rows, cursor.as_deref(), PAGE_ROWS, &mut resolve_again)
-            })?;
+            let read = || {
+                replica.read_local(|rows| {
+                    replica.extension().local_time_moves(rows, cursor.as_deref(), PAGE_ROWS, &mut resolve_again)
+                })
+            };
+            let (page, next) = pace.read_page(read).await?;
             let mut moves = Vec::new();
             for (namespace, command) in page {
                 moves.push(async move {
@@ -199,7 +208,6 @@ impl ZoneMovePass<'_> {
             if cursor.is_none() {
                 return Ok(());
             }
-            tokio::task::yield_now().await;
         }
     }
 
