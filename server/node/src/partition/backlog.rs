@@ -92,9 +92,12 @@ fn first_waiting(lane: &LaneStatus, read_first_waiting: impl Fn(&LaneStatus) -> 
 
 fn first_waiting_in_store(partition: &Partition, lane: &LaneStatus) -> Option<Position> {
     let end = Position { due: Timestamp::MAX, ..Position::MIN };
-    // `usize::MAX`: the scan has no limit in bytes.
     let due_rows = partition.local_replica()?.read_local(|rows| {
-        read::fired_unfinished_rows(rows, lane.lane, Position::MIN, end, SCANNED_ROWS_MAX, usize::MAX)
+        // `usize::MAX`: the scan has no limit in bytes.
+        let scan = |rows_max| read::fired_unfinished_rows(rows, lane.lane, Position::MIN, end, rows_max, usize::MAX);
+        // Each row may cost a seek, and the first one is usually waiting.
+        let first = scan(1)?;
+        if first.rows.is_empty() && first.next_after.is_some() { scan(SCANNED_ROWS_MAX) } else { Ok(first) }
     });
     // A partition that is being opened reports nothing.
     Some(due_rows.ok()?.rows.first()?.position)
