@@ -264,7 +264,8 @@ fn repair_tail(segment: &Segment, content: &SegmentContent) -> Result<(), Error>
     }
     let torn = content.torn_bytes();
     if torn > 0 {
-        tracing::warn!(segment = %segment.path.display(), offset = end, bytes = torn, "discarding an incomplete write at the end of the log");
+        // Even after a clean stop, a recycled segment still has its former content here.
+        tracing::info!(segment = %segment.path.display(), offset = end, bytes = torn, "clearing the log's unused end");
         write(&vec![0; torn], end)?;
     }
     segment.file.sync().map_err(Error::io("sync", &segment.path))
