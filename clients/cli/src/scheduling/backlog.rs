@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::common::failure::Failure;
 use crate::common::output::Output;
 use crate::common::table::{escape_controls, truncate_to_width};
-use crate::common::{duration, plural, timestamp};
+use crate::common::{duration, timestamp};
 use crate::scheduling::pause;
 
 /// The timeout of each call. It is short because `cluster status` must also work without a quorum.
@@ -234,7 +234,10 @@ fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Findi
         );
     }
     if *dead_lettered > 0 {
-        add(plural(*dead_lettered, "dead letter"), format!("bosingak -n {namespace} dead-letter list --topic {topic}"));
+        add(
+            format!("{dead_lettered} dead letters"),
+            format!("bosingak -n {namespace} dead-letter list --topic {topic}"),
+        );
     }
     findings
 }
