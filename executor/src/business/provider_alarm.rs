@@ -42,7 +42,7 @@ impl ProviderAlarm {
             provider: provider.to_owned(),
             code: code.chars().filter(|c| !c.is_control()).take(64).collect(),
         };
-        tracing::warn!(id = delivery.id(), provider, code, "the provider fails: check its key, balance and sender");
+        tracing::warn!(id = delivery.id(), provider, code, "the provider fails; see the runbook BosingakProviderFails");
         let client = self.client.clone();
         tokio::spawn(async move {
             if let Err(error) = client.send(request).await {
