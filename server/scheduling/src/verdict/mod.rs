@@ -90,8 +90,8 @@ impl AnyNodeHandler<v1::GetVerdictRequest> for TopicHandler {
     }
 }
 
-/// Removes the conclusions from the speed of the work that may need a failing provider. That speed counts rejected
-/// attempts, so it predicts no finish time, and more executors would not help.
+/// Removes the finish times and the findings of slow executors for work that may need a failing provider. Both rest on
+/// a speed that counts rejected attempts.
 fn disregard_measured_speeds(verdict: &mut v1::GetVerdictResponse, failing_providers: &[v1::Finding]) {
     let is_affected = |namespace: &str, topic: &str| {
         is_built_in_topic(topic) && failing_providers.iter().any(|provider| provider.namespace == namespace)
