@@ -12,6 +12,9 @@
 //! A disk or a link must exceed its limit for 1.5 s, or repeatedly for more than a third of the time. A round trip may
 //! take up to 3 s longer if a node is busy, or if all nodes are far apart. If all nodes are equally slow, none is
 //! unfit.
+//!
+//! The cluster is **overloaded** while tasks wait long for a thread on most nodes. Moving leaders then only adds work,
+//! so a client port, where probes queue behind calls, may be silent for 30 s.
 
 mod report;
 #[cfg(test)]
@@ -28,6 +31,8 @@ pub use verdict::UnfitCause;
 
 /// The most rounds that a probe may take, however busy the nodes are.
 pub const PROBE_TIMEOUT_ROUNDS_MAX: u32 = 12;
+/// The rounds for which a client port may answer no probe while the cluster is overloaded.
+const OVERLOADED_SILENCE_ROUNDS_MAX: u64 = 120;
 /// The rounds for which a report counts. The report of a node that has failed must expire before that failure can make
 /// any node unfit.
 const REPORT_VALID_ROUNDS: u64 = 7;
@@ -79,6 +84,8 @@ pub struct FitnessMonitor {
     own_report: FitnessReport,
     /// A score that rises in each round with slow writes, and falls in the others.
     disk_suspicion: Suspicion,
+    /// A score that rises in each round in which most nodes are overloaded, and falls in the others.
+    overload_suspicion: Suspicion,
     peers: BTreeMap<u64, Peer>,
     findings: BTreeMap<u64, Finding>,
     /// The first round in which this node may lead again.
@@ -115,6 +122,7 @@ impl FitnessMonitor {
             skips_probes_this_round: false,
             own_report: FitnessReport { process_instance_id: process_id, ..FitnessReport::default() },
             disk_suspicion: Suspicion::default(),
+            overload_suspicion: Suspicion::default(),
             peers: BTreeMap::new(),
             findings: BTreeMap::new(),
             may_lead_from_round: 0,
@@ -162,7 +170,8 @@ impl FitnessMonitor {
             self.peers.entry(*node).or_insert_with(|| Peer::new(self.round));
         }
         self.own_report.has_wrong_clock = local.has_wrong_clock;
-        self.measure_links(local.task_delay);
+        self.measure_load(local.task_delay);
+        self.measure_links();
         self.measure_disk(local.write_latency);
         self.update_findings(local);
         self.skips_probes_this_round = self.is_uneventful();
@@ -183,8 +192,21 @@ impl FitnessMonitor {
         self.round > 0 && !is_busy && self.disk_suspicion == Suspicion::default() && self.peers.values().all(is_prompt)
     }
 
-    fn measure_links(&mut self, task_delay: Duration) {
+    fn measure_load(&mut self, task_delay: Duration) {
         self.own_report.task_delay_ms = millis(task_delay);
+        let reports = self.peer_reports().map(|(_, report)| report).chain([&self.own_report]);
+        // With this delay, the waits for threads alone take the two rounds that a client port is allowed.
+        let limit_ms = self.round_ms * 2 / TASK_SWITCHES_PER_PROBE;
+        let overloaded_nodes = reports.filter(|report| report.task_delay_ms > limit_ms).count();
+        self.overload_suspicion.record_round(overloaded_nodes * 2 > self.peers.len() + 1);
+    }
+
+    pub fn is_cluster_overloaded(&self) -> bool {
+        self.overload_suspicion.is_fault()
+    }
+
+    fn measure_links(&mut self) {
+        let is_overloaded = self.is_cluster_overloaded();
         self.own_report.nearest_round_trip_ms = self.peers.values().map(|peer| peer.round_trip_ms).min().unwrap_or(0);
         // On a long link, TCP often holds a message for another round trip or two. If all links are long, that is
         // normal.
@@ -200,7 +222,8 @@ impl FitnessMonitor {
             // The number of rounds since the newest probe that each port has answered.
             let [peer_port, client_port] = peer.last_answered_round_by_port.map(|answered| self.round - answered);
             // A leader's lease does not depend on the client port, so that port may take twice as long.
-            let is_late = peer_port > excused_rounds || client_port > excused_rounds + 1;
+            let client_port_max = if is_overloaded { OVERLOADED_SILENCE_ROUNDS_MAX } else { excused_rounds + 1 };
+            let is_late = peer_port > excused_rounds || client_port > client_port_max;
             peer.link_suspicion.record_round(is_late && !self.skips_probes_this_round);
         }
         self.own_report.link_suspicions =
@@ -263,10 +286,17 @@ impl FitnessMonitor {
         self.peers.get(&node).is_some_and(|peer| peer.link_suspicion.is_fault())
     }
 
-    /// Returns whether a node's client port has stopped answering, although its peer port has not.
+    /// Returns whether a node answers this one's probes as fast as their load allows.
+    pub fn is_responsive(&self, node: u64) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.link_suspicion < Suspicion::BLAME_THRESHOLD)
+    }
+
+    /// Returns whether a node's client port has stopped answering, although its peer port has not. A silence that the
+    /// load explains does not count.
     pub fn is_only_client_port_silent(&self, node: u64) -> bool {
         let answered_rounds = self.peers.get(&node).map(|peer| peer.last_answered_round_by_port);
         answered_rounds.is_some_and(|[peer_port, client_port]| peer_port > client_port + REPORT_VALID_ROUNDS)
+            && !self.is_responsive(node)
     }
 }
 

@@ -178,6 +178,42 @@ fn nothing_changes_if_all_nodes_are_slow_or_one_is_busy() {
     assert!(cluster.monitors.iter().all(|monitor| monitor.willingness_to_lead() == WillingnessToLead::Willing));
 }
 
+fn silent_client_port(node: u64) -> impl Fn(u64, u64, Port) -> u64 {
+    move |_, to, port| if to == node && port == Port::Client { LOST } else { 0 }
+}
+
+fn overloaded(nodes: usize) -> Cluster {
+    let mut cluster = Cluster::new(3);
+    cluster.states[..nodes].iter_mut().for_each(|state| state.task_delay = SECOND / 10);
+    cluster.run(8, healthy);
+    cluster
+}
+
+#[test]
+fn overloaded_nodes_are_not_blamed_in_turn() {
+    let mut cluster = overloaded(2);
+    for node in [1, 2, 3] {
+        cluster.run(80, silent_client_port(node));
+        let other = cluster.node(node % 3 + 1);
+        assert!(other.is_responsive(node) && !other.is_only_client_port_silent(node));
+    }
+    assert_eq!(cluster.blamed, []);
+}
+
+#[test]
+fn an_overload_does_not_hide_a_fault() {
+    for (overloaded_nodes, rounds) in [(1, 16), (3, OVERLOADED_SILENCE_ROUNDS_MAX + 12)] {
+        let mut cluster = overloaded(overloaded_nodes);
+        cluster.run(rounds, silent_client_port(1));
+        cluster.assert_all_blame(1, UnfitCause::Network);
+        assert!(cluster.node(2).is_only_client_port_silent(1));
+    }
+    let mut cluster = overloaded(3);
+    cluster.run(16, links_of(1, LOST));
+    assert_eq!(cluster.node(2).unfit_cause(1), Some(UnfitCause::Network));
+    assert!(!cluster.node(2).is_responsive(1));
+}
+
 #[test]
 fn distant_nodes_get_more_time() {
     let mut cluster = Cluster::new(3);

@@ -56,6 +56,15 @@ impl Fitness {
         self.lock_monitor().has_bad_connection_to(node)
     }
 
+    /// Returns whether a node answers this one's probes as fast as their load allows.
+    pub fn is_responsive(&self, node: u64) -> bool {
+        self.lock_monitor().is_responsive(node)
+    }
+
+    pub fn is_cluster_overloaded(&self) -> bool {
+        self.lock_monitor().is_cluster_overloaded()
+    }
+
     pub(crate) fn lock_monitor(&self) -> MutexGuard<'_, FitnessMonitor> {
         self.monitor.lock()
     }
