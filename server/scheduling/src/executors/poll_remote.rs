@@ -12,13 +12,16 @@ use node::cluster::forward;
 use node::concurrent::spawn;
 use proto::v1;
 use proto::v1::work_response::Message;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::ExecutorHandler;
 use super::poll_failures::PollFailure;
 
 /// The timeout for the welcome of another node, and again for its deliveries.
 pub(super) const REMOTE_POLL_TIMEOUT: Duration = Duration::from_secs(1);
+/// The same for a node that is only busy. A request that times out wastes the work done for it, so a short timeout
+/// would keep an overload from ending.
+const BUSY_NODE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a response that has timed out is still read.
 const LATE_READ_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -62,8 +65,11 @@ impl RemotePoll {
     }
 
     /// Sends the request. Returns the deliveries that arrive in time, and the response to a report of occupancy.
-    pub async fn fetch(mut self) -> (Vec<v1::Delivery>, v1::IdleDemand) {
-        let Ok(_welcome) = timeout(REMOTE_POLL_TIMEOUT, self.responses.next()).await else { return Default::default() };
+    /// `is_responsive` tests whether the other node still leads, and answers probes.
+    pub async fn fetch(mut self, is_responsive: impl Fn() -> bool) -> (Vec<v1::Delivery>, v1::IdleDemand) {
+        if !ends_in_time(self.responses.next(), &is_responsive).await {
+            return Default::default();
+        }
         let mut deliveries = Vec::new();
         let mut idle_demand = v1::IdleDemand::Unspecified;
         let rest = async {
@@ -75,7 +81,7 @@ impl RemotePoll {
                 }
             }
         };
-        if timeout(REMOTE_POLL_TIMEOUT, rest).await.is_ok() {
+        if ends_in_time(rest, &is_responsive).await {
             self.on_abandon = None;
         }
         (deliveries, idle_demand)
@@ -87,6 +93,20 @@ impl Drop for RemotePoll {
         if let Some(on_abandon) = self.on_abandon.take() {
             on_abandon(std::mem::replace(&mut self.responses, stream::empty().boxed()));
         }
+    }
+}
+
+async fn ends_in_time(reading: impl Future, is_responsive: impl Fn() -> bool) -> bool {
+    let unresponsive = async {
+        sleep(REMOTE_POLL_TIMEOUT).await;
+        while is_responsive() {
+            sleep(REMOTE_POLL_TIMEOUT).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        _ = reading => true,
+        _ = timeout(BUSY_NODE_TIMEOUT, unresponsive) => false,
     }
 }
 
@@ -151,16 +171,24 @@ mod tests {
         (RemotePoll { responses, on_abandon: Some(on_abandon) }, given_up)
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_poll_waits_longer_for_a_busy_leader_but_not_forever() {
+        let (remote, given_up) = slow(vec![], vec![Message::Welcome(v1::Welcome::default()), deliveries("late")]);
+        assert_eq!(remote.fetch(|| true).await.0[0].id, "late");
+        assert!(given_up.await.is_err());
+        assert!(!ends_in_time(sleep(BUSY_NODE_TIMEOUT * 2), || true).await);
+    }
+
     /// Fails if the deliveries of a slow leader are dropped with the request.
     #[tokio::test(start_paused = true)]
     async fn deliveries_that_miss_the_poll_are_handed_over() {
         let welcome = || Message::Welcome(v1::Welcome::default());
         let (remote, given_up) = slow(vec![], vec![welcome(), deliveries("late")]);
-        assert!(remote.fetch().await.0.is_empty());
+        assert!(remote.fetch(|| false).await.0.is_empty());
         assert_eq!(next_deliveries(&mut given_up.await.unwrap()).await.unwrap()[0].id, "late");
 
         let (remote, given_up) = slow(vec![welcome(), deliveries("early")], vec![deliveries("late")]);
-        assert_eq!(remote.fetch().await.0[0].id, "early");
+        assert_eq!(remote.fetch(|| false).await.0[0].id, "early");
         assert_eq!(next_deliveries(&mut given_up.await.unwrap()).await.unwrap()[0].id, "late");
     }
 }

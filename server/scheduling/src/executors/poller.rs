@@ -73,9 +73,15 @@ impl Poller {
             }
             Some(DispatcherLocation::Remote(endpoint)) => {
                 let hello = self.remote_hello(number, max, bytes_max);
-                let record_failure = self.failures.begin_request(&self.handler.node.partitions()[partition]);
+                let node = &self.handler.node;
+                let partition = &node.partitions()[partition];
+                let record_failure = self.failures.begin_request(partition);
+                let leader = partition.leader_node_id();
+                let is_responsive = || {
+                    partition.leader_node_id() == leader && leader.is_some_and(|id| node.fitness().is_responsive(id))
+                };
                 let (deliveries, idle_demand) =
-                    RemotePoll::new(self.handler.clone(), endpoint, hello, record_failure).fetch().await;
+                    RemotePoll::new(self.handler.clone(), endpoint, hello, record_failure).fetch(is_responsive).await;
                 ResponsePart { deliveries, local_leases: None, idle_demand }
             }
             None => ResponsePart::default(),
