@@ -13,10 +13,13 @@ use rpc::listener;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+use crate::scrape_pace::ScrapePacer;
+
 #[derive(Clone)]
 struct PageState {
     node: Node,
     metrics: PrometheusHandle,
+    pacer: ScrapePacer,
 }
 
 /// Serves these pages until `closing` is cancelled:
@@ -43,7 +46,7 @@ pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle,
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(ready_page))
         .route("/canaryz", get(canary_page))
-        .with_state(PageState { node: node.clone(), metrics });
+        .with_state(PageState { node: node.clone(), metrics, pacer: ScrapePacer::default() });
     tokio::select! {
         () = listener::serve(node, listener::PortRole::Admin, router, listener, closing.clone()) => {}
         () = upkeep => {}
@@ -57,7 +60,7 @@ pub(crate) fn metrics_and_health_router(node: Node, metrics: PrometheusHandle) -
         .route("/metrics", get(metrics_page))
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(public_ready_page))
-        .with_state(PageState { node, metrics })
+        .with_state(PageState { node, metrics, pacer: ScrapePacer::default() })
 }
 
 /// Gives no reasons, because the caller is not authenticated.
@@ -71,7 +74,8 @@ async fn public_ready_page(State(state): State<PageState>) -> (StatusCode, &'sta
 async fn metrics_page(State(state): State<PageState>) -> Response {
     // The recorder has the metrics of the whole process. Those of this node's current state follow.
     let mut page = state.metrics.render();
-    page.push_str(&crate::scrape::render_scrape_time_metrics(&state.node).await);
+    let node = state.node;
+    page.push_str(&state.pacer.page(async move { crate::scrape::render_scrape_time_metrics(&node).await }).await);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], page).into_response()
 }
 

@@ -17,7 +17,7 @@
 //!
 //! - [`start`]: starts and stops a server. [`dev`] starts several in one process.
 //! - `router`: the routes of the client port. `reflection` describes them.
-//! - `admin_port`, `scrape`: health checks and metrics.
+//! - `admin_port`, `scrape`, `scrape_pace`: health checks and metrics.
 //! - `placement`: decides which nodes have the replicas of each partition.
 //! - `admin`: the calls about the cluster.
 //! - `backup`, [`verify`], [`restore`]: backups, and the offline commands.
@@ -37,6 +37,7 @@ mod reflection;
 pub mod restore;
 pub mod router;
 pub mod scrape;
+mod scrape_pace;
 pub mod signals;
 pub mod start;
 pub mod systemd;

@@ -10,6 +10,7 @@ use scheduler::read;
 use scheduler::time::{Delay, Timestamp};
 
 use super::Partition;
+use crate::deadline::run_blocking;
 use crate::leadership::canary;
 use crate::leadership::dispatch::{DispatchEvent, DispatchStatus};
 
@@ -67,6 +68,17 @@ impl Backlog {
     pub fn of_partition(partition: &Partition, status: &dispatcher::Status, now: Timestamp) -> Backlog {
         Backlog::from_status(status, now, |lane| first_waiting_in_store(partition, lane))
     }
+}
+
+/// Completes a dispatcher's status from the partition's rows, so that the other functions of this module read none.
+pub fn read_unread_lanes(partition: &Partition, status: &mut dispatcher::Status) {
+    // Otherwise the read of each lane would move this thread's tasks to another thread.
+    run_blocking(|| {
+        for lane in &mut status.lanes {
+            lane.oldest_ready = first_waiting(lane, |lane| first_waiting_in_store(partition, lane));
+            lane.may_have_unread_rows &= lane.oldest_ready.is_some() || lane.unfinished_delivery_count > 0;
+        }
+    });
 }
 
 /// Returns by how much the oldest waiting trigger of a lane has missed the lateness target of its topic.

@@ -55,7 +55,7 @@ pub(super) struct TopicDeliveryCounts {
 impl PartitionDeliveryCounts {
     /// Returns `None` unless this node leads the partition and its dispatcher answers.
     pub async fn read_on_leader(partition: &Replica, now: Timestamp) -> Option<PartitionDeliveryCounts> {
-        let dispatch_state = backlog::dispatch_status(partition).await?;
+        let mut dispatch_state = backlog::dispatch_status(partition).await?;
         let until = partition.current_time().after(UNSERVED_LOOKAHEAD);
         // A blocked trigger needs no executor yet.
         let counted = partition.read_wheel_with_snapshot(|wheel| {
@@ -66,6 +66,7 @@ impl PartitionDeliveryCounts {
         });
         let ((not_due, due_soon_by_topic), topics_by_id, snapshot) = counted.await.ok()?;
 
+        backlog::read_unread_lanes(partition, &mut dispatch_state.dispatcher_snapshot);
         let status = &dispatch_state.dispatcher_snapshot;
         let executors = || status.sessions.iter().filter(|session| !canary::is_built_in_session(session));
         let (pollers, streams): (Vec<_>, Vec<_>) = executors().partition(|session| dispatch::is_poller(session));
