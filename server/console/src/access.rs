@@ -44,7 +44,7 @@ const SCREENS: &[(Option<Tab>, &[Role], &[&str])] = &[
     (Some(Tab::Tonight), &[Role::Reader], &["tonight", "topic", "gifts-today"]),
     (Some(Tab::Tonight), &[], &["pause", "resume", "rate"]),
     (Some(Tab::Triggers), &[], &["triggers", "trigger", "trigger-change", "run-again", "selected"]),
-    (Some(Tab::Series), &[], &["series", "series-change", "series-run"]),
+    (Some(Tab::Series), &[], &["series", "series-change", "series-run", "calendars"]),
     (Some(Tab::Triggers), &[Role::Marketer], &["bulk"]),
     (Some(Tab::Attention), &[], &["attention", "dead-letters", "settle"]),
     (Some(Tab::Cluster), &[Role::Reader], &["cluster"]),

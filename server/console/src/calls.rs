@@ -28,7 +28,7 @@ const PANEL_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_TIME_MAX: Duration = Duration::from_secs(20);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// How long a list keeps following pages that are short or empty. A search for a customer gets longer, because it
-/// has no next page. So does a search by label, which has no index.
+/// has no next page. So does a search by label or in the audit log, which has no index.
 const LIST_TIME_MAX: Duration = Duration::from_millis(500);
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
 const AUDIT_SUBJECT_CHARS_MAX: usize = 512;
@@ -64,7 +64,7 @@ impl Cx {
         let mut items = Vec::new();
         let began = Instant::now();
         let mut is_audited = !self.is_post;
-        let is_search = self.is_post || self.has_non_empty_param("label");
+        let is_search = self.is_post || self.has_non_empty_param("label") || self.has_non_empty_param("words");
         let time_limit = if is_search { SEARCH_TIME_MAX } else { LIST_TIME_MAX };
         loop {
             let message = self.fill_and_encode(build_request(token, count - items.len() as u32));

@@ -32,18 +32,22 @@ async fn a_search_by_label_finds_ended_triggers_and_names_what_it_has_not_search
     let pending = operator.open("triggers?label=customer%3D%3Cb%3E42").await;
     assert_eq!(prefixes(&pending), ["future"]);
 
-    let first = operator.open(pending.href("Search them too")).await;
-    assert_eq!(prefixes(&first), [vec!["future", "new", "new"], vec!["old"; 47]].concat());
-    first.assert_shows(&["53 triggers, newest first", "Page 1 has searched as far as 2027-02-13 12:00"], &[]);
+    let first = operator.open(pending.href("Search them")).await;
+    assert_eq!(prefixes(&first), [vec!["new"; 2], vec!["old"; 48]].concat());
+    first.assert_shows(&["52 triggers, newest first", "Page 1 has searched as far as 2027-02-13 12:00"], &[]);
     let last = operator.open(first.href("Next page")).await;
-    assert_eq!(prefixes(&last), ["old"; 3]);
-    last.assert_shows(&["customer=<b>42"], &["unfinished", "may be missing", "not searched"]);
+    assert_eq!(prefixes(&last), ["old"; 2]);
+    last.assert_shows(&["customer=<b>42", "future were not searched"], &["unfinished", "may be missing", "Change all"]);
     assert!(!last.html.contains("<b>"));
-    let bulk = operator.open(first.href("Change all")).await.get_form("bulk").with("action", "abort");
+    assert_eq!(prefixes(&operator.open(first.href("Search them")).await), ["future"]);
+    let with_end = operator.open(&format!("{}&to=2028-01-01+00:00", first.url)).await;
+    with_end.assert_shows(&["53 triggers, newest first", "future-0"], &["not searched"]);
+    let bulk = operator.open(with_end.href("Change all")).await.get_form("bulk").with("action", "abort");
     operator.submit(&bulk).await.assert_shows(&["This changes 1 trigger"], &["old-", "new-"]);
 
     let search = "triggers?label=customer%3D44&state=UNSPECIFIED";
     operator.open(search).await.assert_shows(&["No trigger matches"], &["may be missing"]);
+    operator.open(&format!("{search}&order=newest")).await.assert_shows(&["part that was searched"], &["No trigger m"]);
     keep(&shop, "push", "NONE").await;
     complete(&shop, "lost", 1, "push", "44").await;
     let none = ["No trigger matches", "0 triggers"];
@@ -51,6 +55,12 @@ async fn a_search_by_label_finds_ended_triggers_and_names_what_it_has_not_search
     operator.open("trigger?id=lost-0").await.assert_shows(&["Labels (not kept)"], &[]);
     keep(&shop, "push", "LABELS").await;
     operator.open(search).await.assert_shows(&["push: triggers that ended before 2027-02-13 12:04"], &["No trigger m"]);
+
+    for topic in (1..=6).map(|number| format!("sms{number}")) {
+        keep(&shop, &topic, "NONE").await;
+        complete(&shop, &topic, 1, &topic, "44").await;
+    }
+    operator.open(search).await.assert_shows(&["sms4: ended", "Other topics with missing labels: 2"], &["sms5: ended"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -140,4 +150,52 @@ async fn a_series_shows_its_last_result_and_leads_to_its_runs() {
     for notice in ["The run has started", "starts when this one has ended"] {
         operator.submit(&new_form().await).await.assert_shows(&[notice], &[]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_error_of_a_topic_names_the_executor_that_reported_it() {
+    let shop = Shop::start().await;
+    shop.schedule("job", 1, job("mail", "42", "0s")).await;
+    let poll = json!({ "executor": "mailer-7", "topics": ["mail"], "max": 1, "wait": "0.2s" });
+    let delivery = until(async || shop.api("POST work/poll", poll.clone()).await["deliveries"].get(0).cloned()).await;
+    let mut outcome = json!({ "retry": { "error": "no access to order 1234567", "retryAfter": "30s" } });
+    for field in ["id", "generation", "attempt", "token"] {
+        outcome[field] = delivery[field].clone();
+    }
+    shop.api("POST work/complete", json!({ "executor": "mailer-7", "outcomes": [outcome] })).await;
+    for outcome in [json!({ "retry": { "error": "busy", "retryAfter": "30s" } }), json!({ "success": {} })] {
+        shop.world.advance(60).await;
+        shop.work("mail", 1, outcome).await;
+    }
+
+    let operator = shop.person("operator").await;
+    operator.until_shows("topic?topic=mail", "job-0 mailer-7 Dead letters no access").await;
+    operator.until_shows("topic?topic=mail", "job-0 test Dead letters busy").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_audit_log_finds_who_cancelled_a_job() {
+    let shop = Shop::start().await;
+    shop.schedule("job", 2, job("mail", "42", "1h")).await;
+    let operator = shop.person("operator").await;
+    for id in ["job-0", "job-1"] {
+        let page = operator.open(&format!("trigger-change?id={id}&action=cancel")).await;
+        operator.submit(&page.post_form("trigger-change")).await;
+    }
+    let form = operator.open("audit").await.get_form("audit");
+    let found = operator.submit(&form.clone().with("words", "JOB-1 cancel")).await;
+    found.assert_shows(&["operator Cancel", "id=job-1"], &["job-0", "operator Get", "SignIn"]);
+    operator.submit(&form.with("words", "job-2")).await.assert_shows(&["No entry matches"], &["Next page"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_rule_of_a_series_leads_to_the_days_of_its_calendars() {
+    let shop = Shop::start().await;
+    shop.api("PUT calendars/office", json!({ "days": [{ "date": "2027-12-31", "name": "Year-end" }] })).await;
+    let mut series = json!({ "cron": "0 0 * * *", "timeZone": "Asia/Seoul", "trigger": { "topic": "mail" } });
+    series["calendars"] = json!(["office", "kr-holidays"]);
+    shop.api("PUT series/daily", series).await;
+    let operator = shop.person("operator").await;
+    let calendars = operator.open(operator.open("series").await.href("office")).await;
+    calendars.assert_shows(&["office Date Name 2027-12-31 Year-end", "kr-holidays", "2027-03-01"], &[]);
 }

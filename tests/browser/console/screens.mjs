@@ -10,6 +10,7 @@ const SCREENS = [
   'trigger-change?id=points-expire-0001&action=move',
   'bulk?topic=points.expire&action=later&by=30m', 'series-change?id=daily-report&action=pause',
   'dead-letters?topic=partner.webhook', 'campaigns', 'campaigns?name=screens&topic=campaign.screens',
+  'calendars?id=kr-holidays',
   'attention', 'settle?id=coffee-used', 'cluster', 'audit', 'settings',
   'sales', 'sale?id=concert', 'campaign', 'sale-edit?id=welcome', 'sale-state?id=welcome&to=closed', 'import',
   'customers', 'gift?id=coffee-jiwoo', 'gift-change?id=coffee-jiwoo&action=refund', 'order?sale=concert&id=tickets-1',

@@ -43,6 +43,7 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         "run-again" => run_again::show(cx).boxed(),
         "bulk" => bulk::show(cx).boxed(),
         "series" => series::show(cx).boxed(),
+        "calendars" => series::show_calendars(cx).boxed(),
         "series-run" => ready(Ok(series::run_now_form(cx))),
         "series-change" => series::pause_or_resume_form(cx).boxed(),
         // The list of dead letters, parents that are not closed, and gifts and orders that need manual review. "settle"

@@ -166,12 +166,20 @@ fn executor_table(cx: &Cx, status: &StatusResponse) -> Block {
 pub async fn show_audit_log(cx: &Cx) -> ScreenResult {
     let hour_ago = to_proto_time(cx.now() - SignedDuration::from_hours(1));
     let filter = cx.new_filter_form("audit", &[], cx.t("조회", "Show"));
-    let filter = filter.fields([cx.time_field("since", cx.t("시작 시각", "Since"), hour_ago)]);
+    let filter = filter.fields([
+        cx.time_field("since", cx.t("시작 시각", "Since"), hour_ago),
+        cx.field("words", cx.t("검색어", "Words")).with_placeholder("cancel order-42"),
+    ]);
     let mut sections = vec![Section { is_narrow: true, ..Section::new("", vec![filter.into()]) }];
     if cx.form_error.is_none() {
         let since = cx.read_optional_time("since")?.or(hour_ago);
-        let page = cx
-            .call(ListAuditRequest { since, page_size: AUDIT_PAGE_SIZE, page_token: cx.param("page").into() })
+        // The API filters only by time.
+        let request = |page_token, _| ListAuditRequest { since, page_size: AUDIT_PAGE_SIZE, page_token };
+        let (entries, next_page_token) = cx
+            .read_items_across_pages((cx.param("page").into(), AUDIT_PAGE_SIZE), request, |mut page| {
+                page.entries.retain(|entry| contains_words(entry, cx.param("words")));
+                (page.entries, page.next_page_token)
+            })
             .await?;
         let headers = [
             cx.t("시각", "Time"),
@@ -182,18 +190,18 @@ pub async fn show_audit_log(cx: &Cx) -> ScreenResult {
             cx.t("결과", "Outcome"),
             cx.t("주소", "Address"),
         ];
-        let empty = cx.t("이 시각 이후의 기록이 없습니다.", "There is no entry since this time.");
-        let table = Block::table(
-            cx.t("기록", "Entries"),
-            headers,
-            page.entries.iter().map(|entry| audit_row(cx, entry)),
-            empty,
-        );
-        // The link keeps the parameter `since`.
-        let next = Block::links([cx.next_page_link(&page.next_page_token, &["since"])]);
+        let empty = cx.t("이 페이지에는 조건에 맞는 기록이 없습니다.", "No entry matches on this page.");
+        let table =
+            Block::table(cx.t("기록", "Entries"), headers, entries.iter().map(|entry| audit_row(cx, entry)), empty);
+        let next = Block::links([cx.next_page_link(&next_page_token, &["since", "words"])]);
         sections.push(Section::new(cx.t("기록", "Entries"), vec![table, next]).note(cx.t("오래된 순", "Oldest first")));
     }
     Ok(Page::new(cx.t("감사 로그", "Audit log"), sections).into())
+}
+
+fn contains_words(entry: &AuditEntry, words: &str) -> bool {
+    let text = format!("{} {} {} {}", entry.key_id, entry.method, entry.subject, entry.reason).to_lowercase();
+    words.to_lowercase().split_whitespace().all(|word| text.contains(word))
 }
 
 /// Returns the cells of an entry. Its `subject` lists the ids and settings in the request, and its `reason` is the

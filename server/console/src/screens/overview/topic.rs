@@ -1,13 +1,16 @@
 //! One topic: its state, counts, executors, errors, recent work and settings.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use input::number::format_with_commas;
 use jiff::SignedDuration;
+use node::concurrent::join_all;
 use proto::v1::{
-    ActivityStep, ErrorGroup, Finding, FindingKind, GetTopicActivityRequest, GetTopicActivityResponse, GetTopicRequest,
-    GetVerdictRequest, HistoryLevel, ListBacklogRequest, Topic, TopicBacklog, TopicExecutor,
+    ActivityStep, ErrorGroup, Finding, FindingKind, GetRequest, GetTopicActivityRequest, GetTopicActivityResponse,
+    GetTopicRequest, GetVerdictRequest, HistoryLevel, ListBacklogRequest, Topic, TopicBacklog, TopicExecutor,
 };
+use scheduler::record::error_group;
 
 use super::counts::CountKind;
 use super::time_axis::TimeAxis;
@@ -21,6 +24,8 @@ use crate::view::{Block, Cell, Figure, Link, Notice, NoticeLine, Page, ScreenRes
 const CHART_SPANS_S: [i64; 3] = [3_600, 3 * 3_600, 6 * 3_600];
 /// The period of one row in the table below the charts.
 const TABLE_ROW_SPAN_S: i64 = 900;
+/// The page must load even if the partition of a failed trigger does not respond.
+const EXECUTOR_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let name = cx.param("topic");
@@ -45,6 +50,9 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let status = topic
         .clone()
         .and_then(|topic| Ok(status_blocks(cx, &topic, &backlog?, &verdict.problems, findings, is_partial)));
+    let errors = activity.iter().flat_map(|activity| &activity.errors);
+    let lookups: Vec<_> = errors.map(|group| latest_executor(cx, group)).collect();
+    let executors = join_all(lookups).await;
     let activity_section = |id, title: &str, blocks: &dyn Fn(&GetTopicActivityResponse) -> Vec<Block>| {
         cx.section_or_error(title, activity.as_ref().map(blocks).map_err(Clone::clone)).refresh_id(id)
     };
@@ -54,7 +62,8 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let settings = topic.as_ref().map(|topic| vec![setting_facts(cx, topic)]).map_err(Clone::clone);
     let sections = vec![
         cx.section_or_error("", status).without_border().refresh_id("now"),
-        activity_section("errors", cx.t("오류", "Errors"), &|activity| error_blocks(cx, activity)).note(&since),
+        activity_section("errors", cx.t("오류", "Errors"), &|activity| error_blocks(cx, activity, &executors))
+            .note(&since),
         activity_section("work", cx.t("처리 현황", "Recent work"), &|activity| {
             recent_work_blocks(cx, name, activity)
         })
@@ -172,8 +181,16 @@ fn status_blocks(
     blocks
 }
 
-fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
-    let row = |group: &ErrorGroup| {
+/// Returns the executor that last reported an error, if that failure was kept and the person may read it.
+async fn latest_executor(cx: &Cx, group: &ErrorGroup) -> Option<String> {
+    let request = GetRequest { id: group.example_id.clone(), with_history: true, ..Default::default() };
+    let response = tokio::time::timeout(EXECUTOR_LOOKUP_TIMEOUT, cx.call_unaudited(request)).await.ok()?.ok()?;
+    let failures = response.trigger?.history?.failures;
+    failures.into_iter().rfind(|failure| error_group(&failure.error) == group.error).map(|failure| failure.executor)
+}
+
+fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse, executors: &[Option<String>]) -> Vec<Block> {
+    let row = |(group, executor): (&ErrorGroup, &Option<String>)| {
         let params = [("topic", &*group.topic), ("group", &*group.error)];
         let dead_letters = cx.link_if_permitted(cx.t("데드 레터", "Dead letters"), "dead-letters", &params);
         let cells = [
@@ -182,6 +199,7 @@ fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
             cx.time_cell(group.first),
             cx.time_cell(group.last),
             cx.linked_id_cell(&group.example_id, "trigger", &[("id", &group.example_id)]),
+            Cell::Text(executor.clone().unwrap_or_default()),
             Cell::row_action_buttons(&group.error, [dead_letters]),
         ];
         (group.error.clone(), cells)
@@ -192,11 +210,12 @@ fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
         cx.t("처음", "First"),
         cx.t("마지막", "Last"),
         cx.t("최근 트리거", "Latest trigger"),
+        cx.t("최근 실행기", "Latest executor"),
         cx.t("목록", "List"),
     ];
     let label = cx.t("오류", "Errors");
     let empty = empty_text(cx, activity, cx.t("실패한 시도가 없습니다.", "No attempt has failed."));
-    let mut blocks = vec![Block::table(label, headers, activity.errors.iter().map(row), empty)];
+    let mut blocks = vec![Block::table(label, headers, activity.errors.iter().zip(executors).map(row), empty)];
     let failed: u64 = activity.steps.iter().map(|step| step.failed).sum();
     let others = failed.saturating_sub(activity.errors.iter().map(|group| group.count).sum());
     if others > 0 {

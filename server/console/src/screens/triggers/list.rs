@@ -1,5 +1,6 @@
 //! Triggers: the list, ordered by their times.
 
+use jiff::SignedDuration;
 use node::error::Error;
 use proto::v1::{HistoryLevel, ListOrder, ListRequest, RunningAttempt, Trigger, TriggerState};
 use scheduler::upgrade::LEVEL_0_6;
@@ -7,6 +8,7 @@ use scheduler::upgrade::LEVEL_0_6;
 use super::pager::{self, Paging, TriggerPage};
 use super::{filter, selected_rows, trigger_links};
 use crate::context::Cx;
+use crate::format::{from_proto_time, to_proto_time};
 use crate::view::{Block, Cell, Notice, NoticeLine, Page, ScreenResult, Section, Tone};
 
 const STATES: [TriggerState; 7] = {
@@ -68,6 +70,17 @@ async fn results(cx: &Cx) -> Result<Option<Section>, Error> {
         // A dead-letter filter, even an empty one, excludes dropped dead letters.
         conditions.dead_letters.get_or_insert_default();
     }
+    // Labels have no index, so this search would read every future trigger before it finds a past one.
+    let omits_future = order == ListOrder::TimeDescending
+        && cx.has_non_empty_param("label")
+        && conditions.states.is_empty()
+        && conditions.due_to.is_none()
+        && from_proto_time(conditions.due_from).is_none_or(|from| from < cx.now());
+    if omits_future {
+        // The bound is exclusive.
+        conditions.due_to = to_proto_time(cx.now() + SignedDuration::from_millis(1));
+        blocks.push(future_triggers_hint(cx));
+    }
     let request = |Paging { page_token, page_size, with_total }| ListRequest {
         filter: Some(conditions.clone()),
         page_token,
@@ -79,14 +92,21 @@ async fn results(cx: &Cx) -> Result<Option<Section>, Error> {
         ..Default::default()
     };
     let trigger_page = TriggerPage::read(cx, request, |response| response).await?;
-    let table = selected_rows::make_selectable(cx, "triggers", table(cx, &trigger_page), &trigger_page.triggers);
+    let is_empty = trigger_page.is_whole_list_empty(cx);
+    let empty_text = match omits_future && is_empty {
+        true => cx.t("검색한 범위에서는 찾지 못했습니다.", "No match in the part that was searched."),
+        false => trigger_page.empty_text(cx),
+    };
+    let table = table(cx, &trigger_page, empty_text);
+    let table = selected_rows::make_selectable(cx, "triggers", table, &trigger_page.triggers);
     let bulk = filter::bulk_change_link(cx, cx.t("이 조건으로 일괄 변경", "Change all that match"), &params);
     blocks.extend(trigger_page.coverage_notice(cx));
     blocks.extend([table, pager::navigation_links(cx, &trigger_page.next_page_token, &filter::PARAMS)]);
     Ok(Some(
         Section::new(title, blocks)
             .note(trigger_page.total_count_text(cx, order))
-            .actions([bulk.filter(|_| !trigger_page.is_whole_list_empty(cx))]),
+            // A bulk change would also affect the future triggers that the list omits.
+            .actions([bulk.filter(|_| !is_empty && !omits_future)]),
     ))
 }
 
@@ -97,12 +117,25 @@ fn lists_running(cx: &Cx) -> bool {
 /// Keeps a search with the default state from suggesting that nothing was ever sent.
 fn ended_triggers_hint(cx: &Cx) -> Block {
     let params = [cx.current_params_named(&["topic", "label", "from", "to"]), history_params(cx).into()].concat();
-    let link = cx.link_if_permitted(cx.t("함께 검색", "Search them too"), "triggers", &params);
     let text = tr!(
         cx,
         "종료된 트리거와 데드 레터는 검색하지 않았습니다.",
         "Ended triggers and dead letters were not searched."
     );
+    search_hint(cx, text, &params)
+}
+
+fn future_triggers_hint(cx: &Cx) -> Block {
+    let now = cx.format_time_for_input(to_proto_time(cx.now()));
+    let mut params = cx.current_params_named(&["topic", "label", "blocked", "state"]);
+    params.push(("from", &now));
+    let text =
+        tr!(cx, "예정 시각이 미래인 트리거는 검색하지 않았습니다.", "Triggers due in the future were not searched.");
+    search_hint(cx, text, &params)
+}
+
+fn search_hint(cx: &Cx, text: String, params: &[(&str, &str)]) -> Block {
+    let link = cx.link_if_permitted(cx.t("검색하기", "Search them"), "triggers", params);
     Notice::new(Tone::Info, "", [NoticeLine::new(text, link)]).into()
 }
 
@@ -115,7 +148,7 @@ pub fn labels_text(cx: &Cx, trigger: &Trigger) -> String {
     labels.join(", ")
 }
 
-fn table(cx: &Cx, trigger_page: &TriggerPage) -> Block {
+fn table(cx: &Cx, trigger_page: &TriggerPage, empty_text: &'static str) -> Block {
     let headers = [
         "ID",
         cx.t("상태", "State"),
@@ -128,7 +161,7 @@ fn table(cx: &Cx, trigger_page: &TriggerPage) -> Block {
         cx.t("트리거", "Triggers"),
         headers,
         trigger_page.triggers.iter().map(|trigger| trigger_row(cx, trigger)),
-        trigger_page.empty_text(cx),
+        empty_text,
     )
 }
 

@@ -15,6 +15,8 @@ pub const PAGING_PARAMS: [&str; 2] = ["page", "before"];
 const EARLIER_PAGES_MAX: usize = 20;
 /// The value of `before` for the first page, which has no token.
 const FIRST_PAGE: &str = "first";
+/// After an upgrade, each of hundreds of topics may have a gap in its history.
+const GAPS_SHOWN_MAX: usize = 5;
 
 /// Returns the links to the first, the previous and the next page of the list with the parameters `filters`.
 pub fn navigation_links(cx: &Cx, next_token: &str, filters: &[&str]) -> Block {
@@ -109,7 +111,11 @@ impl TriggerPage {
         let new_leader = self.coverage.new_leader.then(|| {
             tr!(cx, "새 리더가 실행 중인 작업을 파악하고 있습니다.", "A new leader is still learning what is running.")
         });
-        let lines = self.coverage.gaps.iter().map(|gap| gap_text(cx, gap)).chain(new_leader);
+        let gaps = self.coverage.gaps.iter().take(GAPS_SHOWN_MAX).map(|gap| gap_text(cx, gap));
+        let more = self.coverage.gaps.len() - gaps.len();
+        let more_gaps = (more > 0)
+            .then(|| tr!(cx, "레이블이 빠진 다른 토픽: {more}개", "Other topics with missing labels: {more}"));
+        let lines = gaps.chain(more_gaps).chain(new_leader);
         let title = cx.t("빠진 트리거가 있을 수 있습니다", "Triggers may be missing");
         self.may_miss_triggers().then(|| Notice::new(Tone::Warning, title, lines).into())
     }

@@ -1,4 +1,4 @@
-//! Series (recurring schedules): their list, and the forms that pause, resume and run one.
+//! Series (recurring schedules): their list, their calendars, and the forms that pause, resume and run one.
 
 use input::number::format_with_commas;
 use node::call::CallContext;
@@ -6,13 +6,17 @@ use node::concurrent::join_all;
 use node::error::Error;
 use node::peers::series_revision::{self, SeriesRevision};
 use proto::series::v1::{
-    ListSeriesRequest, PauseSeriesRequest, ResumeSeriesRequest, RunNowResult, RunSeriesNowRequest, Series, SeriesState,
+    GetCalendarRequest, ListSeriesRequest, PauseSeriesRequest, ResumeSeriesRequest, RunNowResult, RunSeriesNowRequest,
+    Series, SeriesState,
 };
 
 use super::{list, pager, trigger_links};
 use crate::context::Cx;
 use crate::labels::BadgeState;
 use crate::view::{Block, Cell, Link, Notice, NoticeLine, PAGE_SIZE, Page, Reply, ScreenResult, Section, Tone};
+
+/// The number of calendars that a series can have.
+const CALENDARS_MAX: usize = 8;
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let request = |page_token, page_size| ListSeriesRequest { page_size, page_token, ..Default::default() };
@@ -93,13 +97,19 @@ fn series_row(cx: &Cx, series: &Series, last_result: Cell) -> [Cell; 9] {
         .collect();
     let label = format!("series={id}");
     let runs_url = cx.url("triggers", &[&[("label", label.as_str())][..], &list::history_params(cx)].concat());
+    let rule = format!("{} {}", status.description, series.time_zone);
+    let calendars: Vec<_> = series.calendars.iter().map(|id| ("id", id.as_str())).collect();
     let run_now = cx.link_if_permitted(cx.t("지금 실행", "Run now"), "series-run", &[("id", id)]);
     [
         Cell::Link(Link::new(id, runs_url.clone())),
         state,
         last_result,
         cx.topic_cell(series.trigger.as_ref().map_or("", |template| &template.topic)),
-        Cell::Text(format!("{} {}", status.description, series.time_zone)),
+        if calendars.is_empty() {
+            Cell::Text(rule)
+        } else {
+            Cell::Link(Link::new(rule, cx.url("calendars", &calendars)))
+        },
         cx.time_cell(status.next.and_then(|next| next.due)),
         Cell::NumberLink(Link::new(format_with_commas(counts.ran), runs_url)),
         Cell::Text(skipped.join(", ")),
@@ -115,6 +125,19 @@ fn warnings(cx: &Cx, all: &[Series]) -> Option<Block> {
         lines.extend(warnings.map(|warning| format!("{}: {warning}", series.id)));
     }
     (!lines.is_empty()).then(|| Notice::new(Tone::Warning, cx.t("경고", "Warnings"), lines).into())
+}
+
+pub async fn show_calendars(cx: &Cx) -> ScreenResult {
+    let mut sections = Vec::new();
+    for id in cx.param_values("id").into_iter().take(CALENDARS_MAX) {
+        let response = cx.call(GetCalendarRequest { id: id.into(), ..Default::default() }).await?;
+        let days = response.calendar.unwrap_or_default().days;
+        let rows = days.into_iter().map(|day| [Cell::NoWrap(day.date), Cell::Text(day.name)]);
+        let headers = [cx.t("날짜", "Date"), cx.t("이름", "Name")];
+        let table = Block::table(cx.t("휴일", "Days off"), headers, rows, cx.t("휴일이 없습니다.", "It has no days."));
+        sections.push(Section::new(id, vec![table]));
+    }
+    Ok(Page::new(cx.t("캘린더", "Calendars"), sections).into())
 }
 
 async fn current_revision(cx: &Cx) -> Result<Option<SeriesRevision>, Error> {
