@@ -235,7 +235,8 @@ impl<'a> LaneScan<'a> {
     }
 
     fn needs_kept_rows(&self) -> bool {
-        self.is_search && self.includes_ended && self.query.includes_state(TriggerStatus::Completed)
+        let may_have_runs = self.ends.is_none_or(|ends| ends.runs > Position::MIN);
+        self.is_search && self.includes_ended && may_have_runs && self.query.includes_state(TriggerStatus::Completed)
     }
 
     /// Skips to the first row, by reading only keys. A search stays where it is, because a block has many positions.

@@ -123,6 +123,10 @@ fn the_newest_jobs_need_no_seek_for_each_job_or_empty_lane() {
     let labels = items.into_iter().map(|view| view.history.unwrap().kept_content.unwrap().labels);
     assert_eq!(Vec::from_iter(labels), Vec::from_iter((900..1_000).rev().map(customer)));
     assert!(store.seeks.get() < 25, "{} seeks", store.seeks.get());
+
+    store.seeks.set(0);
+    assert_eq!(read::list_by_time(&store, &search(7), None, 500).unwrap().items.len(), 2);
+    assert!(store.seeks.get() < 50, "{} seeks in a search", store.seeks.get());
 }
 
 /// Fails if a block spans an earlier one.
