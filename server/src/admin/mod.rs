@@ -1,12 +1,11 @@
 //! The operator's calls about the cluster: status, members, replicas, leaders, clocks, recovery and erased data.
 //!
-//! `counts` and `executors` collect the trigger counts and the executors for the status. `move_targets` decides whether
-//! a node can take a replica, and `peak` detects a peak of load, which delays replica moves and scrubs. `health` is the
-//! gRPC health service, and `http` is the route that advances a virtual clock.
+//! `executors` collects the executors for the status. `move_targets` decides whether a node can take a replica, and
+//! `peak` detects a peak of load, which delays replica moves and scrubs. `health` is the gRPC health service, and
+//! `http` is the route that advances a virtual clock.
 
 mod add_node_checks;
 mod cluster;
-mod counts;
 pub(crate) mod executors;
 mod health;
 pub(crate) mod http;

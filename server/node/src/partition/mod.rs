@@ -6,11 +6,13 @@
 //!
 //! - `local` defines `Replica`, and `reads` has its reads. `triggers` converts stored triggers for clients.
 //! - `commands` proposes commands. `term` runs the leader's tasks.
+//! - `counts` counts triggers by state.
 //! - `backlog` measures the triggers that wait for delivery. `blocked` finds those that have been blocked longest.
 
 pub mod backlog;
 mod blocked;
 pub mod commands;
+pub mod counts;
 mod local;
 mod reads;
 mod term;

@@ -11,6 +11,7 @@ use node::cluster::queries::Query;
 use node::error::Error;
 use node::leadership::targets;
 use node::partition::Replica;
+use node::partition::counts::count_by_topic;
 use node::peers::settings_sync::SettingsChange;
 use node::validate::Violations;
 use node::wire;
@@ -348,26 +349,22 @@ impl Query for TopicCountsQuery {
     type Response = PartitionCounts;
 
     async fn run(&self, replica: &Replica) -> Result<PartitionCounts, Error> {
-        replica.read_local(|rows| {
-            let stored_topics = match self.topic.as_str() {
-                "" => read::topics(rows)?,
-                name => Vec::from_iter(read::topic_by_name(rows, &self.namespace, name)?),
+        let is_wanted = |topic: &Topic| {
+            topic.namespace == self.namespace && !topic.deleted && ["", &topic.name].contains(&&*self.topic)
+        };
+        let mut topics = BTreeMap::new();
+        for (name, counts) in count_by_topic(replica, is_wanted).await? {
+            let counts = v1::TopicCounts {
+                scheduled: counts.scheduled,
+                blocked: counts.blocked,
+                fired: counts.fired,
+                retrying: counts.retrying,
+                dead_lettered: counts.dead_lettered,
+                completed_total: counts.completed_total,
             };
-            let mut topics = BTreeMap::new();
-            for topic in stored_topics.into_iter().filter(|topic| topic.namespace == self.namespace && !topic.deleted) {
-                let counts = read::topic_counts(rows, topic.id)?;
-                let counts = v1::TopicCounts {
-                    scheduled: counts.scheduled,
-                    blocked: counts.blocked,
-                    fired: counts.fired,
-                    retrying: counts.retrying,
-                    dead_lettered: counts.dead_lettered,
-                    completed_total: counts.completed_total,
-                };
-                topics.insert(topic.name, counts);
-            }
-            Ok(PartitionCounts { topics })
-        })
+            topics.insert(name, counts);
+        }
+        Ok(PartitionCounts { topics })
     }
 }
 

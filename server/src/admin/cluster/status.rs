@@ -12,8 +12,8 @@ use node::health::alarms;
 use node::health::report::{self, Survey};
 use node::leadership::dispatch::DispatchStatus;
 use node::metrics::lateness;
-use node::partition::Partition;
 use node::partition::backlog::{self, Backlog};
+use node::partition::{Partition, counts};
 use node::wire;
 use proto::admin::v1;
 use rpc::calls::AnyNodeHandler;
@@ -22,7 +22,7 @@ use scheduler::time::{Delay, Timestamp};
 use scheduler::upgrade::max_supported_level;
 
 use super::{remote_status, runs_with_empty_data_dir};
-use crate::admin::{AdminHandler, counts, executors, scrub};
+use crate::admin::{AdminHandler, executors, scrub};
 
 /// The fields of a partition's status that need a running replica on this node.
 const REPLICA_FIELDS: &[&str] = &[
