@@ -7,7 +7,7 @@ use super::leases::Lease;
 use super::rate_limits::even_rate_share_milli;
 use super::types::{SessionId, WaitCause, WorkProgress};
 use super::{Dispatcher, TopicState};
-use crate::lane::{LaneId, Position};
+use crate::lane::{Generation, LaneId, Position};
 use crate::time::{Now, Timestamp};
 
 /// A snapshot of a dispatcher's state.
@@ -120,6 +120,11 @@ impl Dispatcher {
     /// reported.
     pub fn has_lease(&self, lane: LaneId, position: Position) -> bool {
         self.leases.get_by_position(lane, position).is_some()
+    }
+
+    /// Returns the row of this generation, if it [has a lease](Self::has_lease).
+    pub fn leased_row(&self, generation: Generation) -> Option<(LaneId, Position)> {
+        self.leases.get(generation).map(|lease| (lease.lane, lease.position))
     }
 
     /// Returns the progress that the handler last reported for the row at this position, if it [has a

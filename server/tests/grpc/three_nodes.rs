@@ -496,4 +496,13 @@ async fn a_busy_polling_worker_counts_as_connected_in_every_partition() {
         (backlog.executors == 1).then_some(())
     })
     .await;
+
+    // The next leader learns of the job only from its renewals.
+    let transfer = admin::TransferLeaderRequest { partition: held.partition, to: 0 };
+    retried(async || three.admin(0).transfer_leader(transfer).await).await;
+    until(async || {
+        client.extend_leases(renewal.clone()).await.ok()?;
+        workers().await?.into_iter().find(|worker| worker.partition == held.partition && worker.in_flight == 1)
+    })
+    .await;
 }

@@ -11,7 +11,9 @@ use scheduler::store::StoreError;
 use scheduler::time::Now;
 use tokio::sync::oneshot;
 
-use super::{DispatchContext, DispatchEvent, DispatchLoop, SessionMessage, SessionOutbox, StoreReadAdapter, canary};
+use super::{
+    DispatchContext, DispatchEvent, DispatchLoop, PollerName, SessionMessage, SessionOutbox, StoreReadAdapter, canary,
+};
 
 /// A call without a stream that waits for the results of its outcomes, or of an abort, which stops a trigger even if it
 /// has fired.
@@ -53,6 +55,7 @@ impl DispatchLoop {
             } => {
                 self.record_handler_state(now, &leases, not_started);
                 let rows = self.store()?.snapshot();
+                let name = PollerName { namespace: namespace.clone(), executor: executor.clone() };
                 let answer = self.driver.extend_leases_without_stream(
                     now,
                     executor,
@@ -61,6 +64,10 @@ impl DispatchLoop {
                     not_started,
                     &StoreReadAdapter(&rows),
                 )?;
+                // An earlier leader may have delivered them.
+                let dispatcher = &self.driver.dispatcher;
+                let held_rows = answer.extended.iter().filter_map(|lease| dispatcher.leased_row(lease.generation));
+                self.pollers.record_held_rows(&name, held_rows, |lane, position| dispatcher.has_lease(lane, position));
                 self.unary_renewal_count += u64::from(!answer.extended.is_empty());
                 let _ = reply.send(answer);
             }

@@ -311,14 +311,13 @@ impl Pollers {
         }
     }
 
-    /// Records deliveries to a worker.
-    pub fn record_deliveries(
+    /// Records that a worker holds the leases of these rows.
+    pub fn record_held_rows(
         &mut self,
         name: &PollerName,
-        deliveries: &[Delivery],
+        rows: impl Iterator<Item = (LaneId, Position)>,
         is_in_flight: impl Fn(LaneId, Position) -> bool,
     ) {
-        let rows = deliveries.iter().map(|delivery| (delivery.lane, delivery.row.position));
         self.worker_by_row.extend(rows.map(|row| (row, name.clone())));
         if self.worker_by_row.len() >= self.prune_at_len.max(PRUNE_LEN_MIN) {
             self.forget_ended_deliveries(is_in_flight);

@@ -70,9 +70,8 @@ impl DispatchLoop {
         // leases. The dispatcher forgets them when the poll ends.
         self.remember_lanes_in_grace();
         self.driver.dispatcher.close_session(session);
-        self.pollers.record_deliveries(&name, &work.deliveries, |lane, position| {
-            self.driver.dispatcher.has_lease(lane, position)
-        });
+        let rows = work.deliveries.iter().map(|delivery| (delivery.lane, delivery.row.position));
+        self.pollers.record_held_rows(&name, rows, |lane, position| self.driver.dispatcher.has_lease(lane, position));
         work.return_to = (!work.deliveries.is_empty()).then(|| self.handle.clone());
         // The poll's shards belong to the streams again, so dispatch to those. `None`: no poll collects deliveries.
         self.dispatch(pending_proposals, None)?;
