@@ -70,9 +70,10 @@ pub(crate) fn metrics_refresh_task(node: &Node) -> impl Future<Output = ()> + us
     async move {
         loop {
             cache.refresh_requested.notified().await;
-            if let Ok(mut verdict) =
-                super::calculate_verdict(&node, EVERY_NAMESPACE, CallContext::with_timeout(REFRESH_PAUSE)).await
-            {
+            let call = CallContext::with_timeout(REFRESH_PAUSE);
+            if let Ok(mut verdict) = super::calculate_verdict(&node, EVERY_NAMESPACE, call).await {
+                let providers = super::failing_providers(&node, EVERY_NAMESPACE, call).await;
+                super::disregard_measured_speeds(&mut verdict, &providers);
                 verdict.problems.truncate(REPORTED_PROBLEMS_MAX);
                 // Doubts, the things that only may go wrong, are not exported.
                 verdict.doubts.clear();

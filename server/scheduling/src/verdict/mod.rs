@@ -157,3 +157,27 @@ async fn calculate_verdict(node: &Node, namespace: &str, call: CallContext) -> R
     };
     tokio::task::spawn_blocking(judge).await.map_err(|error| Error::Internal(error.to_string()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn executors_are_not_blamed_for_work_that_needs_a_failing_provider() {
+        let finding = |kind: v1::FindingKind, namespace: &str, topic: &str| v1::Finding {
+            kind: kind.into(),
+            namespace: namespace.into(),
+            topic: topic.into(),
+            ..Default::default()
+        };
+        let kept = [
+            finding(v1::FindingKind::SlowExecutors, "shop", "report"),
+            finding(v1::FindingKind::SlowExecutors, "blog", "gift.send"),
+            finding(v1::FindingKind::NoExecutor, "shop", "gift.send"),
+        ];
+        let mut verdict = v1::GetVerdictResponse { problems: kept.to_vec(), ..Default::default() };
+        verdict.problems.push(finding(v1::FindingKind::SlowExecutors, "shop", "gift.send"));
+        disregard_measured_speeds(&mut verdict, &[finding(v1::FindingKind::FailingProvider, "shop", "")]);
+        assert_eq!(verdict.problems, kept);
+    }
+}
