@@ -8,37 +8,45 @@ use node::config::Config;
 use node::time::clock::Clock;
 use node::{Node, tasks};
 use scheduling::Scheduling;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::placement::bootstrap;
 use crate::{admin, admin_port, router};
 
-/// One value for each port of a node.
+/// The most connections that wait to be accepted. Hundreds of services connect at once when another node stops.
+const CLIENT_BACKLOG: u32 = 1_024;
+
+/// The addresses on which a node listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ByPort<T> {
+pub struct Addresses {
     /// For clients and executors.
-    pub client: T,
+    pub client: SocketAddr,
     /// For the other nodes.
-    pub peers: T,
+    pub peers: SocketAddr,
     /// For metrics and health.
-    pub admin: T,
+    pub admin: SocketAddr,
 }
 
 /// The ports of a node. They are bound first, so that port 0 is resolved before the addresses are advertised.
-pub type Listeners = ByPort<TcpListener>;
-/// The addresses on which a node listens.
-pub type Addresses = ByPort<SocketAddr>;
+#[derive(Debug)]
+pub struct Listeners {
+    /// It refuses connections until the stores are open, so that callers try another node at once.
+    pub client: TcpSocket,
+    pub peers: TcpListener,
+    pub admin: TcpListener,
+}
 
 impl Listeners {
     /// Binds the configured ports. The error names the option whose address is in use or not local.
     pub async fn bind(config: &Config) -> anyhow::Result<Listeners> {
         let bind = async |key: &str, address: SocketAddr| {
-            TcpListener::bind(address).await.map_err(|error| anyhow::anyhow!("{key} = {address}: {error}"))
+            TcpListener::bind(address).await.map_err(|error| port_error(key, address, &error))
         };
         Ok(Listeners {
-            client: bind("listen.client", config.listen_client).await?,
+            client: bind_without_listening(config.listen_client)
+                .map_err(|error| port_error("listen.client", config.listen_client, &error))?,
             peers: bind("listen.peers", config.listen_peers).await?,
             admin: bind("listen.admin", config.listen_admin).await?,
         })
@@ -52,6 +60,17 @@ impl Listeners {
             admin: self.admin.local_addr()?,
         })
     }
+}
+
+fn bind_without_listening(address: SocketAddr) -> std::io::Result<TcpSocket> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(socket)
+}
+
+fn port_error(option: &str, address: SocketAddr, error: &std::io::Error) -> anyhow::Error {
+    anyhow::anyhow!("{option} = {address}: {error}")
 }
 
 /// A running node with its request handlers.
@@ -89,6 +108,10 @@ impl Server {
         let scheduling = Scheduling::new(&node);
         let commerce = Commerce::new(&node)?;
         crate::backup::register_queries(&node);
+        let client_listener = listeners
+            .client
+            .listen(CLIENT_BACKLOG)
+            .map_err(|error| port_error("listen.client", addresses.client, &error))?;
 
         let port_tasks = TaskGroup::default();
         let background_tasks = TaskGroup::default();
@@ -105,7 +128,7 @@ impl Server {
         port_tasks.tracker.spawn(router::serve(
             node.clone(),
             router,
-            listeners.client,
+            client_listener,
             websockets,
             port_tasks.closing.clone(),
         ));
@@ -208,5 +231,24 @@ impl Server {
                 return;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::ErrorKind;
+
+    use tokio::net::TcpStream;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_client_port_refuses_callers_until_it_is_served_and_cannot_be_taken_then() {
+        let socket = bind_without_listening(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = socket.local_addr().unwrap();
+        assert_eq!(TcpStream::connect(address).await.unwrap_err().kind(), ErrorKind::ConnectionRefused);
+        let _listener = socket.listen(CLIENT_BACKLOG).unwrap();
+        TcpStream::connect(address).await.unwrap();
+        assert_eq!(bind_without_listening(address).unwrap_err().kind(), ErrorKind::AddrInUse);
     }
 }

@@ -1,8 +1,10 @@
 //! Ports that stay bound between the starts of a node, so that its addresses never change.
 
 use std::net::TcpListener;
+use std::os::fd::OwnedFd;
 
 use server::start::Listeners;
+use tokio::net::TcpSocket;
 
 /// The client port and the peer port of each of three nodes.
 pub struct Ports([[TcpListener; 2]; 3]);
@@ -19,8 +21,9 @@ impl Ports {
 
     pub fn listeners(&self, node: u64) -> Listeners {
         let listen = |port: &TcpListener| tokio::net::TcpListener::from_std(port.try_clone().unwrap()).unwrap();
-        let [client, peers] = self.0[node as usize - 1].each_ref().map(listen);
-        Listeners { client, peers, admin: listen(&bind()) }
+        let [client, peers] = &self.0[node as usize - 1];
+        let client = TcpSocket::from_std_stream(OwnedFd::from(client.try_clone().unwrap()).into());
+        Listeners { client, peers: listen(peers), admin: listen(&bind()) }
     }
 }
 
