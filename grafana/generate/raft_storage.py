@@ -56,7 +56,15 @@ LEADERS = [
         """1 while a node leaves its partitions to the others, because of its disk, its clock, its network or one link.
         Normal is 0. A fault that lasts raises BosingakNodeUnfit.""",
         query(f"max by (node, cause) (bosingak_node_unfit{{{NODES}}})", "node {{node}}, {{cause}}"),
-        width=24,
+        width=12,
+    ),
+    graph(
+        "Processor overload",
+        "short",
+        """1 while calls wait long for a processor on most nodes. Normal is 0, except during a large burst. An overload
+        that lasts raises BosingakOverloaded.""",
+        query(f"max(bosingak_cpu_overloaded{{{NODES}}})", "overloaded"),
+        width=12,
     ),
 ]
 

@@ -506,6 +506,17 @@ groups:
             is full. Clients retry later.
           runbook_url: docs/runbooks/BosingakOverloaded.md
 
+      - alert: BosingakOverloaded
+        expr: avg by (cluster) (avg_over_time(bosingak_cpu_overloaded[1m])) > 0.5
+        for: 5m
+        keep_firing_for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Most nodes of cluster {{ $labels.cluster }} lack processor time
+          description: Calls have been waiting for a processor for five minutes, so they are slow and jobs may be late.
+          runbook_url: docs/runbooks/BosingakOverloaded.md
+
       - alert: BosingakGiftsNeedAttention
         expr: sum by (cluster, namespace) (bosingak_gifts_attention) > 0
         for: 1m

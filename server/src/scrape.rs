@@ -50,6 +50,8 @@ fn write_fitness(page: &mut MetricsPage, node: &Node) {
     {
         page.add_sample(&[("cause", label.into())], (cause == Some(label)).into());
     }
+    page.begin_gauge("bosingak_cpu_overloaded", "1 while calls wait long for a processor on most nodes.");
+    page.add_sample(&[], node.fitness().is_cluster_overloaded().into());
 }
 
 fn write_partitions(page: &mut MetricsPage, node: &Node) {

@@ -167,6 +167,21 @@ tests:
               summary: 'Node 1 of cluster c is overloaded'
               description: '0.83 commands per second are rejected with OVERLOADED, because the queue for the log is full. Clients retry later.'
               runbook_url: 'docs/runbooks/BosingakOverloaded.md'
+  - name: 'cluster c lacks processor time for long, cluster d only during a burst'
+    interval: 30s
+    input_series:
+      - {series: 'bosingak_cpu_overloaded{cluster="c", node="1"}', values: '0x3 1x20'}
+      - {series: 'bosingak_cpu_overloaded{cluster="c", node="2"}', values: '0x3 1x20'}
+      - {series: 'bosingak_cpu_overloaded{cluster="d", node="1"}', values: '0x13 1x6 0x3'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: BosingakOverloaded
+        exp_alerts:
+          - exp_labels: {cluster: 'c', severity: 'warning'}
+            exp_annotations:
+              summary: 'Most nodes of cluster c lack processor time'
+              description: 'Calls have been waiting for a processor for five minutes, so they are slow and jobs may be late.'
+              runbook_url: 'docs/runbooks/BosingakOverloaded.md'
   - name: 'two series of shop keep skipping while their leader changes; one of blog recovers after two minutes'
     interval: 1m
     input_series:
