@@ -459,7 +459,11 @@ async fn reports_drains_and_losses(three: Three) {
 /// Each call of this worker goes to a single partition, but the worker serves all partitions.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_busy_polling_worker_counts_as_connected_in_every_partition() {
-    let three = Three::start(false).await;
+    tokio::join!(check_busy_polling_worker(1), check_busy_polling_worker(3));
+}
+
+async fn check_busy_polling_worker(replicas: u32) {
+    let three = Three::with_replicas(replicas, false).await;
     for number in 0..12 {
         let request = after(&format!("mail-{number}"), "mail", Duration::ZERO);
         retried(async || three.scheduler(0).schedule(request.clone()).await).await;
@@ -496,6 +500,9 @@ async fn a_busy_polling_worker_counts_as_connected_in_every_partition() {
         (backlog.executors == 1).then_some(())
     })
     .await;
+    if replicas == 1 {
+        return;
+    }
 
     // The next leader learns of the job only from its renewals.
     let transfer = admin::TransferLeaderRequest { partition: held.partition, to: 0 };
