@@ -207,12 +207,6 @@ fn scan_descending(
     }
     options.set_iterate_range(from..to);
     let mut rows = db.raw_iterator_opt(options);
-    // A backward seek passes its lower bound, and seeks again for each deleted range until it finds a row. A forward
-    // seek stops at its bound, so it detects an empty range much sooner.
-    rows.seek_to_first();
-    if !rows.valid() {
-        return rows.status();
-    }
     rows.seek_to_last();
     while rows.item().is_some_and(|(key, value)| visit(key, value).is_continue()) {
         rows.prev();

@@ -17,6 +17,7 @@ use crate::record::{HistoryBlock, Run, corrupt_row_error};
 use crate::store::{Direction, Read, StoreError, first_row, try_scan_in};
 
 use super::dispatch::positions_in_run;
+use super::has_key_between;
 
 /// The size at which a chunk of large rows ends early.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -160,7 +161,14 @@ pub(super) fn visit_rows(
         Table::Triggers => keys::trigger,
         Table::EndedIndividually => keys::individually_ended_index,
     };
-    try_scan_in(direction, store, &key_at(lane, range.start), &key_at(lane, range.end), |key, value| {
+    let from = key_at(lane, range.start);
+    let to = key_at(lane, range.end);
+    // RocksDB's backward seek passes its bound until it finds a row, and seeks again for each deleted range on its way.
+    // Each rise of a floor leaves one in this table. A forward seek stops at its bound.
+    if table == Table::Triggers && direction == Direction::Descending && !has_key_between(store, &from, &to)? {
+        return Ok(());
+    }
+    try_scan_in(direction, store, &from, &to, |key, value| {
         Ok(visit(keys::position_of(key).ok_or_else(|| corrupt_row_error("trigger"))?, value))
     })
 }
