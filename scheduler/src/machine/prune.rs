@@ -46,6 +46,7 @@ pub(super) fn prune_fire_records_between_triggers(
         .topics
         .iter()
         .flat_map(|topic| [Class::High, Class::Normal, Class::Low].map(|class| topic.lane(class)))
+        .filter(|lane| partition.cache.may_have_row_due_before(*lane, partition.now))
     {
         next_dues
             .extend(first_due_time_from(partition, lane, last_kept_record.next_millisecond())?.map(|due| (due, lane)));

@@ -135,8 +135,11 @@ fn sweep_lanes(partition: &mut PartitionWriter<'_, '_>, sweep: &mut SweepProgres
         if lane.class() == Class::High {
             budget = budget.saturating_sub(update_idle_and_deleted_flags(partition, lane.topic())? * SEEK_COST);
         }
-        if let Some(due) = first_due_time_from(partition, lane, Timestamp::MIN)? {
-            sweep.oldest_due_seen_ms = sweep.oldest_due_seen_ms.min(due.as_millis());
+        // Replicas have different caches, so a seek that is saved here still counts against the budget.
+        if partition.cache.may_have_row_due_before(lane, partition.now) {
+            let first_due = first_due_time_from(partition, lane, Timestamp::MIN)?;
+            partition.cache.record_first_due_time(lane, first_due);
+            sweep.oldest_due_seen_ms = sweep.oldest_due_seen_ms.min(first_due.unwrap_or(partition.now).as_millis());
         }
         if !sweep_runs(partition, lane, &mut budget)? {
             return Ok(false);

@@ -215,6 +215,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
     /// Like [`insert_trigger_row`](Self::insert_trigger_row), for a row that is already encoded.
     pub(super) fn insert_encoded_trigger_row(&mut self, lane: LaneId, position: Position, row: Vec<u8>) {
         self.buffered_store.put(&keys::trigger(lane, position), row);
+        self.cache.record_inserted_row(lane, position.due);
         self.buffered_store.add_to_counter(&keys::unfinished_counter(lane), 1);
         if position.due > self.now && lane.class() != Class::Dead {
             self.buffered_store

@@ -1,5 +1,8 @@
 //! The state machine's test harness: a replica in memory, and helpers that build commands.
 
+use std::cell::Cell;
+use std::ops::ControlFlow;
+
 use bytes::Bytes;
 use prost::Message;
 use scheduler::command::*;
@@ -8,6 +11,7 @@ use scheduler::machine::{ApplyOutput, FEATURE_LEVEL, Halt, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Receipt, Refusal, Reply};
+use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
 use crate::machine::stock::Stock;
@@ -157,5 +161,28 @@ pub fn receipt(reply: &Reply) -> &Receipt {
         Reply::Refused(Refusal::AlreadyExists(receipt) | Refusal::AlreadyFired(receipt)) => receipt,
         Reply::Refused(Refusal::AlreadyEnded(receipt) | Refusal::NotDeadLettered(receipt)) => receipt,
         other => panic!("no receipt in {other:?}"),
+    }
+}
+
+/// Counts lookups and scans, each of which visits several files in a large store.
+pub struct SeekCounter<'a> {
+    pub store: &'a dyn Read,
+    pub seeks: Cell<usize>,
+}
+
+impl Read for SeekCounter<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.seeks.update(|seeks| seeks + 1);
+        self.store.get(key)
+    }
+
+    fn scan(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<(), StoreError> {
+        self.seeks.update(|seeks| seeks + 1);
+        self.store.scan(from, to, visit)
     }
 }

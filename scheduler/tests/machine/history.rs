@@ -1,15 +1,14 @@
 //! The history of triggers: cases that need more triggers or failures than the model has.
 
 use std::cell::Cell;
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 
-use bytes::Bytes;
 use scheduler::command::*;
 use scheduler::lane::{Class, LaneId, Position, TopicId};
 use scheduler::read::{self, HistoryUse, ListQuery, SearchGap, TriggerHistory};
 use scheduler::record::default_topic_settings;
 use scheduler::reply::Reply;
-use scheduler::store::{Direction, Read, StoreError};
+use scheduler::store::Direction;
 use scheduler::time::Timestamp;
 use scheduler::{keys, verify};
 
@@ -81,29 +80,6 @@ fn a_search_passes_many_jobs_in_few_bounded_pages() {
     assert!((2..10).contains(&pages.len()), "{} pages", pages.len());
     let found: Vec<_> = pages.into_iter().flat_map(|page| page.items).map(|view| view.id).collect();
     assert_eq!(found, (0..12).rev().map(|thousand| format!("j{}", thousand * 1_000 + 42)).collect::<Vec<_>>());
-}
-
-/// Counts lookups and scans, each of which visits several files in a large store.
-struct SeekCounter<'a> {
-    store: &'a dyn Read,
-    seeks: Cell<usize>,
-}
-
-impl Read for SeekCounter<'_> {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.seeks.update(|seeks| seeks + 1);
-        self.store.get(key)
-    }
-
-    fn scan(
-        &self,
-        from: &[u8],
-        to: &[u8],
-        visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) -> Result<(), StoreError> {
-        self.seeks.update(|seeks| seeks + 1);
-        self.store.scan(from, to, visit)
-    }
 }
 
 #[test]

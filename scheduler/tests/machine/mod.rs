@@ -18,4 +18,5 @@ mod run_ids;
 mod script;
 mod split;
 mod stock;
+mod sweep;
 mod topics;

@@ -1,5 +1,6 @@
 //! In-memory summaries that save apply from reading the store: which lanes have no runs or releases, which topics have
-//! no links or campaigns, which ids are unused, from where a lane has lost no row, and the latest fire records.
+//! no links or campaigns, which ids are unused, from where a lane has lost no row, before when it has none, and the
+//! latest fire records.
 //!
 //! A **release** is a row that records which triggers of a paused or rate-limited lane one entry fired.
 //!
@@ -43,6 +44,8 @@ pub(crate) struct ApplyCache {
     fired_rows_intact_from: BTreeMap<LaneId, Position>,
     /// Rows before this position were due when the cache was loaded, so any of them may have been removed.
     removals_tracked_from: Position,
+    /// For each lane that the sweep has read, a time before which none of its rows is due.
+    no_row_due_before: BTreeMap<LaneId, Timestamp>,
     /// Shows, without a read, that an id is unused.
     pub used_id_filter: IdFilter,
 }
@@ -57,6 +60,7 @@ impl ApplyCache {
             fire_records: VecDeque::new(),
             fired_rows_intact_from: BTreeMap::new(),
             removals_tracked_from: Position::last_possible_at(watermark).next_possible(),
+            no_row_due_before: BTreeMap::new(),
             used_id_filter: IdFilter::load(store)?,
         })
     }
@@ -99,6 +103,22 @@ impl ApplyCache {
     /// Returns false if the topic certainly has no triggers with links.
     pub fn may_have_links(&self, topic: TopicId) -> bool {
         self.topics_with_links.contains(&topic)
+    }
+
+    /// Records the due time of a lane's first row. Call it before an entry's commands, whose removals can be undone.
+    pub fn record_first_due_time(&mut self, lane: LaneId, due: Option<Timestamp>) {
+        self.no_row_due_before.insert(lane, due.unwrap_or(Timestamp::MAX));
+    }
+
+    pub fn record_inserted_row(&mut self, lane: LaneId, due: Timestamp) {
+        if let Some(bound) = self.no_row_due_before.get_mut(&lane) {
+            *bound = due.min(*bound);
+        }
+    }
+
+    /// Returns false if the lane certainly has no row that is due before this time.
+    pub fn may_have_row_due_before(&self, lane: LaneId, time: Timestamp) -> bool {
+        self.no_row_due_before.get(&lane).is_none_or(|bound| *bound < time)
     }
 
     /// Records that due rows before this position were removed from the lane.
