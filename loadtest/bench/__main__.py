@@ -18,6 +18,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path
+from typing import NamedTuple
 
 sys.dont_write_bytecode = True
 
@@ -36,6 +37,14 @@ from rows import Report, Row
 
 PROGRAMS = ("bosingakd", "bosingak-executor")
 FAILURES = (OSError, RuntimeError, subprocess.SubprocessError)
+
+
+class Run(NamedTuple):
+    """One round of a row, with our programs or with those of the baseline."""
+
+    row: Row
+    report_name: str
+    programs: Path
 
 
 def programs(text: str) -> Path:
@@ -79,21 +88,22 @@ def arguments() -> argparse.Namespace:
     return given
 
 
-def turns(given: argparse.Namespace) -> Iterator[tuple[Row, str, Path]]:
-    """Yields each run in order: its row, the name of its reports, and its programs."""
+def turns(given: argparse.Namespace) -> Iterator[Run]:
+    """Yields each run in order."""
     ours = given.programs or given.generator.parent
     wanted = [row for group in rows.GROUPS.values() for row in group if not given.only or row in given.only]
-    once = [row for row in wanted if row in rows.GROUPS["scenarios"]]
-    runs = []
-    for row in (it for it in wanted if it not in once):
-        if given.baseline and row.has_baseline:
-            runs.append((row, row.baseline, given.baseline))
-        runs.append((row, row.name, ours))
+    repeated: list[Run] = []
+    once: list[Run] = []
+    for row in wanted:
+        runs = once if row in rows.GROUPS["scenarios"] else repeated
+        if given.baseline and not row.is_peer:
+            runs.append(Run(row, row.baseline, given.baseline))
+        runs.append(Run(row, row.name, ours))
     for number in range(given.rounds):
         # A run is affected by the one before it, so every other round goes backwards.
-        yield from runs[:: -1 if number % 2 else 1]
+        yield from repeated[:: -1 if number % 2 else 1]
     if given.rounds:
-        yield from ((row, row.name, ours) for row in once)
+        yield from once
 
 
 @cache

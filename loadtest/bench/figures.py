@@ -43,6 +43,11 @@ class Figure:
         values = self.values(reports)
         return median(values) if values else None
 
+    def ratio_to(self, other: "Figure", reports: Reports) -> float | None:
+        """Divides the two medians."""
+        ours, theirs = self.median(reports), other.median(reports)
+        return ours / theirs if ours is not None and theirs else None
+
     @property
     def baseline(self) -> "Figure":
         return replace(self, work="the baseline", row=Row(self.row.baseline))
@@ -63,8 +68,7 @@ class Floor:
     def measured(self, reports: Reports) -> float | None:
         if self.other is None:
             return max(self.figure.values(reports), default=None)
-        ours, other = self.figure.median(reports), self.other.median(reports)
-        return ours / other if ours is not None and other else None
+        return self.figure.ratio_to(self.other, reports)
 
     def holds(self, measured: float) -> bool:
         return measured >= self.bound if self.is_lower_bound else measured <= self.bound
@@ -226,5 +230,5 @@ FLOORS = (
         )
         for figure in figures
     ),
-    *(Floor(figure, figure.baseline, 1.1) for figure in MEMORY if figure.row.has_baseline),
+    *(Floor(figure, figure.baseline, 1.1) for figure in MEMORY if not figure.row.is_peer),
 )

@@ -15,7 +15,8 @@ class Row:
     name: str
     # The arguments of bosingak-loadtest. Without them, a module of this folder runs the row.
     command: str = ""
-    has_baseline: bool = False
+    # Whether it measures another product, and so has no baseline.
+    is_peer: bool = False
     # Whether it runs with the slower disk and network of delays.py.
     is_delayed: bool = False
 
@@ -46,7 +47,7 @@ class Services:
 
 @dataclass(frozen=True)
 class Scenario:
-    """A row that runs once, and is compared with no other."""
+    """A row that runs once, and is compared only with its baseline."""
 
     name: str
     work: str
@@ -66,26 +67,26 @@ CALLS = f"schedule {PARTITIONS} --unrouted"
 GIFTS = f"gift-midnight {PARTITIONS} --ceiling --concurrency 1024"
 BURST_COUNT = 100_000
 
-CALLS_256 = Row("calls-256", f"{CALLS} --concurrency 256 --seconds 5", has_baseline=True)
-CALLS_16 = Row("calls-16", f"{CALLS} --concurrency 16 --seconds 5", has_baseline=True)
-CALLS_1 = Row("calls-1", f"{CALLS} --concurrency 1 --seconds 3", has_baseline=True)
-ETCD_256 = Row("etcd-256", "etcd --concurrency 256 --seconds 5")
-ETCD_16 = Row("etcd-16", "etcd --concurrency 16 --seconds 5")
-ETCD_1 = Row("etcd-1", "etcd --concurrency 1 --seconds 3")
-CALLS_DELAYED = Row("calls-delayed", CALLS_16.command, has_baseline=True, is_delayed=True)
-ETCD_DELAYED = Row("etcd-delayed", ETCD_16.command, is_delayed=True)
-ETCD_DELAYED_ANY_MEMBER = Row("etcd-delayed-any-member", f"{ETCD_16.command} --unrouted", is_delayed=True)
-BATCH = Row("batch", f"schedule-batch {PARTITIONS} --seconds 4", has_baseline=True)
-ETCD_BATCH = Row("etcd-batch", "etcd-batch --seconds 4")
-STREAM = Row("stream", f"schedule-stream {PARTITIONS} --seconds 4", has_baseline=True)
-BURST = Row("burst", f"burst {PARTITIONS} --count {BURST_COUNT} --lead 7", has_baseline=True)
-POSTGRES = Row("postgres")
-BURST_POLLED = Row("burst-polled", f"{BURST.command} --polled", has_baseline=True)
-KEY = Row("key", has_baseline=True)
-LIGHT_3 = Row("light-3", has_baseline=True)
-LIGHT_30 = Row("light-30", has_baseline=True)
-LIGHT_300 = Row("light-300", has_baseline=True)
-LIGHT_64_PARTITIONS = Row("light-64-partitions", has_baseline=True)
+CALLS_256 = Row("calls-256", f"{CALLS} --concurrency 256 --seconds 5")
+CALLS_16 = Row("calls-16", f"{CALLS} --concurrency 16 --seconds 5")
+CALLS_1 = Row("calls-1", f"{CALLS} --concurrency 1 --seconds 3")
+ETCD_256 = Row("etcd-256", "etcd --concurrency 256 --seconds 5", is_peer=True)
+ETCD_16 = Row("etcd-16", "etcd --concurrency 16 --seconds 5", is_peer=True)
+ETCD_1 = Row("etcd-1", "etcd --concurrency 1 --seconds 3", is_peer=True)
+CALLS_DELAYED = Row("calls-delayed", CALLS_16.command, is_delayed=True)
+ETCD_DELAYED = Row("etcd-delayed", ETCD_16.command, is_delayed=True, is_peer=True)
+ETCD_DELAYED_ANY_MEMBER = Row("etcd-delayed-any-member", f"{ETCD_16.command} --unrouted", is_delayed=True, is_peer=True)
+BATCH = Row("batch", f"schedule-batch {PARTITIONS} --seconds 4")
+ETCD_BATCH = Row("etcd-batch", "etcd-batch --seconds 4", is_peer=True)
+STREAM = Row("stream", f"schedule-stream {PARTITIONS} --seconds 4")
+BURST = Row("burst", f"burst {PARTITIONS} --count {BURST_COUNT} --lead 7")
+POSTGRES = Row("postgres", is_peer=True)
+BURST_POLLED = Row("burst-polled", f"{BURST.command} --polled")
+KEY = Row("key")
+LIGHT_3 = Row("light-3")
+LIGHT_30 = Row("light-30")
+LIGHT_300 = Row("light-300")
+LIGHT_64_PARTITIONS = Row("light-64-partitions")
 LIGHT_LOADS = {
     LIGHT_3: LightLoad(workers=3, topics=1),
     LIGHT_300: LightLoad(workers=300, topics=30),
@@ -93,24 +94,20 @@ LIGHT_LOADS = {
     LIGHT_64_PARTITIONS: LightLoad(workers=30, topics=30, partitions=64, measures_idle=True),
 }
 SERVICES = {
-    Row("services-1", has_baseline=True): Services(1, workers_each=900),
-    Row("services-300", has_baseline=True): Services(300, workers_each=3),
+    Row("services-1"): Services(1, workers_each=900),
+    Row("services-300"): Services(300, workers_each=3),
     Row("services-1000-kill"): Services(1_000, workers_each=3, kills_node=True),
     Row("services-300-streams-kill"): Services(300, workers_each=1, streams=True, kills_node=True),
 }
 PYTHON = Row("python")
-DRAMATIQ = Row("dramatiq")
+DRAMATIQ = Row("dramatiq", is_peer=True)
 TYPESCRIPT = Row("typescript")
-BULLMQ = Row("bullmq")
+BULLMQ = Row("bullmq", is_peer=True)
 # These have the names of their rows in java_table.py.
 JAVA_20, JAVA_100, RUST = Row("java-burst-20"), Row("java-burst-100"), Row("rust-burst")
-FEW_GIFTS = Row("gifts-20000", f"{GIFTS} --count 20000", has_baseline=True)
+FEW_GIFTS = Row("gifts-20000", f"{GIFTS} --count 20000")
 MANY_GIFTS = Row("gifts-150000", f"{GIFTS} --count 150000")
-MIDNIGHT = Row(
-    "reservation-at-midnight",
-    f"valentine {PARTITIONS} --count 150000 --seconds 60 --concurrency 1024",
-    has_baseline=True,
-)
+MIDNIGHT = Row("reservation-at-midnight", f"valentine {PARTITIONS} --count 150000 --seconds 60 --concurrency 1024")
 
 # The rows of each round, by group. Rows that are compared are neighbours, so that they find the same machine.
 COMPARED = {

@@ -15,7 +15,7 @@ NONE = "-"
 
 def page(reports: Reports, problems: list[str]) -> str:
     """Returns everything that was measured, and the runs that have failed."""
-    compared = "median (least to most)" + ("|baseline" if has_baseline(reports) else "")
+    compared = "median (least to most)" + ("|baseline|ratio" if has_baseline(reports) else "")
     parts = [
         machine(reports),
         table(f"work|row|rounds|{compared}", results(reports)),
@@ -58,7 +58,10 @@ def spread(reports: Reports, figure: Figure) -> str:
 
 
 def spreads(reports: Reports, figure: Figure) -> list[str]:
-    return [spread(reports, it) for it in ((figure, figure.baseline) if has_baseline(reports) else (figure,))]
+    if not has_baseline(reports):
+        return [spread(reports, figure)]
+    ratio = figure.ratio_to(figure.baseline, reports)
+    return [spread(reports, figure), spread(reports, figure.baseline), NONE if ratio is None else f"{ratio:.2f}"]
 
 
 def results(reports: Reports) -> Iterator[list[str]]:
@@ -112,3 +115,5 @@ def scenarios(reports: Reports) -> Iterator[list[str]]:
     for scenario in rows.SCENARIOS:
         for report in reports.get(scenario.name, []):
             yield [scenario.work, f"`{scenario.command}`", scenario.shown.format_map(report)]
+        for report in reports.get(scenario.row.baseline, []):
+            yield [f"{scenario.work} (baseline)", f"`{scenario.command}`", scenario.shown.format_map(report)]

@@ -66,7 +66,7 @@ class Page(unittest.TestCase):
     def test_lines(self) -> None:
         page = table.page(REPORTS, ["batch.1: exit code 1"])
         for line in (
-            "| 3 | 20,000/s (10,000 to 30,000) | 16,000/s |",
+            "| 3 | 20,000/s (10,000 to 30,000) | 16,000/s | 1.25 |",
             "| single calls, 256 callers ÷ etcd's puts, 256 callers | at least 1.1 | 2.00 | yes |",
             "| a burst of 100,000 ÷ the burst in PostgreSQL | at least 1.1 | 0.50 | **no** |",
             "| the TypeScript worker ÷ BullMQ's worker | at least 3 | 2.50 | **no** |",
@@ -97,6 +97,10 @@ class Page(unittest.TestCase):
         page = table.page({"services-1": [one], "services-300": [one | {"idle_cores": 0.3, "missing_jobs": 1}]}, [])
         self.assertIn("÷ 1 x 900 polling workers: the idle nodes | at most 2 | 3.00 | **no** |", page)
         self.assertIn("| 300 x 3 polling workers: missing jobs | at most 0 | 1 | **no** |", page)
+
+    def test_a_scenario_is_followed_by_its_baseline(self) -> None:
+        page = table.page({"tls": [calls(900)], "tls-baseline": [calls(800)]}, [])
+        self.assertRegex(page, r"over TLS \|.*\| 900/s \|\n.*over TLS \(baseline\) \|.*\| 800/s \|")
 
     def test_delayed_syncs_do_not_describe_the_machine(self) -> None:
         syncs = {"calls-16": 0.2, "calls-delayed": 2.2, "etcd-delayed": 2.2}
