@@ -186,6 +186,9 @@ async fn the_audit_log_finds_who_cancelled_a_job() {
     let found = operator.submit(&form.clone().with("words", "JOB-1 cancel")).await;
     found.assert_shows(&["operator Cancel", "id=job-1"], &["job-0", "operator Get", "SignIn"]);
     operator.submit(&form.with("words", "job-2")).await.assert_shows(&["No entry matches"], &["Next page"]);
+
+    let linked = operator.open(operator.open("trigger?id=job-1").await.href("who cancelled")).await;
+    linked.assert_shows(&["operator Cancel", "id=job-1"], &["job-0"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

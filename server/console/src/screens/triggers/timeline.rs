@@ -1,10 +1,11 @@
 //! The timeline of a trigger: its creation, its firing, its stored failures, and its present state.
 
+use jiff::SignedDuration;
 use proto::v1::{Trigger, TriggerState};
 
 use crate::context::Cx;
-use crate::format::{OptionalTime, from_proto_time};
-use crate::view::{Block, Cell, Section, Tone};
+use crate::format::{OptionalTime, from_proto_time, to_proto_time};
+use crate::view::{Block, Cell, Link, Section, Tone};
 
 struct Event {
     time: OptionalTime,
@@ -47,7 +48,21 @@ pub fn section(cx: &Cx, trigger: &Trigger) -> Section {
         let counts = counts.into_iter().filter(|(_, count)| *count > 0);
         blocks.push(Block::non_empty_facts(counts.map(|(name, count)| (name, Cell::number(count)))));
     }
-    Section::new(title, blocks)
+    Section::new(title, blocks).actions([cancellation_audit_link(cx, trigger)])
+}
+
+/// A trigger does not store who cancelled it, so this links to a search of the audit log.
+fn cancellation_audit_link(cx: &Cx, trigger: &Trigger) -> Option<Link> {
+    let receipt = trigger.receipt.as_ref().filter(|_| trigger.state() == TriggerState::Cancelled)?;
+    // The entry's time may come from the clock of another node.
+    let since =
+        cx.format_time_for_input(to_proto_time(from_proto_time(receipt.decided)? - SignedDuration::from_mins(1)));
+    let words = format!("cancel {}", trigger.id);
+    cx.link_if_permitted(
+        cx.t("취소한 사람 찾기", "Find who cancelled it"),
+        "audit",
+        &[("since", &since), ("words", &words)],
+    )
 }
 
 fn events(cx: &Cx, trigger: &Trigger) -> Vec<Event> {
