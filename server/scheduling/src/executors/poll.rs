@@ -89,7 +89,12 @@ impl ExecutorHandler {
             spawn(subscription::run(self.node.clone(), self.polling_workers.clone()));
         }
         let mut poll = LongPoll {
-            poller: Poller { handler: self.clone(), hello, failures: PollFailures::default() },
+            poller: Poller {
+                handler: self.clone(),
+                hello,
+                failures: PollFailures::default(),
+                busy_wait_deadline: Instant::now() + OPEN_TIME_MAX + OVERTIME_MAX,
+            },
             topics: open_poll.topics(),
             watches: &self.polling_workers.watches,
             selection: PartitionSelection::new(self.node.partitions().len()),
@@ -205,7 +210,7 @@ impl LongPoll<'_> {
     /// Work that was lost between two nodes comes back when the worker lists this poll as lost. If the worker can do
     /// that, the poll therefore fails even with other deliveries, which come back in the same way.
     fn check_failures(&self) -> Result<(), Error> {
-        let Poller { handler, hello, failures } = &self.poller;
+        let Poller { handler, hello, failures, .. } = &self.poller;
         // The id of the poll is 0 if the worker gave none.
         let can_be_listed_as_lost = hello.process_or_poll_id != 0 && hello.lost_poll_ids.len() < LOST_POLLS_MAX;
         match failures.find_failed_partition(&handler.node, PollFailure::StreamInterrupted) {

@@ -12,7 +12,7 @@ use node::cluster::forward;
 use node::concurrent::spawn;
 use proto::v1;
 use proto::v1::work_response::Message;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::ExecutorHandler;
 use super::poll_failures::PollFailure;
@@ -65,9 +65,15 @@ impl RemotePoll {
     }
 
     /// Sends the request. Returns the deliveries that arrive in time, and the response to a report of occupancy.
-    /// `is_responsive` tests whether the other node still leads, and answers probes.
-    pub async fn fetch(mut self, is_responsive: impl Fn() -> bool) -> (Vec<v1::Delivery>, v1::IdleDemand) {
-        if !ends_in_time(self.responses.next(), &is_responsive).await {
+    /// `is_responsive` tests whether the other node still leads, and answers probes. Such a node gets more time, until
+    /// `busy_wait_deadline`.
+    pub async fn fetch(
+        mut self,
+        is_responsive: impl Fn() -> bool,
+        busy_wait_deadline: Instant,
+    ) -> (Vec<v1::Delivery>, v1::IdleDemand) {
+        let may_wait_longer = || Instant::now() < busy_wait_deadline && is_responsive();
+        if !ends_in_time(self.responses.next(), &may_wait_longer).await {
             return Default::default();
         }
         let mut deliveries = Vec::new();
@@ -81,7 +87,7 @@ impl RemotePoll {
                 }
             }
         };
-        if ends_in_time(rest, &is_responsive).await {
+        if ends_in_time(rest, &may_wait_longer).await {
             self.on_abandon = None;
         }
         (deliveries, idle_demand)
@@ -96,17 +102,17 @@ impl Drop for RemotePoll {
     }
 }
 
-async fn ends_in_time(reading: impl Future, is_responsive: impl Fn() -> bool) -> bool {
-    let unresponsive = async {
+async fn ends_in_time(reading: impl Future, may_wait_longer: impl Fn() -> bool) -> bool {
+    let waiting = async {
         sleep(REMOTE_POLL_TIMEOUT).await;
-        while is_responsive() {
+        while may_wait_longer() {
             sleep(REMOTE_POLL_TIMEOUT).await;
         }
     };
     tokio::select! {
         biased;
         _ = reading => true,
-        _ = timeout(BUSY_NODE_TIMEOUT, unresponsive) => false,
+        _ = timeout(BUSY_NODE_TIMEOUT, waiting) => false,
     }
 }
 
@@ -174,9 +180,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_poll_waits_longer_for_a_busy_leader_but_not_forever() {
         let (remote, given_up) = slow(vec![], vec![Message::Welcome(v1::Welcome::default()), deliveries("late")]);
-        assert_eq!(remote.fetch(|| true).await.0[0].id, "late");
+        assert_eq!(remote.fetch(|| true, Instant::now() + BUSY_NODE_TIMEOUT).await.0[0].id, "late");
         assert!(given_up.await.is_err());
         assert!(!ends_in_time(sleep(BUSY_NODE_TIMEOUT * 2), || true).await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_poll_that_a_proxy_would_cut_off_does_not_wait_for_a_busy_leader() {
+        let (remote, _given_up) = slow(vec![], vec![Message::Welcome(v1::Welcome::default()), deliveries("late")]);
+        assert!(remote.fetch(|| true, Instant::now()).await.0.is_empty());
     }
 
     /// Fails if the deliveries of a slow leader are dropped with the request.
@@ -184,11 +196,11 @@ mod tests {
     async fn deliveries_that_miss_the_poll_are_handed_over() {
         let welcome = || Message::Welcome(v1::Welcome::default());
         let (remote, given_up) = slow(vec![], vec![welcome(), deliveries("late")]);
-        assert!(remote.fetch(|| false).await.0.is_empty());
+        assert!(remote.fetch(|| false, Instant::now() + BUSY_NODE_TIMEOUT).await.0.is_empty());
         assert_eq!(next_deliveries(&mut given_up.await.unwrap()).await.unwrap()[0].id, "late");
 
         let (remote, given_up) = slow(vec![welcome(), deliveries("early")], vec![deliveries("late")]);
-        assert_eq!(remote.fetch(|| false).await.0[0].id, "early");
+        assert_eq!(remote.fetch(|| false, Instant::now() + BUSY_NODE_TIMEOUT).await.0[0].id, "early");
         assert_eq!(next_deliveries(&mut given_up.await.unwrap()).await.unwrap()[0].id, "late");
     }
 }

@@ -8,6 +8,7 @@
 use node::leadership::dispatch::{DispatchEvent, DispatcherHandle, PolledWorkGuard};
 use proto::v1;
 use scheduler::dispatcher::Hello;
+use tokio::time::Instant;
 
 use super::ExecutorHandler;
 use super::poll_failures::PollFailures;
@@ -25,6 +26,8 @@ pub(super) struct Poller {
     /// stream.
     pub hello: Hello,
     pub failures: PollFailures,
+    /// After this time, a busy leader gets no more time than a silent one.
+    pub busy_wait_deadline: Instant,
 }
 
 /// The part of a response that one partition has delivered.
@@ -80,8 +83,9 @@ impl Poller {
                 let is_responsive = || {
                     partition.leader_node_id() == leader && leader.is_some_and(|id| node.fitness().is_responsive(id))
                 };
-                let (deliveries, idle_demand) =
-                    RemotePoll::new(self.handler.clone(), endpoint, hello, record_failure).fetch(is_responsive).await;
+                let (deliveries, idle_demand) = RemotePoll::new(self.handler.clone(), endpoint, hello, record_failure)
+                    .fetch(is_responsive, self.busy_wait_deadline)
+                    .await;
                 ResponsePart { deliveries, local_leases: None, idle_demand }
             }
             None => ResponsePart::default(),
