@@ -75,7 +75,9 @@ async fn metrics_page(State(state): State<PageState>) -> Response {
     // The recorder has the metrics of the whole process. Those of this node's current state follow.
     let mut page = state.metrics.render();
     let node = state.node;
-    page.push_str(&state.pacer.page(async move { crate::scrape::render_scrape_time_metrics(&node).await }).await);
+    let render = async move { crate::scrape::render_scrape_time_metrics(&node).await };
+    let Some(gauges) = state.pacer.page(render).await else { return StatusCode::INTERNAL_SERVER_ERROR.into_response() };
+    page.push_str(&gauges);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], page).into_response()
 }
 

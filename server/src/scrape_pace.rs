@@ -33,20 +33,21 @@ struct RenderedPage {
 }
 
 impl ScrapePacer {
-    /// Returns the result of `render`, or a recent page if that takes too long.
-    pub async fn page(&self, render: impl Future<Output = String> + Send + 'static) -> String {
+    /// Returns the result of `render`, or a recent page if that takes too long. Returns `None` if `render` panics, or
+    /// if the process stops.
+    pub async fn page(&self, render: impl Future<Output = String> + Send + 'static) -> Option<String> {
         let mut new_page = pin!(self.render_in_turn(render));
         if let Ok(text) = timeout(WAIT_MAX, &mut new_page).await {
             return text;
         }
         let latest = self.latest.lock().clone();
         match latest {
-            Some(page) if page.finished_at.elapsed() <= PAGE_AGE_MAX => page.text,
+            Some(page) if page.finished_at.elapsed() <= PAGE_AGE_MAX => Some(page.text),
             _ => new_page.await,
         }
     }
 
-    async fn render_in_turn(&self, render: impl Future<Output = String> + Send + 'static) -> String {
+    async fn render_in_turn(&self, render: impl Future<Output = String> + Send + 'static) -> Option<String> {
         let mut rest_until = self.rest_until.clone().lock_owned().await;
         if let Some(end) = *rest_until {
             sleep_until(end).await;
@@ -61,8 +62,7 @@ impl ScrapePacer {
             *latest.lock() = Some(RenderedPage { text: text.clone(), finished_at });
             text
         });
-        // The task is cancelled when the process stops.
-        rendering.await.unwrap_or_default()
+        rendering.await.ok()
     }
 }
 
@@ -80,13 +80,20 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn scrapes_get_the_latest_page_while_a_slow_one_renders_and_rests() {
         let pacer = ScrapePacer::default();
-        assert_eq!(pacer.page(render("first", 1)).await, "first");
-        assert_eq!(pacer.page(render("second", 1)).await, "second");
-        assert_eq!(pacer.page(render("slow", 5)).await, "second");
-        assert_eq!(pacer.page(render("during the slow one", 0)).await, "second");
-        assert_eq!(pacer.page(render("during the rest", 0)).await, "slow");
+        assert_eq!(pacer.page(render("first", 1)).await.unwrap(), "first");
+        assert_eq!(pacer.page(render("second", 1)).await.unwrap(), "second");
+        assert_eq!(pacer.page(render("slow", 5)).await.unwrap(), "second");
+        assert_eq!(pacer.page(render("during the slow one", 0)).await.unwrap(), "second");
+        assert_eq!(pacer.page(render("during the rest", 0)).await.unwrap(), "slow");
         advance(REST).await;
-        assert_eq!(pacer.page(render("rested", 0)).await, "rested");
+        assert_eq!(pacer.page(render("rested", 0)).await.unwrap(), "rested");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_panic_fails_only_its_own_scrape() {
+        let pacer = ScrapePacer::default();
+        assert_eq!(pacer.page(async { panic!("a defect") }).await, None);
+        assert_eq!(pacer.page(render("next", 0)).await.unwrap(), "next");
     }
 
     #[tokio::test(start_paused = true)]
@@ -94,6 +101,6 @@ mod tests {
         let pacer = ScrapePacer::default();
         pacer.page(render("old", 0)).await;
         advance(PAGE_AGE_MAX).await;
-        assert_eq!(pacer.page(render("slow", 5)).await, "slow");
+        assert_eq!(pacer.page(render("slow", 5)).await.unwrap(), "slow");
     }
 }
