@@ -42,19 +42,12 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    /// Computes the backlog from a dispatcher's status. `read_first_waiting` returns the first waiting position of a
-    /// lane that the dispatcher has not read.
-    pub fn from_status(
-        status: &dispatcher::Status,
-        now: Timestamp,
-        read_first_waiting: impl Fn(&LaneStatus) -> Option<Position>,
-    ) -> Backlog {
+    /// Computes the backlog from a dispatcher's status, after [`read_unread_lanes`].
+    pub fn from_status(status: &dispatcher::Status, now: Timestamp) -> Backlog {
         let mut backlog = Backlog::default();
         for lane in status.lanes.iter().filter(|lane| *lane.namespace != *canary::NAMESPACE) {
-            let first = first_waiting(lane, &read_first_waiting);
             backlog.in_flight += lane.unfinished_delivery_count;
-            let overdue_by = |position: Position| now.saturating_since(position.due);
-            let first = first.map(overdue_by);
+            let first = lane.oldest_ready.map(|position| now.saturating_since(position.due));
             backlog.oldest_overdue_age = backlog.oldest_overdue_age.max(lane.oldest_overdue_age(now)).max(first);
             let Some(cause) = lane.wait_cause else { continue };
             if !matches!(cause, WaitCause::Paused | WaitCause::RateLimit | WaitCause::Concurrency) {
@@ -63,43 +56,25 @@ impl Backlog {
         }
         backlog
     }
-
-    /// Like [`from_status`](Self::from_status), and reads unread lanes from the partition's rows.
-    pub fn of_partition(partition: &Partition, status: &dispatcher::Status, now: Timestamp) -> Backlog {
-        Backlog::from_status(status, now, |lane| first_waiting_in_store(partition, lane))
-    }
 }
 
-/// Completes a dispatcher's status from the partition's rows, so that the other functions of this module read none.
-pub fn read_unread_lanes(partition: &Partition, status: &mut dispatcher::Status) {
+/// Sets `oldest_ready` from the partition's rows, for each lane of which the dispatcher has no row in memory.
+pub fn read_unread_lanes<'a>(partition: &Partition, lanes: impl IntoIterator<Item = &'a mut LaneStatus>) {
     // Otherwise the read of each lane would move this thread's tasks to another thread.
     run_blocking(|| {
-        for lane in &mut status.lanes {
-            lane.oldest_ready = first_waiting(lane, |lane| first_waiting_in_store(partition, lane));
-            lane.may_have_unread_rows &= lane.oldest_ready.is_some() || lane.unfinished_delivery_count > 0;
+        for lane in lanes {
+            if lane.oldest_ready.is_none() && lane.may_have_unread_rows && lane.unfinished_delivery_count == 0 {
+                lane.oldest_ready = first_waiting_in_store(partition, lane);
+            }
         }
     });
 }
 
-/// Returns by how much the oldest waiting trigger of a lane has missed the lateness target of its topic.
-pub fn lateness_beyond_target(
-    partition: &Partition,
-    status: &DispatchStatus,
-    lane: &LaneStatus,
-    now: Timestamp,
-) -> Delay {
-    let first = first_waiting(lane, |lane| first_waiting_in_store(partition, lane))
-        .filter(|_| *lane.namespace != *canary::NAMESPACE);
+/// Returns by how much the oldest waiting trigger of a lane has missed the lateness target of its topic. Call
+/// [`read_unread_lanes`] first.
+pub fn lateness_beyond_target(status: &DispatchStatus, lane: &LaneStatus, now: Timestamp) -> Delay {
+    let first = lane.oldest_ready.filter(|_| *lane.namespace != *canary::NAMESPACE);
     first.map_or(Delay::ZERO, |first| status.lateness_targets.missed_by(lane.lane.topic(), first.due, now))
-}
-
-/// Returns the oldest row that the dispatcher has ready for delivery. If it has no rows of the lane in memory, and some
-/// may be unread, calls `read_first_waiting`.
-fn first_waiting(lane: &LaneStatus, read_first_waiting: impl Fn(&LaneStatus) -> Option<Position>) -> Option<Position> {
-    match lane.oldest_ready {
-        None if lane.may_have_unread_rows && lane.unfinished_delivery_count == 0 => read_first_waiting(lane),
-        first => first,
-    }
 }
 
 fn first_waiting_in_store(partition: &Partition, lane: &LaneStatus) -> Option<Position> {
@@ -140,18 +115,18 @@ mod tests {
         }
     }
 
-    fn backlog(lanes: Vec<LaneStatus>, unread: Option<Position>) -> Backlog {
+    fn backlog(lanes: Vec<LaneStatus>) -> Backlog {
         let status = dispatcher::Status { lanes, ..crate::leadership::dispatch::pollers::idle_status() };
-        Backlog::from_status(&status, Timestamp::from_millis(10_000), |_| unread)
+        Backlog::from_status(&status, Timestamp::from_millis(10_000))
     }
 
     /// Fails if an unread lane counts without a check of its rows: a topic with no executor and nothing due would raise
     /// an alarm.
     #[test]
     fn a_topic_without_executors_waits_only_with_due_triggers() {
-        let idle = backlog(vec![lane(WaitCause::NoExecutor)], None);
+        let idle = backlog(vec![lane(WaitCause::NoExecutor)]);
         assert_eq!((idle.oldest_overdue_age, idle.oldest_waiting_age), (None, None));
-        let due = backlog(vec![lane(WaitCause::NoExecutor)], Some(at(4_000)));
+        let due = backlog(vec![LaneStatus { oldest_ready: Some(at(4_000)), ..lane(WaitCause::NoExecutor) }]);
         let late = Some(Delay::from_millis(6_000));
         assert_eq!((due.oldest_overdue_age, due.oldest_waiting_age), (late, late));
     }
@@ -172,7 +147,7 @@ mod tests {
             oldest_ready_or_dispatched: Some(at(2_000)),
             ..lane(WaitCause::RateLimit)
         };
-        let found = backlog(vec![works, limited], None);
+        let found = backlog(vec![works, limited]);
         assert_eq!(found.in_flight, 1);
         assert_eq!((found.oldest_overdue_age, found.oldest_waiting_age), (Some(Delay::from_millis(9_000)), None));
     }
@@ -186,6 +161,6 @@ mod tests {
             oldest_ready_or_dispatched: Some(at(1)),
             ..lane(WaitCause::NoCredit)
         };
-        assert_eq!(backlog(vec![own], Some(at(1))), Backlog::default());
+        assert_eq!(backlog(vec![own]), Backlog::default());
     }
 }

@@ -1,6 +1,6 @@
 //! ListBacklog: collects the due and unfinished work of each topic from the leaders of all partitions.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use node::call::CallContext;
@@ -97,7 +97,15 @@ impl TopicHandler {
             [EVERY_NAMESPACE, &topic.namespace].contains(&namespace) && ["", &topic.name].contains(&topic_name)
         };
         let counted = counts::topics_with_trigger_counts(partition, is_wanted).await?;
-        let dispatch_state = backlog::dispatch_status(partition).await.ok_or_else(|| partition.not_leader_error())?;
+        let mut dispatch_state =
+            backlog::dispatch_status(partition).await.ok_or_else(|| partition.not_leader_error())?;
+        let topics_with_due_work: HashSet<_> = counted
+            .iter()
+            .filter(|(_, counts)| counts.first_attempts_due + counts.retries_due > 0)
+            .map(|(topic, _)| topic.id)
+            .collect();
+        let lanes = dispatch_state.dispatcher_snapshot.lanes.iter_mut();
+        backlog::read_unread_lanes(partition, lanes.filter(|lane| topics_with_due_work.contains(&lane.lane.topic())));
         let mut executor_counts = HashMap::<(&str, &str), u32>::new();
         // A session is an executor's connection to this leader. A draining one has asked for no more deliveries.
         for session in dispatch_state.dispatcher_snapshot.sessions.iter().filter(|session| !session.draining) {
@@ -133,10 +141,8 @@ fn topic_backlog(
     let outstanding = lanes().map(|lane| lane.unfinished_delivery_count as u64).sum();
     let due = counts.first_attempts_due + counts.retries_due;
     // The time by which the oldest waiting trigger exceeds the topic's lateness target.
-    let past_target = lanes()
-        .filter(|_| due > 0)
-        .map(|lane| backlog::lateness_beyond_target(partition, dispatch_state, lane, now))
-        .max();
+    let past_target =
+        lanes().filter(|_| due > 0).map(|lane| backlog::lateness_beyond_target(dispatch_state, lane, now)).max();
     let postponed_errors = partition.extension().errors_of_postponed_jobs(rows, topic, now)?;
     Ok(v1::TopicBacklog {
         namespace: topic.namespace.clone(),

@@ -66,7 +66,7 @@ impl PartitionDeliveryCounts {
         });
         let ((not_due, due_soon_by_topic), topics_by_id, snapshot) = counted.await.ok()?;
 
-        backlog::read_unread_lanes(partition, &mut dispatch_state.dispatcher_snapshot);
+        backlog::read_unread_lanes(partition, &mut dispatch_state.dispatcher_snapshot.lanes);
         let status = &dispatch_state.dispatcher_snapshot;
         let executors = || status.sessions.iter().filter(|session| !canary::is_built_in_session(session));
         let (pollers, streams): (Vec<_>, Vec<_>) = executors().partition(|session| dispatch::is_poller(session));
@@ -85,7 +85,7 @@ impl PartitionDeliveryCounts {
             executor_count: streams.len() + pollers.len(),
             has_unlisted_executors: dispatch_state.unlisted_workers.may_exist(),
             credit: executors().map(|session| u64::from(session.credit)).sum(),
-            backlog: Backlog::of_partition(partition, status, now),
+            backlog: Backlog::from_status(status, now),
             ..PartitionDeliveryCounts::default()
         };
         let due = partition.read_snapshot(&snapshot, |rows| due_by_lane(rows, &status.lanes, &not_due)).ok()?;
@@ -100,7 +100,7 @@ impl PartitionDeliveryCounts {
                 counts.due_without_executor += due.saturating_sub(lane.unfinished_delivery_count as u64);
             }
             if due > 0 {
-                let past_target = backlog::lateness_beyond_target(partition, &dispatch_state, lane, now);
+                let past_target = backlog::lateness_beyond_target(&dispatch_state, lane, now);
                 counts.past_target_ms = counts.past_target_ms.max(past_target.as_millis());
             }
         }

@@ -173,7 +173,10 @@ impl AdminHandler {
             futures::future::join(backlog::dispatch_status(partition), counts::count_triggers(partition))
         });
         let results = join_all(queries).await;
-        for (partition, (dispatcher_state, counts)) in self.node.partitions().iter().zip(results) {
+        for (partition, (mut dispatcher_state, counts)) in self.node.partitions().iter().zip(results) {
+            if let Some(state) = &mut dispatcher_state {
+                backlog::read_unread_lanes(partition, &mut state.dispatcher_snapshot.lanes);
+            }
             let mut status =
                 partition_status(partition, dispatcher_state.as_ref(), counts, self.node.clock().wall_time());
             // An operator can pin a partition's leadership to a node. A pin to a node that is no longer a voter has no
@@ -211,9 +214,8 @@ fn partition_status(
     now: Timestamp,
 ) -> v1::PartitionStatus {
     let status = partition.raft_group().status();
-    let backlog = dispatcher_state
-        .map(|state| Backlog::of_partition(partition, &state.dispatcher_snapshot, now))
-        .unwrap_or_default();
+    let backlog =
+        dispatcher_state.map(|state| Backlog::from_status(&state.dispatcher_snapshot, now)).unwrap_or_default();
     let is_running = status.health == raft::Health::Running;
     // A partition that is not open has no counts, but the rest of its status is still returned.
     let counts = counts.filter(|_| is_running);
