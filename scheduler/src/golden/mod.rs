@@ -210,6 +210,7 @@ fn values_of_every_table(golden: &mut Golden) {
         requests_evicted_before_ms: 17,
         latest_replacement: None,
         is_id_reused: false,
+        has_no_labels_or_failures: false,
     };
     let stages = [
         (Stage::Live, Class::Low),
@@ -415,7 +416,10 @@ fn control(golden: &mut Golden) {
         visible_until: at(9_000),
         extras: IdExtras { final_receipt: Some(receipt(6)), is_id_reused: true, ..IdExtras::default() },
     };
+    let extras = IdExtras { has_no_labels_or_failures: true, ..IdExtras::default() };
+    let unlabelled = IdRecord { stage: Stage::Live, visible_until: Timestamp::MIN, extras, ..record };
     golden.value("id-restarted-and-aborted", record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
+    golden.value("id-without-labels", unlabelled, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
 }
 
 fn shares(golden: &mut Golden) {

@@ -65,7 +65,8 @@ pub(super) fn list_earlier_failure(
 
 /// Returns the kept row of a trigger that is about to end individually. It is empty if there is nothing to keep.
 pub(super) fn kept_row(partition: &PartitionWriter<'_, '_>, id: &str, record: &IdRecord) -> Result<Bytes, StoreError> {
-    if !is_kept(partition, record.lane, id)? {
+    let level = topic_level(partition, record.lane)?.for_trigger(id);
+    if level == HistoryLevel::None || (level == HistoryLevel::Labels && record.extras.has_no_labels_or_failures) {
         return Ok(Bytes::new());
     }
     let mut row = trigger_state::read_encoded_row(partition.buffered_store, record.lane, record.position)?;
@@ -74,7 +75,7 @@ pub(super) fn kept_row(partition: &PartitionWriter<'_, '_>, id: &str, record: &I
         list_earlier_failure(partition, id, record, &mut trigger)?;
         row = encode_trigger(id, &trigger).into();
     }
-    Ok(reduce_row(&row, topic_level(partition, record.lane)?)?.unwrap_or_default().into_owned().into())
+    Ok(reduce_row(&row, level)?.unwrap_or_default().into_owned().into())
 }
 
 /// Reads the rows of a lane with `from <= position < to`. Returns `None` if there are more than `max`.

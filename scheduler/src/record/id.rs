@@ -44,7 +44,7 @@ pub struct IdRecord {
     pub extras: IdExtras,
 }
 
-/// The optional fields of an id's row. They are empty for most ids.
+/// The optional fields of an id's row.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct IdExtras {
     /// The first version, if the trigger has since been moved, replaced or retried.
@@ -71,6 +71,9 @@ pub struct IdExtras {
     /// A trigger was started after an earlier one with this id had ended. Since feature level 3.
     #[prost(bool, tag = "7")]
     pub is_id_reused: bool,
+    /// The trigger's row is known to have neither, so its end can skip reading that row. Since feature level 6.
+    #[prost(bool, tag = "8")]
+    pub has_no_labels_or_failures: bool,
 }
 
 /// The first version of a trigger.

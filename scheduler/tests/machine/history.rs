@@ -5,9 +5,10 @@ use std::ops::Range;
 
 use scheduler::command::*;
 use scheduler::lane::{Class, LaneId, Position, TopicId};
+use scheduler::overlay::Overlay;
 use scheduler::read::{self, HistoryUse, ListQuery, SearchGap, TriggerHistory};
 use scheduler::record::default_topic_settings;
-use scheduler::reply::Reply;
+use scheduler::reply::{Reply, TriggerStatus};
 use scheduler::store::Direction;
 use scheduler::time::Timestamp;
 use scheduler::{keys, verify};
@@ -155,6 +156,47 @@ fn failures_are_bounded_and_survive_requeues() {
     let failures = history(&partition, "a").failures;
     assert_eq!(failures.iter().map(|failure| failure.number).collect::<Vec<_>>(), [1, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
     assert_eq!(failures[0].error, "종".repeat(341));
+}
+
+#[test]
+fn a_cancel_reads_only_a_row_that_has_something_to_keep() {
+    let seeks_of_cancel = |created: CommandKind| {
+        let mut partition = Partition::default();
+        partition.one(1, created);
+        let store = SeekCounter { store: &partition.store, seeks: Cell::new(0) };
+        partition.machine.apply(2, entry(2, vec![cancel("a")]), &mut Overlay::new(&store)).unwrap();
+        store.seeks.get()
+    };
+    assert_eq!(seeks_of_cancel(CommandKind::Schedule(schedule("a", 10))) + 1, seeks_of_cancel(job("a", 1)));
+}
+
+#[test]
+fn a_job_that_began_without_labels_keeps_later_labels_and_failures() {
+    let mut partition = Partition::default();
+    let ids = ["replaced", "retried", "requeued"];
+    partition.at(1, ids.map(|id| CommandKind::Schedule(schedule(id, 10))).into());
+    let replacement = Schedule {
+        labels: customer(1),
+        if_exists: IfExists::Replace.into(),
+        fingerprint: 77,
+        ..schedule("replaced", 10)
+    };
+    partition.at(2, vec![CommandKind::Schedule(replacement), cancel("replaced")]);
+    assert_eq!(history(&partition, "replaced").kept_content.unwrap().labels, customer(1));
+
+    let generation = partition.get("retried").unwrap().generation;
+    partition.at(10, vec![retry("retried", generation, 1), complete("retried", generation, 2)]);
+    assert_eq!(history(&partition, "retried").failures.len(), 1);
+
+    let generation = partition.get("requeued").unwrap().generation;
+    let fail = Fail { delivery: report("requeued", generation, 1), error: "rejected".into() };
+    let requeue = Requeue { namespace: NAMESPACE.into(), id: "requeued".into(), ..Requeue::default() };
+    partition.at(10, vec![CommandKind::Fail(fail), CommandKind::Requeue(requeue)]);
+    let generation = partition.get("requeued").unwrap().generation;
+    partition.one(10, complete("requeued", generation, 1));
+    assert_eq!(history(&partition, "requeued").failures.len(), 1);
+    let states = ids.map(|id| partition.get(id).unwrap().state);
+    assert_eq!(states, [TriggerStatus::Cancelled, TriggerStatus::Completed, TriggerStatus::Completed]);
 }
 
 #[test]

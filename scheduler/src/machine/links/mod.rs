@@ -138,7 +138,7 @@ impl Linker<'_, '_, '_> {
     }
 
     /// Inserts the row of a new generation at the lane and position in `record`. If its links make it wait, the row
-    /// goes to the blocked lane instead, and `record` is updated.
+    /// goes to the blocked lane instead. Updates `record` to describe the row.
     #[inline]
     pub(super) fn insert_or_block(
         &mut self,
@@ -149,6 +149,8 @@ impl Linker<'_, '_, '_> {
         if let Some(links) = &mut trigger.links {
             self.block_if_needed(id, record, links)?;
         }
+        record.extras.has_no_labels_or_failures =
+            self.partition.has(ApplyRule::KeepHistory) && trigger.labels.is_empty() && trigger.failures.is_empty();
         self.partition.insert_trigger_row(record.lane, record.position, id, trigger);
         Ok(())
     }

@@ -33,6 +33,7 @@ pub(crate) struct SimpleSchedule<'a> {
     topic: &'a str,
     /// The encoded shard key, payload and labels.
     content: &'a [u8],
+    has_labels: bool,
     /// The value of the label `campaign`, or empty.
     campaign: &'a str,
     class: Class,
@@ -89,6 +90,7 @@ impl<'a> SimpleSchedule<'a> {
                 id,
                 topic,
                 content,
+                has_labels: label_count > 0,
                 campaign,
                 class,
                 retry,
@@ -151,7 +153,8 @@ impl ApplyContext<'_, '_> {
         }
         self.partition.insert_encoded_trigger_row(lane, position, schedule.encode_row(&other_fields));
         // The record maps the id to the trigger's row. `None`: the trigger has no local time.
-        let record = new_id_record(self.partition.now, lane, position, schedule.fingerprint, None);
+        let mut record = new_id_record(self.partition.now, lane, position, schedule.fingerprint, None);
+        record.extras.has_no_labels_or_failures = self.partition.has(ApplyRule::KeepHistory) && !schedule.has_labels;
         self.partition.put_id_record(schedule.id_hash, &record);
         self.partition.notify_watchers(schedule.namespace, schedule.id);
         Some(Reply::Scheduled {

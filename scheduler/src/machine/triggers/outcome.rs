@@ -323,6 +323,7 @@ impl ApplyContext<'_, '_> {
             _ => (Class::Retry, TriggerStatus::Retrying),
         };
         record.stage = stage;
+        record.extras.has_no_labels_or_failures = false;
         record.lane = LaneId::new(lane.topic(), class);
         record.position = Position { due, generation: record.position.generation };
         let receipt = trigger_state::failed_attempt_receipt(record.position, &history, outcome);
