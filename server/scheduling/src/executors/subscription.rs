@@ -10,7 +10,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use node::Node;
 use node::call::CallContext;
 use node::concurrent::join_all;
-use node::leadership::dispatch::DispatchEvent;
+use node::leadership::dispatch::{DispatchEvent, WorkerReport};
 use node::partition::Partition;
 use node::time::clock::sleep_until_process_wide_tick;
 use node::wire::status::Reason;
@@ -53,15 +53,26 @@ async fn write_reports(workers: &PollingWorkers, reports: watch::Sender<Arc<Work
     while workers.retain_recent() {
         let now = Instant::now();
         let report = workers.report();
-        let listed = || report.groups.iter().flat_map(|group| &group.workers);
+        let mut listed = report.groups.iter().flat_map(|group| &group.workers);
         // An early report may precede workers that start together, so the next one follows soon.
-        let are_all_waiting = !is_early && listed().all(|worker| worker.time_without_poll_ms == 0);
+        let are_all_waiting = !is_early && listed.all(|worker| worker.time_without_poll_ms == 0);
         let interval = if are_all_waiting { WAITING_REPORT_INTERVAL } else { REPORT_INTERVAL };
-        let pause = REPORT_INTERVAL.min(REPORT_PAUSE_PER_WORKER * listed().count() as u32);
+        let pause = pause_after(&report);
         reports.send_replace(Arc::new(WorkersQuery { report }));
         sleep(pause).await;
         is_early = timeout_at(now + interval, workers.report_wanted.notified()).await.is_ok();
     }
+}
+
+fn pause_after(report: &WorkerReport) -> Duration {
+    let worker_count: usize = report.groups.iter().map(|group| group.workers.len()).sum();
+    REPORT_INTERVAL.min(REPORT_PAUSE_PER_WORKER * worker_count as u32)
+}
+
+/// If all dispatchers recorded a large report at once, the jobs that fall due then would wait for a core. So the
+/// partitions get it in turn, within a quarter of the pause that follows it.
+fn delay_until_turn(report: &WorkerReport, partition_number: u32, partition_count: u32) -> Duration {
+    pause_after(report) / 4 * partition_number / partition_count
 }
 
 /// Sends each report to the partition, and the latest one again to a new leader.
@@ -73,8 +84,13 @@ async fn send_reports(node: &Node, partition: &Partition, mut reports: watch::Re
         let sent = node.query_partition(partition, &*report, CallContext::with_timeout(QUERY_TIMEOUT)).await;
         let must_retry = sent.is_err_and(|error| !Reason::UpgradeUnfinished.matches(&error));
         let new_term = async { leadership.wait_for(|current| current.term != term).await.is_ok() };
+        let turn_for_new_report = async {
+            let _ = reports.changed().await;
+            let delay = delay_until_turn(&reports.borrow().report, partition.number(), node.partitions().len() as u32);
+            sleep(delay).await;
+        };
         tokio::select! {
-            _ = reports.changed() => {}
+            () = turn_for_new_report => {}
             true = new_term => {}
             () = sleep(QUERY_RETRY_DELAY), if must_retry => {}
         }
@@ -125,5 +141,24 @@ async fn end_waits_without_leaders(node: &Node, workers: &PollingWorkers) {
         if node.check_leaders_reachable().is_err() || !node.partitions().iter().any(Partition::has_confirmed_leader) {
             workers.watches.waiting_polls.end_all_waits();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node::leadership::dispatch::{PollingWorker, WorkerGroup};
+
+    use super::*;
+
+    fn last_turn(worker_count: usize) -> Duration {
+        let group = WorkerGroup { workers: vec![PollingWorker::default(); worker_count], ..WorkerGroup::default() };
+        delay_until_turn(&WorkerReport { groups: vec![group], is_cut: false }, 15, 16)
+    }
+
+    #[test]
+    fn only_large_reports_are_spread_out_and_their_workers_stay_connected() {
+        assert!(last_turn(1) < Duration::from_millis(5));
+        assert!(last_turn(100) > Duration::from_millis(200));
+        assert!(WAITING_REPORT_INTERVAL + last_turn(16_384) < Duration::from_secs(4));
     }
 }
