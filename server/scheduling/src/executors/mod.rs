@@ -3,8 +3,8 @@
 //! - Streams: `service` runs them, `relay` forwards them to a leader, and `responses` encodes their messages.
 //! - Polls: `poll` uses `topic_watches` and `selection` to find the partitions with work, and `poller` to take it.
 //!   `poll_remote` sends its requests to other nodes, and `poll_failures` records those that fail.
-//! - Waiting polls: `subscription` reports the `polling_workers` to all leaders, and follows their `readiness`.
-//!   `readiness_by_set` does both with nodes of the previous release.
+//! - Waiting polls: `subscription` sends `worker_reports` of the `polling_workers` to all leaders, and follows their
+//!   `readiness`. `readiness_by_set` does both with nodes of the previous release.
 //! - Other unary calls: `complete` and `extend`. `http` has the routes of these two and of polls.
 //! - `scope` restricts all of them to the topics of the caller's API key.
 //! - `outputs` prepares jobs' outputs for the log.
@@ -31,6 +31,7 @@ mod selection;
 pub mod service;
 mod subscription;
 mod topic_watches;
+mod worker_reports;
 
 use std::sync::Arc;
 

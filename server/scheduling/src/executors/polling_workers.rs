@@ -19,6 +19,8 @@ const WORKER_RETENTION: Duration = Duration::from_millis(4_500);
 /// leader holds back a reported success, to write it with a later entry.
 const IDLE_AFTER: Duration = Duration::from_millis(100);
 const REPORT_BYTES_MAX: usize = 4 << 20;
+/// Keeps a report of first workers below [`REPORT_BYTES_MAX`]. Further ones wait for the report of all workers.
+const FIRST_WORKERS_MAX: usize = 256;
 
 /// A namespace, and sorted topics.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -27,10 +29,18 @@ struct TopicSet {
     topics: Vec<Arc<str>>,
 }
 
+impl TopicSet {
+    fn group_of(&self, workers: Vec<PollingWorker>) -> WorkerGroup {
+        let topics = self.topics.iter().map(ToString::to_string).collect();
+        WorkerGroup { namespace: self.namespace.to_string(), topics, workers }
+    }
+}
+
 pub(super) struct PollingWorkers {
     pub watches: TopicWatches,
-    /// Notified at the first poll for a set of topics, and when a poll is first listed as lost.
+    /// Notified when a poll is first listed as lost.
     pub report_wanted: Notify,
+    first_worker_added: Notify,
     tables: Mutex<Tables>,
 }
 
@@ -39,6 +49,8 @@ struct Tables {
     topics_by_set: HashMap<TopicSet, Arc<PolledTopics>>,
     /// Threads that share a name may poll different topics.
     presences_by_name: HashMap<Arc<str>, Vec<Arc<Presence>>>,
+    /// The first worker of each new set of topics, until it is reported.
+    first_workers: Vec<WorkerGroup>,
 }
 
 /// One worker's polls for one set of topics. Each open poll holds a reference.
@@ -84,6 +96,7 @@ impl PollingWorkers {
         PollingWorkers {
             watches: TopicWatches::new(partitions),
             report_wanted: Notify::new(),
+            first_worker_added: Notify::new(),
             tables: Mutex::default(),
         }
     }
@@ -92,10 +105,15 @@ impl PollingWorkers {
         let mut set = TopicSet { namespace: hello.namespace.clone(), topics: hello.topics.clone() };
         set.topics.sort_unstable();
         set.topics.dedup();
-        let Tables { topics_by_set, presences_by_name } = &mut *self.tables.lock();
+        let Tables { topics_by_set, presences_by_name, first_workers } = &mut *self.tables.lock();
         let is_first_of_node = topics_by_set.is_empty();
-        let topics = topics_by_set.entry(set).or_insert_with(|| {
-            self.report_wanted.notify_one();
+        let topics = topics_by_set.entry(set).or_insert_with_key(|set| {
+            if first_workers.len() < FIRST_WORKERS_MAX {
+                let executor = hello.executor.to_string();
+                let worker = PollingWorker { executor, handler_count: hello.handler_count, ..PollingWorker::default() };
+                first_workers.push(set.group_of(vec![worker]));
+                self.first_worker_added.notify_one();
+            }
             Arc::new(self.watches.watch_all(hello.topic_names()))
         });
         let presences = presences_by_name.entry(hello.executor.clone()).or_default();
@@ -137,6 +155,12 @@ impl PollingWorkers {
         !tables.topics_by_set.is_empty()
     }
 
+    /// Waits for the first poll for a set of topics, and returns the workers of all such polls since the last call.
+    pub async fn wait_for_first_workers(&self) -> WorkerReport {
+        self.first_worker_added.notified().await;
+        WorkerReport { groups: std::mem::take(&mut self.tables.lock().first_workers), is_cut: false }
+    }
+
     pub fn report(&self) -> WorkerReport {
         let tables = self.tables.lock();
         let mut workers_by_set: HashMap<_, Vec<PollingWorker>> = HashMap::new();
@@ -154,11 +178,10 @@ impl PollingWorkers {
                 workers_by_set.entry(Arc::as_ptr(&presence.topics)).or_default().push(worker);
             }
         }
-        let groups = tables.topics_by_set.iter().map(|(set, topics)| WorkerGroup {
-            namespace: set.namespace.to_string(),
-            topics: set.topics.iter().map(ToString::to_string).collect(),
-            workers: workers_by_set.remove(&Arc::as_ptr(topics)).unwrap_or_default(),
-        });
+        let groups = tables
+            .topics_by_set
+            .iter()
+            .map(|(set, topics)| set.group_of(workers_by_set.remove(&Arc::as_ptr(topics)).unwrap_or_default()));
         let mut bytes = 0;
         let fits = |group: &WorkerGroup| {
             bytes += group.encoded_len();
@@ -241,6 +264,27 @@ mod tests {
         let next = workers.begin_poll(&hello("waiting", &["mail"]));
         assert!(next.is_first_of_node);
         assert_eq!(next.topics().hints(true)[0].readiness, None);
+    }
+
+    #[tokio::test]
+    async fn the_first_worker_of_a_set_of_topics_is_reported_without_the_others() {
+        let workers = PollingWorkers::new(1);
+        let first_workers = || {
+            let groups = workers.wait_for_first_workers().now_or_never()?.groups;
+            Some(Vec::from_iter(
+                groups.iter().map(|group| format!("{} {}", group.workers[0].executor, group.topics[0])),
+            ))
+        };
+        workers.begin_poll(&hello("a", &["mail"]));
+        assert_eq!(first_workers().unwrap(), ["a mail"]);
+        workers.begin_poll(&hello("b", &["mail"]));
+        assert_eq!(first_workers(), None);
+        workers.begin_poll(&hello("c", &["sms"]));
+        assert_eq!(first_workers().unwrap(), ["c sms"]);
+        for number in 0..=FIRST_WORKERS_MAX {
+            workers.begin_poll(&hello("d", &[&number.to_string()]));
+        }
+        assert_eq!(first_workers().unwrap().len(), FIRST_WORKERS_MAX);
     }
 
     #[tokio::test]

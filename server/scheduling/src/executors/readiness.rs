@@ -14,6 +14,8 @@ use tokio::sync::watch;
 const WAIT_MAX: Duration = Duration::from_secs(4);
 /// The timeout of a query. It leaves the leader time to respond after [`WAIT_MAX`].
 pub(super) const QUERY_TIMEOUT: Duration = Duration::from_secs(6);
+/// The pause after a failed query.
+pub(super) const QUERY_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(prost::Message)]
 pub(super) struct ReadinessChangesQuery {
