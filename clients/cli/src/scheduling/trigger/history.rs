@@ -1,7 +1,7 @@
 //! Reads and describes the history of triggers: their failures, and the executors that hold them.
 
 use client::Client;
-use proto::v1::{FailedAttempt, GetRequest, HistoryLevel, RunningAttempt, Trigger};
+use proto::v1::{FailedAttempt, GetRequest, HistoryLevel, RunningAttempt, Trigger, TriggerState};
 
 use super::{format_labels, format_payload_of, format_state};
 use crate::common::failure::none_if_not_found;
@@ -35,6 +35,13 @@ pub fn failures(trigger: &Trigger) -> &[FailedAttempt] {
 
 fn last_failure(trigger: &Trigger) -> Option<&FailedAttempt> {
     failures(trigger).last()
+}
+
+/// Returns `attempt`, the failures since the last requeue. An abort records at least 1 for any trigger that may have
+/// been delivered, so that value counts only if the history confirms it.
+pub fn failed_attempts(trigger: &Trigger) -> u32 {
+    let may_be_only_a_delivery = trigger.state() == TriggerState::Aborted && trigger.attempt == 1;
+    if may_be_only_a_delivery && failures(trigger).is_empty() { 0 } else { trigger.attempt }
 }
 
 fn running_attempt(trigger: &Trigger) -> Option<&RunningAttempt> {
@@ -77,7 +84,7 @@ pub fn table(triggers: &[Trigger]) -> Table {
             format_state(trigger),
             timestamp::format(trigger.due),
             // Unlike `attempt`, the number includes the failures before a requeue.
-            failure.map_or(trigger.attempt, |failure| failure.number).to_string(),
+            failure.map_or(failed_attempts(trigger), |failure| failure.number).to_string(),
             truncate_to_width(&format_labels(trigger), 40),
             truncate_to_width(&format_payload_of(trigger), 40),
             truncate_to_width(failure.map_or(&trigger.last_error, |failure| &failure.error), 60),
@@ -94,4 +101,24 @@ pub fn running_table(triggers: &[Trigger]) -> Table {
         table.add_row([trigger.id.clone(), trigger.topic.clone(), attempt.to_string(), executor, since]);
     }
     table
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::TriggerHistory;
+
+    use super::*;
+
+    #[test]
+    fn the_delivery_of_an_aborted_trigger_is_not_a_failure() {
+        let count = |state: TriggerState, attempt, kept_failures| {
+            let history =
+                TriggerHistory { failures: vec![FailedAttempt::default(); kept_failures], ..Default::default() };
+            failed_attempts(&Trigger { state: state.into(), attempt, history: Some(history), ..Trigger::default() })
+        };
+        assert_eq!(count(TriggerState::Aborted, 1, 0), 0);
+        assert_eq!(count(TriggerState::Aborted, 1, 1), 1);
+        assert_eq!(count(TriggerState::Aborted, 2, 0), 2);
+        assert_eq!(count(TriggerState::Completed, 1, 0), 1);
+    }
 }

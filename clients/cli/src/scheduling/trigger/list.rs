@@ -234,8 +234,7 @@ fn table(triggers: &[Trigger]) -> Table {
             format_state(trigger),
             timestamp::format(trigger.due),
             timestamp::format_relative(trigger.due),
-            // `attempt` is the number of failed attempts.
-            trigger.attempt.to_string(),
+            history::failed_attempts(trigger).to_string(),
             truncate_to_width(&format_payload_of(trigger), 40),
         ]);
     }

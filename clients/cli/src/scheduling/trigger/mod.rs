@@ -228,7 +228,8 @@ fn detail_rows(trigger: &Trigger) -> Vec<(&'static str, String)> {
     };
     let lateness_limit =
         trigger.late.and_then(|lateness_limit| duration::from_proto(lateness_limit.skip_when_later_than));
-    let failed_attempts = if trigger.attempt == 0 { String::new() } else { trigger.attempt.to_string() };
+    let failed_attempts = history::failed_attempts(trigger);
+    let failed_attempts = if failed_attempts == 0 { String::new() } else { failed_attempts.to_string() };
     let mut rows = vec![
         ("ID", escape_controls(&trigger.id)),
         ("NAMESPACE", escape_controls(&trigger.namespace)),
