@@ -37,11 +37,16 @@ fn last_failure(trigger: &Trigger) -> Option<&FailedAttempt> {
     failures(trigger).last()
 }
 
-/// Returns `attempt`, the failures since the last requeue. An abort records at least 1 for any trigger that may have
-/// been delivered, so that value counts only if the history confirms it.
-pub fn failed_attempts(trigger: &Trigger) -> u32 {
-    let may_be_only_a_delivery = trigger.state() == TriggerState::Aborted && trigger.attempt == 1;
-    if may_be_only_a_delivery && failures(trigger).is_empty() { 0 } else { trigger.attempt }
+/// Formats `attempt`, the number of failures since the last requeue. An abort records at least 1 for any trigger that
+/// may have been delivered, so only the history can tell what that value means.
+pub fn format_failed_attempts(trigger: &Trigger) -> String {
+    if trigger.state() != TriggerState::Aborted || trigger.attempt != 1 {
+        return trigger.attempt.to_string();
+    }
+    match trigger.history.as_ref().map(|history| history.kept()) {
+        Some(HistoryLevel::Labels | HistoryLevel::Full) => failures(trigger).len().min(1).to_string(),
+        _ => "0-1".to_owned(),
+    }
 }
 
 fn running_attempt(trigger: &Trigger) -> Option<&RunningAttempt> {
@@ -84,7 +89,7 @@ pub fn table(triggers: &[Trigger]) -> Table {
             format_state(trigger),
             timestamp::format(trigger.due),
             // Unlike `attempt`, the number includes the failures before a requeue.
-            failure.map_or(failed_attempts(trigger), |failure| failure.number).to_string(),
+            failure.map_or_else(|| format_failed_attempts(trigger), |failure| failure.number.to_string()),
             truncate_to_width(&format_labels(trigger), 40),
             truncate_to_width(&format_payload_of(trigger), 40),
             truncate_to_width(failure.map_or(&trigger.last_error, |failure| &failure.error), 60),
@@ -111,14 +116,15 @@ mod tests {
 
     #[test]
     fn the_delivery_of_an_aborted_trigger_is_not_a_failure() {
-        let count = |state: TriggerState, attempt, kept_failures| {
-            let history =
-                TriggerHistory { failures: vec![FailedAttempt::default(); kept_failures], ..Default::default() };
-            failed_attempts(&Trigger { state: state.into(), attempt, history: Some(history), ..Trigger::default() })
+        let count = |state: TriggerState, attempt, kept: HistoryLevel, failure_count| {
+            let failures = vec![FailedAttempt::default(); failure_count];
+            let history = Some(TriggerHistory { kept: kept.into(), failures, ..TriggerHistory::default() });
+            format_failed_attempts(&Trigger { state: state.into(), attempt, history, ..Trigger::default() })
         };
-        assert_eq!(count(TriggerState::Aborted, 1, 0), 0);
-        assert_eq!(count(TriggerState::Aborted, 1, 1), 1);
-        assert_eq!(count(TriggerState::Aborted, 2, 0), 2);
-        assert_eq!(count(TriggerState::Completed, 1, 0), 1);
+        assert_eq!(count(TriggerState::Aborted, 1, HistoryLevel::Labels, 0), "0");
+        assert_eq!(count(TriggerState::Aborted, 1, HistoryLevel::Labels, 1), "1");
+        assert_eq!(count(TriggerState::Aborted, 1, HistoryLevel::None, 0), "0-1");
+        assert_eq!(count(TriggerState::Aborted, 2, HistoryLevel::None, 0), "2");
+        assert_eq!(count(TriggerState::Completed, 1, HistoryLevel::None, 0), "1");
     }
 }

@@ -234,7 +234,7 @@ fn table(triggers: &[Trigger]) -> Table {
             format_state(trigger),
             timestamp::format(trigger.due),
             timestamp::format_relative(trigger.due),
-            history::failed_attempts(trigger).to_string(),
+            history::format_failed_attempts(trigger),
             truncate_to_width(&format_payload_of(trigger), 40),
         ]);
     }
