@@ -350,6 +350,7 @@ mod tests {
                         dispatcher_snapshot: status,
                         recently_polled_topics: Vec::new(),
                         unlisted_workers: Default::default(),
+                        awaits_executors: false,
                         lateness,
                         lateness_targets: targets,
                         applied_index: 1,

@@ -255,9 +255,10 @@ impl EvidenceQuery {
                 &topic_evidence.settings,
                 read::namespace_whose_pause_applies(rows, namespace, name)?,
             );
-            topic_evidence.has_unlisted_executors = dispatch_state.unlisted_workers.may_serve(namespace, name);
-            topic_evidence.has_executor =
-                topic_evidence.has_unlisted_executors || served.contains(&(namespace.as_str(), name.as_str()));
+            let is_served = served.contains(&(namespace.as_str(), name.as_str()));
+            topic_evidence.has_unlisted_executors = dispatch_state.unlisted_workers.may_serve(namespace, name)
+                || (dispatch_state.awaits_executors && !is_served);
+            topic_evidence.has_executor = topic_evidence.has_unlisted_executors || is_served;
             topic_evidence.namespace = namespace.clone();
             topic_evidence.name = name.clone();
         }

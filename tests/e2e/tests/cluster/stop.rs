@@ -80,6 +80,8 @@ async fn a_node_that_is_stopped_under_load_logs_no_error() {
 async fn a_burst_is_paused_and_skipped(scene: &Scene) {
     // Each partition keeps more triggers than the 500 of one page of a bulk change.
     schedule(scene, "burst", 0..3_000, |_| in_ms(0) / 1_000 * 1_000).await;
+    // A new leader reports its executors as unknown at first.
+    until_printed(scene, "cluster status", "problem: default/burst: ").await;
     let status = e2e::cli::bosingak(scene, &["cluster", "status"]).await.out;
     for words in ["problem: default/burst: ", "no executor", "executor run --topic burst"] {
         let lines = status.lines().filter(|line| line.contains("burst") && line.contains(words));

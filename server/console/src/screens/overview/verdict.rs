@@ -193,7 +193,7 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
         FindingKind::UnknownExecutors => (
             tr!(
                 cx,
-                "{name}: 폴링 워커 목록이 한도를 넘어 실행기를 확인할 수 없습니다.",
+                "{name}: 폴링 워커 목록이 완전하지 않아 실행기를 확인할 수 없습니다.",
                 "The executors of {name} are unknown, because not all polling workers can be listed."
             ),
             topic_link(),

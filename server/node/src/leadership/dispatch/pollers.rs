@@ -16,7 +16,7 @@ use crate::leadership::activity::BACKLOG_SAMPLE_INTERVAL_MS;
 
 /// A worker counts as connected for this long after its last poll or lease renewal. This is real time, which passes
 /// even while a virtual clock stands still.
-const CONNECTED_FOR: Duration = Duration::from_secs(5);
+pub(super) const CONNECTED_FOR: Duration = Duration::from_secs(5);
 /// A topic counts as *served*, that is, as having an executor, for this long after its last poll or renewal, because
 /// workers may pause between polls.
 const SERVED_FOR: Duration = Duration::from_secs(600);

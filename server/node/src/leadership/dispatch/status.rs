@@ -9,7 +9,7 @@ use scheduler::dispatcher::{LaneStatus, Status, TopicName, WaitCause};
 use scheduler::lane::{LaneId, Position, TopicId};
 use scheduler::time::{Now, Timestamp};
 
-use super::pollers::UnlistedWorkers;
+use super::pollers::{CONNECTED_FOR, UnlistedWorkers};
 use super::{ActivityRequest, DeliveryState, DispatchLoop, ShareReports};
 use crate::leadership::targets::LatenessTargets;
 use crate::metrics::lateness::LatenessHistogram;
@@ -22,6 +22,8 @@ pub struct DispatchStatus {
     /// The topics that a worker has polled in the last ten minutes.
     pub recently_polled_topics: Vec<TopicName>,
     pub unlisted_workers: UnlistedWorkers,
+    /// Whether executors of the previous leader may still be unknown to this one.
+    pub awaits_executors: bool,
     /// The lateness of its deliveries.
     pub lateness: LatenessHistogram,
     /// The lateness target of each topic.
@@ -71,6 +73,7 @@ impl DispatchLoop {
             dispatcher_snapshot: status,
             recently_polled_topics: self.pollers.recently_polled_topics(Instant::now()),
             unlisted_workers,
+            awaits_executors: self.awaits_executors(),
             lateness: self.lateness_histogram.clone(),
             lateness_targets: self.lateness_targets.clone(),
             applied_index: self.applied_index,
@@ -78,6 +81,14 @@ impl DispatchLoop {
             unary_renewal_count: self.unary_renewal_count,
             next_wake: wake.map(|at| now.time.after(at.saturating_since(now.uptime))),
         }
+    }
+
+    /// Always false on a virtual clock, whose users expect no answer to depend on real time.
+    fn awaits_executors(&self) -> bool {
+        let had_previous_leader = self.context.term.watermark_at_start != Timestamp::MIN;
+        had_previous_leader
+            && self.started_at.elapsed() < CONNECTED_FOR
+            && !self.context.clock.node_clock().is_virtual()
     }
 
     /// Answers the requests for reports on the topics' shares. A request for all reports is answered at once. Any other

@@ -1,6 +1,6 @@
-//! Nights after nodes have lost the outcomes that they had counted.
+//! Nights after nodes have lost what they knew of outcomes and executors.
 
-use proto::v1::Readiness;
+use proto::v1::{Finding, FindingKind, Readiness};
 use scheduler::lane::Class;
 
 use super::world::World;
@@ -40,4 +40,23 @@ fn a_failing_topic_becomes_ready_by_a_success_and_never_by_a_restart() {
         run_exports(&mut world, "repaired", random);
         assert!(is_ready(&world), "night {seed}");
     }
+}
+
+#[test]
+fn a_new_leader_has_doubts_only_about_the_topics_whose_executors_it_lacks() {
+    let mut world = afternoon(&mut Random::new(0));
+    let at = world.now + MINUTE;
+    for topic in ["export", "mail"] {
+        schedule(&mut world, topic, Class::Normal, [at].into_iter(), "one");
+    }
+    world.connect("worker", &["export"], 100);
+    let kinds = |findings: &[Finding]| Vec::from_iter(findings.iter().map(|it| (it.topic.clone(), it.kind())));
+
+    world.awaits_executors = true;
+    let verdict = model::judge(&world.night());
+    assert_eq!(kinds(&verdict.problems), []);
+    assert_eq!(kinds(&verdict.doubts), [("mail".to_owned(), FindingKind::UnknownExecutors)]);
+
+    world.awaits_executors = false;
+    assert_eq!(kinds(&model::judge(&world.night()).problems), [("mail".to_owned(), FindingKind::NoExecutor)]);
 }

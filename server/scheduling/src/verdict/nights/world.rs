@@ -61,6 +61,8 @@ pub struct World {
     pub retrying: BTreeSet<&'static str>,
     /// The deliveries that the alerts count as late.
     pub missed: u64,
+    /// Whether the leaders are too new to know all executors.
+    pub awaits_executors: bool,
     partitions: Vec<Partition>,
     workers: Vec<Worker>,
     coordinator: Coordinator,
@@ -138,11 +140,12 @@ impl Partition {
         replies
     }
 
-    fn evidence(&self, now: u64) -> PartitionEvidence {
+    fn evidence(&self, now: u64, awaits_executors: bool) -> PartitionEvidence {
         let dispatch_status = DispatchStatus {
             dispatcher_snapshot: self.driver.dispatcher.status(clock(now)),
             recently_polled_topics: Vec::new(),
             unlisted_workers: Default::default(),
+            awaits_executors,
             lateness: Default::default(),
             lateness_targets: Default::default(),
             applied_index: self.machine.applied_index(),
@@ -181,6 +184,7 @@ impl World {
             broken: BTreeSet::new(),
             retrying: BTreeSet::new(),
             missed: 0,
+            awaits_executors: false,
             partitions: (0..partitions).map(|number| Partition::new(number, now, lease_slack)).collect(),
             workers: Vec::new(),
             coordinator: Coordinator::new(1, partitions),
@@ -255,7 +259,8 @@ impl World {
     /// Gathers the evidence as a node does.
     pub fn night(&self) -> ClusterLoad {
         let now = self.now;
-        let parts = self.partitions.iter().map(|partition| Some(partition.evidence(now))).collect();
+        let parts =
+            self.partitions.iter().map(|partition| Some(partition.evidence(now, self.awaits_executors))).collect();
         let summaries = self.history.summaries(|_| true).into_iter();
         let recent =
             summaries.map(|it| ((it.namespace.clone(), it.topic.clone()), it.into_recent_activity())).collect();
