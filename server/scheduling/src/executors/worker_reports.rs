@@ -19,9 +19,11 @@ use super::readiness::{QUERY_RETRY_DELAY, QUERY_TIMEOUT, WorkersQuery};
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// The interval while all workers are in a poll. A partition counts them as connected for 5 s after such a report.
-const WAITING_REPORT_INTERVAL: Duration = Duration::from_secs(3);
+const WAITING_REPORT_INTERVAL: Duration = Duration::from_secs(4);
 /// Lost polls are reported early. The pause before that grows with the report, which bounds the cost.
 const REPORT_PAUSE_PER_WORKER: Duration = Duration::from_millis(10);
+/// The partitions of one turn share their messages and the wake-ups of threads, so more turns cost more.
+const TURNS: u32 = 4;
 
 /// Writes a report of all workers every few seconds, until no worker is left.
 pub(super) async fn write_reports(workers: &PollingWorkers, reports: watch::Sender<Arc<WorkersQuery>>) {
@@ -47,8 +49,8 @@ fn pause_after(report: &WorkerReport) -> Duration {
 
 /// If all dispatchers recorded a large report at once, the jobs that fall due then would wait for a core. So the
 /// partitions get it in turn, within a quarter of the pause that follows it.
-fn delay_until_turn(report: &WorkerReport, partition_number: u32, partition_count: u32) -> Duration {
-    pause_after(report) / 4 * partition_number / partition_count
+fn delay_until_turn(report: &WorkerReport, partition_number: u32) -> Duration {
+    pause_after(report) / 4 * (partition_number % TURNS) / TURNS
 }
 
 /// Sends each written report to the partition.
@@ -57,7 +59,7 @@ pub(super) async fn send_reports(node: &Node, partition: &Partition, mut reports
     loop {
         let turn_for_new_report = async {
             let _ = reports.changed().await;
-            let delay = delay_until_turn(&reports.borrow().report, partition.number(), node.partitions().len() as u32);
+            let delay = delay_until_turn(&reports.borrow().report, partition.number());
             sleep(delay).await;
         };
         tokio::select! {
@@ -92,13 +94,13 @@ mod tests {
 
     fn last_turn(worker_count: usize) -> Duration {
         let group = WorkerGroup { workers: vec![PollingWorker::default(); worker_count], ..WorkerGroup::default() };
-        delay_until_turn(&WorkerReport { groups: vec![group], is_cut: false }, 15, 16)
+        delay_until_turn(&WorkerReport { groups: vec![group], is_cut: false }, TURNS - 1)
     }
 
     #[test]
     fn only_large_reports_are_spread_out_and_their_workers_stay_connected() {
         assert!(last_turn(1) < Duration::from_millis(5));
-        assert!(last_turn(100) > Duration::from_millis(200));
-        assert!(WAITING_REPORT_INTERVAL + last_turn(16_384) < Duration::from_secs(4));
+        assert!(last_turn(100) > Duration::from_millis(150));
+        assert!(WAITING_REPORT_INTERVAL + last_turn(16_384) < Duration::from_millis(4_500));
     }
 }
