@@ -497,7 +497,8 @@ impl History {
     }
 
     /// Writes the history as JSON lines, grouped by kind of event.
-    pub fn write(&self, mut target: impl Write) -> std::io::Result<()> {
+    pub fn write(&self, target: impl Write) -> std::io::Result<()> {
+        let mut target = std::io::BufWriter::new(target);
         let operations = self.operations.iter().cloned().map(Event::Operation);
         let deliveries = self.deliveries.iter().cloned().map(Event::Delivery);
         let returns = self.returns.iter().cloned().map(Event::Returned);
