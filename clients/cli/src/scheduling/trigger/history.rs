@@ -44,7 +44,10 @@ pub fn format_failed_attempts(trigger: &Trigger) -> String {
         return trigger.attempt.to_string();
     }
     match trigger.history.as_ref().map(|history| history.kept()) {
-        Some(HistoryLevel::Labels | HistoryLevel::Full) => failures(trigger).len().min(1).to_string(),
+        Some(HistoryLevel::Labels | HistoryLevel::Full) => {
+            let has_failed_since_requeue = last_failure(trigger).is_some_and(|failure| !failure.dead_lettered);
+            u32::from(has_failed_since_requeue).to_string()
+        }
         _ => "0-1".to_owned(),
     }
 }
@@ -126,5 +129,13 @@ mod tests {
         assert_eq!(count(TriggerState::Aborted, 1, HistoryLevel::None, 0), "0-1");
         assert_eq!(count(TriggerState::Aborted, 2, HistoryLevel::None, 0), "2");
         assert_eq!(count(TriggerState::Completed, 1, HistoryLevel::None, 0), "1");
+    }
+
+    #[test]
+    fn an_aborted_trigger_does_not_count_the_failures_before_its_requeue() {
+        let failures = vec![FailedAttempt { dead_lettered: true, ..FailedAttempt::default() }];
+        let history = Some(TriggerHistory { kept: HistoryLevel::Labels.into(), failures, ..TriggerHistory::default() });
+        let trigger = Trigger { state: TriggerState::Aborted.into(), attempt: 1, history, ..Trigger::default() };
+        assert_eq!(format_failed_attempts(&trigger), "0");
     }
 }
