@@ -38,7 +38,9 @@ pub(super) fn describe_finding(finding: &Finding, is_problem: bool) -> String {
             format!("{trigger_id} has not ended for {late_by}, so its series has not run {count} of its occurrences")
         }
         Kind::FailingProvider => return format!("{namespace}: a provider fails ({error})"),
-        Kind::UnknownExecutors => "its executors are unknown, because not all polling workers can be listed".to_owned(),
+        Kind::UnknownExecutors => {
+            "its executors are unknown: a leader is new, or there are too many polling workers to list".to_owned()
+        }
         Kind::UnknownRecovery => "it has failed work, and no later success is known".to_owned(),
         Kind::Unavailable | Kind::Unspecified => "the dates of some of its series could not be calculated".to_owned(),
     };

@@ -193,8 +193,8 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
         FindingKind::UnknownExecutors => (
             tr!(
                 cx,
-                "{name}: 폴링 워커 목록이 완전하지 않아 실행기를 확인할 수 없습니다.",
-                "The executors of {name} are unknown, because not all polling workers can be listed."
+                "{name}: 리더가 방금 바뀌었거나 폴링 워커가 너무 많아 실행기를 확인할 수 없습니다.",
+                "The executors of {name} are unknown: a leader is new, or there are too many polling workers to list."
             ),
             topic_link(),
         ),
