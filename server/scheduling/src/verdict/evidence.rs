@@ -53,6 +53,17 @@ pub(super) struct PartitionEvidence {
     /// Its leader is so new that executors may not have connected yet.
     #[prost(bool, tag = "2")]
     pub has_new_leader: bool,
+    /// The topics that workers have polled recently, including those without work in this partition.
+    #[prost(message, repeated, tag = "3")]
+    pub polled_topics: Vec<PolledTopic>,
+}
+
+#[derive(prost::Message)]
+pub(super) struct PolledTopic {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub name: String,
 }
 
 /// A topic in one partition. It may not exist there until its first trigger is scheduled.
@@ -189,11 +200,23 @@ impl Query for EvidenceQuery {
         Ok(PartitionEvidence {
             topics: evidence.into_values().collect(),
             has_new_leader: dispatch_state.dispatcher_snapshot.in_failover_grace,
+            polled_topics: self.polled_topics(&dispatch_state),
         })
     }
 }
 
 impl EvidenceQuery {
+    fn includes(&self, namespace: &str) -> bool {
+        [EVERY_NAMESPACE, namespace].contains(&&*self.namespace)
+    }
+
+    pub fn polled_topics(&self, dispatch_state: &DispatchStatus) -> Vec<PolledTopic> {
+        let topics = dispatch_state.recently_polled_topics.iter().filter(|(namespace, _)| self.includes(namespace));
+        topics
+            .map(|(namespace, name)| PolledTopic { namespace: namespace.to_string(), name: name.to_string() })
+            .collect()
+    }
+
     /// Returns the topics that exist or will get work. `wheel_counts` must have applied the same entries as `rows`.
     pub fn read(
         &self,
@@ -204,7 +227,7 @@ impl EvidenceQuery {
         dispatch_state: &DispatchStatus,
         now: u64,
     ) -> Result<BTreeMap<NamespacedTopic, TopicEvidence>, StoreError> {
-        let is_wanted_namespace = |namespace: &str| [EVERY_NAMESPACE, namespace].contains(&&*self.namespace);
+        let is_wanted_namespace = |namespace: &str| self.includes(namespace);
         let is_internal =
             |topic: &Topic| canary::is_canary_topic(topic) || topic.name.starts_with(INTERNAL_NAME_PREFIX);
         let topics = topics

@@ -94,11 +94,19 @@ pub(super) fn combine(
     let partition_count = by_partition.len();
     let partitions_lacking_evidence = (0..by_partition.len()).filter(is_unknown).collect();
     let mut topics = BTreeMap::<NamespacedTopic, Vec<TopicEvidence>>::new();
+    // A poll serves all partitions, but a new leader does not know the polls from before its election.
+    let polled_topics: BTreeSet<NamespacedTopic> = by_partition
+        .iter()
+        .flatten()
+        .flat_map(|part| &part.polled_topics)
+        .map(|topic| (topic.namespace.clone(), topic.name.clone()))
+        .collect();
     for part in by_partition.into_iter().flatten() {
         for topic in part.topics {
+            let name = (topic.namespace.clone(), topic.name.clone());
             // An executor may be about to connect to a new leader.
-            let topic = TopicEvidence { has_executor: topic.has_executor || part.has_new_leader, ..topic };
-            topics.entry((topic.namespace.clone(), topic.name.clone())).or_default().push(topic);
+            let has_executor = topic.has_executor || part.has_new_leader || polled_topics.contains(&name);
+            topics.entry(name).or_default().push(TopicEvidence { has_executor, ..topic });
         }
     }
     let follow_on_topics = add_follow_on(&mut topics, now);

@@ -12,6 +12,10 @@ fn run_exports(world: &mut World, prefix: &str, random: &mut Random) {
     world.play_until(at + random.pick(&[17, 200]) * MINUTE);
 }
 
+fn kinds(findings: &[Finding]) -> Vec<(String, FindingKind)> {
+    findings.iter().map(|finding| (finding.topic.clone(), finding.kind())).collect()
+}
+
 #[test]
 fn a_failing_topic_becomes_ready_by_a_success_and_never_by_a_restart() {
     for seed in 0..60 {
@@ -50,7 +54,6 @@ fn a_new_leader_has_doubts_only_about_the_topics_whose_executors_it_lacks() {
         schedule(&mut world, topic, Class::Normal, [at].into_iter(), "one");
     }
     world.connect("worker", &["export"], 100);
-    let kinds = |findings: &[Finding]| Vec::from_iter(findings.iter().map(|it| (it.topic.clone(), it.kind())));
 
     world.awaits_executors = true;
     let verdict = model::judge(&world.night());
@@ -59,4 +62,19 @@ fn a_new_leader_has_doubts_only_about_the_topics_whose_executors_it_lacks() {
 
     world.awaits_executors = false;
     assert_eq!(kinds(&model::judge(&world.night()).problems), [("mail".to_owned(), FindingKind::NoExecutor)]);
+}
+
+#[test]
+fn a_worker_between_polls_counts_while_any_leader_remembers_it() {
+    let mut world = World::new(afternoon(&mut Random::new(0)).now, 2);
+    let at = world.now + MINUTE;
+    for topic in ["export", "mail"] {
+        // The only trigger is in partition 0.
+        schedule(&mut world, topic, Class::Normal, [at].into_iter(), "one");
+    }
+    world.remember_poll(1, "export");
+
+    let verdict = model::judge(&world.night());
+    assert_eq!(kinds(&verdict.problems), [("mail".to_owned(), FindingKind::NoExecutor)]);
+    assert_eq!(kinds(&verdict.doubts), [("export".to_owned(), FindingKind::NoExecutor)]);
 }

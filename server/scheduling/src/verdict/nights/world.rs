@@ -21,7 +21,7 @@ use prost::Message;
 use scheduler::command::{Business, Command, CommandKind, Entry};
 use scheduler::dispatcher::{
     Action, Config, Delivery, ExecutorLeaseRef, Hello, OutcomeReporterId, ProposalResult, ReportedOutcome, SessionId,
-    TermStart, WorkResult,
+    TermStart, TopicName, WorkResult,
 };
 use scheduler::machine::{FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
@@ -81,6 +81,7 @@ struct Partition {
     dues: DueTracker,
     driver: Driver,
     targets: LatenessTargets,
+    polled_topics: Vec<TopicName>,
 }
 
 /// A worker that takes only what it can start.
@@ -106,6 +107,7 @@ impl Partition {
             machine: Machine::new(SchedulingBusinesses),
             store: MemoryStore::default(),
             dues: DueTracker::default(),
+            polled_topics: Vec::new(),
             driver: Driver::new(
                 Config { partition, lease_slack, ..Config::default() },
                 term,
@@ -143,7 +145,7 @@ impl Partition {
     fn evidence(&self, now: u64, awaits_executors: bool) -> PartitionEvidence {
         let dispatch_status = DispatchStatus {
             dispatcher_snapshot: self.driver.dispatcher.status(clock(now)),
-            recently_polled_topics: Vec::new(),
+            recently_polled_topics: self.polled_topics.clone(),
             unlisted_workers: Default::default(),
             awaits_executors,
             lateness: Default::default(),
@@ -158,7 +160,8 @@ impl Partition {
         let topics = query
             .read(&NoExtension, &self.store, &read::topics(&self.store).unwrap(), &dues, &dispatch_status, now)
             .unwrap();
-        PartitionEvidence { topics: topics.into_values().collect(), has_new_leader: false }
+        let polled_topics = query.polled_topics(&dispatch_status);
+        PartitionEvidence { topics: topics.into_values().collect(), has_new_leader: false, polled_topics }
     }
 
     fn next_entry(&self) -> Option<u64> {
@@ -218,6 +221,11 @@ impl World {
         };
         let sessions = self.partitions.iter_mut().map(open).map(|welcome| welcome.unwrap().session).collect();
         self.workers.push(Worker { name: name.into(), free: handlers, sessions });
+    }
+
+    /// Records a past poll that only the leader of this partition remembers.
+    pub fn remember_poll(&mut self, partition: usize, topic: &str) {
+        self.partitions[partition].polled_topics.push((NAMESPACE.into(), topic.into()));
     }
 
     /// Applies commands that must be accepted.
