@@ -4,7 +4,7 @@
 //! All tables are bounded. A worker that does not fit is *unlisted*, and the executors of its topics are then unknown.
 
 use std::cell::LazyCell;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -76,15 +76,15 @@ impl UnlistedWorkers {
     }
 }
 
-/// The last polls of one topic, by the [last retry number](Pollers::last_retry_number) and the name of their worker.
-type RankedPolls = BTreeMap<(u64, Arc<str>), LastPoll>;
+/// The [last retry number](Pollers::last_retry_number) and the name of each worker of one topic.
+type RankedWorkers = BTreeSet<(u64, Arc<str>)>;
 
 /// The polling workers of one partition and term.
 #[derive(Debug, Default)]
 pub(super) struct Pollers {
-    workers: BTreeMap<PollerName, Poller>,
-    /// An index of the recent polls in `workers`.
-    polls_by_topic: HashMap<TopicName, RankedPolls>,
+    workers: HashMap<PollerName, Poller>,
+    /// An index of the recent polls in `workers`. It has no times, so a worker that keeps polling does not change it.
+    workers_by_topic: HashMap<TopicName, RankedWorkers>,
     /// The worker that received each row. The row may have ended since.
     worker_by_row: HashMap<(LaneId, Position), PollerName>,
     prune_at_len: usize,
@@ -113,11 +113,13 @@ struct Poller {
     topics: BTreeMap<Arc<str>, LastPoll>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct LastPoll {
     at: Instant,
     /// The number of the worker's handlers for the topic.
     handlers: u32,
+    /// Whether [`Pollers::workers_by_topic`] lists it.
+    is_indexed: bool,
 }
 
 impl Pollers {
@@ -165,8 +167,8 @@ impl Pollers {
 
         poller.topics.retain(|topic, poll| {
             let is_kept = now.saturating_duration_since(poll.at) < keep_other_topics_for || topics.contains(topic);
-            if !is_kept && let Some(polls) = self.polls_by_topic.get_mut(&(namespace.clone(), topic.clone())) {
-                polls.remove(&rank);
+            if !is_kept && let Some(ranked) = self.workers_by_topic.get_mut(&(namespace.clone(), topic.clone())) {
+                ranked.remove(&rank);
             }
             is_kept
         });
@@ -177,12 +179,16 @@ impl Pollers {
                 excess_topics.push(topic.clone());
                 continue;
             }
-            let poll = poller.topics.entry(topic.clone()).or_insert(LastPoll { at: now, handlers: 1 });
+            let poll =
+                poller.topics.entry(topic.clone()).or_insert(LastPoll { at: now, handlers: 1, is_indexed: false });
             poll.at = poll.at.max(now);
             if handlers > 0 {
                 poll.handlers = handlers;
             }
-            self.polls_by_topic.entry((namespace.clone(), topic.clone())).or_default().insert(rank.clone(), *poll);
+            if !poll.is_indexed {
+                self.workers_by_topic.entry((namespace.clone(), topic.clone())).or_default().insert(rank.clone());
+                poll.is_indexed = true;
+            }
         }
         self.record_unlisted_worker_of(now, &namespace, &excess_topics);
     }
@@ -205,13 +211,34 @@ impl Pollers {
             return;
         }
         self.next_cleanup_at = Some(now + POLLED_FOR);
+        self.remove_old_polls_from_index(now);
         let keep_workers_for = if self.workers.len() < CROWDED_POLLERS_MIN { SERVED_FOR } else { POLLED_FOR };
         self.workers.retain(|_, poller| now < poller.last_seen + keep_workers_for);
         self.served_topics.retain(|_, served| now < served.period.end + SERVED_FOR);
-        self.polls_by_topic.retain(|_, polls| {
-            polls.retain(|_, poll| now < poll.at + POLLED_FOR);
-            !polls.is_empty()
-        });
+    }
+
+    fn remove_old_polls_from_index(&mut self, now: Instant) {
+        for (name, poller) in &mut self.workers {
+            for (topic, poll) in &mut poller.topics {
+                if poll.is_indexed
+                    && now >= poll.at + POLLED_FOR
+                    && let Some(ranked) = self.workers_by_topic.get_mut(&(name.namespace.clone(), topic.clone()))
+                {
+                    ranked.remove(&(poller.last_retry_number, name.executor.clone()));
+                    poll.is_indexed = false;
+                }
+            }
+        }
+        self.workers_by_topic.retain(|_, ranked| !ranked.is_empty());
+    }
+
+    /// Returns the recent polls of a topic, each with the last retry number of its worker, in ascending order.
+    fn ranked_polls(&self, (namespace, topic): TopicName) -> impl Iterator<Item = (u64, &LastPoll)> {
+        let ranked = self.workers_by_topic.get(&(namespace.clone(), topic.clone()));
+        ranked.into_iter().flatten().filter_map(move |(last_retry_number, executor)| {
+            let name = PollerName { namespace: namespace.clone(), executor: executor.clone() };
+            Some((*last_retry_number, self.workers.get(&name)?.topics.get(&topic)?))
+        })
     }
 
     /// Records that a job of this worker has failed, expired or been snoozed.
@@ -220,10 +247,10 @@ impl Pollers {
         let Some(poller) = self.workers.get_mut(&name) else { return };
         self.retries += 1;
         for topic in poller.topics.keys() {
-            if let Some(polls) = self.polls_by_topic.get_mut(&(name.namespace.clone(), topic.clone()))
-                && let Some(poll) = polls.remove(&(poller.last_retry_number, name.executor.clone()))
+            if let Some(ranked) = self.workers_by_topic.get_mut(&(name.namespace.clone(), topic.clone()))
+                && ranked.remove(&(poller.last_retry_number, name.executor.clone()))
             {
-                polls.insert((self.retries, name.executor.clone()), poll);
+                ranked.insert((self.retries, name.executor.clone()));
             }
         }
         poller.last_retry_number = self.retries;
@@ -242,9 +269,9 @@ impl Pollers {
     pub fn lowest_last_retry_number(&self, now: Instant, namespace: &str, topics: &[Arc<str>]) -> Option<u64> {
         topics
             .iter()
-            .filter_map(|topic| self.polls_by_topic.get(&(namespace.into(), topic.clone())))
-            .filter_map(|polls| polls.iter().find(|(_, poll)| is_recent(poll.at, now)))
-            .map(|((last_retry_number, _), _)| *last_retry_number)
+            .map(|topic| self.ranked_polls((namespace.into(), topic.clone())))
+            .filter_map(|mut polls| polls.find(|(_, poll)| is_recent(poll.at, now)))
+            .map(|(last_retry_number, _)| last_retry_number)
             .min()
     }
 
@@ -298,8 +325,8 @@ impl Pollers {
     /// Returns the number of handlers of the workers that have polled a topic within [`POLLED_FOR`].
     pub fn handler_count(&self, topic: &Topic) -> u32 {
         let now = Instant::now();
-        let Some(polls) = self.polls_by_topic.get(&(topic.namespace.clone(), topic.name.clone())) else { return 0 };
-        polls.values().filter(|poll| now < poll.at + POLLED_FOR).map(|poll| poll.handlers).sum()
+        let polls = self.ranked_polls((topic.namespace.clone(), topic.name.clone())).map(|(_, poll)| poll);
+        polls.filter(|poll| now < poll.at + POLLED_FOR).map(|poll| poll.handlers).sum()
     }
 
     /// Forgets rows that were delivered on a stream. A polling worker may have had them before, and handed them back.
@@ -335,8 +362,10 @@ impl Pollers {
     pub fn add_workers_to_status(&self, status: &mut Status, now: Instant) -> UnlistedWorkers {
         let mut in_flight: HashMap<&PollerName, u32> = HashMap::new();
         self.worker_by_row.values().for_each(|name| *in_flight.entry(name).or_default() += 1);
-        let connected = || self.workers.iter().filter(|(_, poller)| is_recent(poller.last_seen, now));
-        for (name, poller) in connected() {
+        let mut connected: Vec<_> =
+            self.workers.iter().filter(|(_, poller)| is_recent(poller.last_seen, now)).collect();
+        connected.sort_unstable_by_key(|(name, _)| *name);
+        for &(name, poller) in &connected {
             let in_flight = in_flight.get(name).copied().unwrap_or(0);
             status.sessions.push(SessionStatus {
                 session: POLLER_SESSION,
@@ -362,7 +391,8 @@ impl Pollers {
             may_serve_any_topic: is_before(now, self.all_unknown_until),
         };
         let served: LazyCell<HashSet<_>, _> = LazyCell::new(|| {
-            connected()
+            connected
+                .iter()
                 .flat_map(|(name, poller)| poller.topics.keys().map(move |topic| (&*name.namespace, &**topic)))
                 .collect()
         });
@@ -436,6 +466,16 @@ mod tests {
         assert_eq!(connected(&pollers, at(94_999)), ["w c"]);
     }
 
+    #[test]
+    fn workers_are_listed_by_name() {
+        let now = Instant::now();
+        let mut pollers = Pollers::default();
+        for worker in ["e", "b", "f", "a", "d", "c"] {
+            pollers.record_activity(now, name(worker), poll(&["t"]));
+        }
+        assert_eq!(connected(&pollers, now), ["a t", "b t", "c t", "d t", "e t", "f t"]);
+    }
+
     /// The alert for work without an executor counts lanes by this cause.
     #[test]
     fn work_of_a_connected_worker_waits_for_credit() {
@@ -498,6 +538,27 @@ mod tests {
         assert_eq!(pollers.lowest_last_retry_number(later, "shop", &["a".into()]), Some(2));
     }
 
+    #[test]
+    fn a_worker_keeps_its_rank_when_it_returns_after_a_pause() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let lowest = |pollers: &Pollers, now| pollers.lowest_last_retry_number(now, "shop", &["a".into()]);
+        let mut pollers = Pollers::default();
+        pollers.record_activity(at(0), name("w"), poll(&["a"]));
+        pollers.record_activity(at(4), name("w"), poll(&["a"]));
+        assert_eq!(lowest(&pollers, at(8)), Some(0));
+
+        pollers.record_activity(at(30), name("other"), poll(&["b"]));
+        assert_eq!(pollers.workers_by_topic.len(), 1);
+        pollers.record_unsuccessful_job("shop", "w");
+        pollers.record_activity(at(31), name("w"), poll(&["a"]));
+        assert_eq!(lowest(&pollers, at(31)), Some(1));
+
+        pollers.record_activity(at(36), name("w"), poll(&["b"]));
+        pollers.record_activity(at(37), name("w"), poll(&["a"]));
+        assert_eq!(lowest(&pollers, at(37)), Some(1));
+    }
+
     /// Returns whether the executors of the topics `a` and `b` are unknown.
     fn unknown(pollers: &Pollers, now: Instant) -> [bool; 2] {
         let unlisted = pollers.add_workers_to_status(&mut idle_status(), now);
@@ -519,7 +580,7 @@ mod tests {
         pollers.record_activity(later, name("excess"), poll(&["b"]));
         assert_eq!(connected(&pollers, later), ["excess b"]);
         assert_eq!(unknown(&pollers, later), [false, false]);
-        assert_eq!(pollers.polls_by_topic.len(), 1);
+        assert_eq!(pollers.workers_by_topic.len(), 1);
     }
 
     #[test]
