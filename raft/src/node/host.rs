@@ -393,8 +393,8 @@ impl NodeInner {
         if node == self.id() {
             return self.handle_sync_call(node, request).map_err(PeerCallError::Refused);
         }
-        let member = self.members().into_iter().find(|m| m.node == node);
-        self.call_at_address(&member.ok_or(PeerCallError::UnknownNode(node))?, request, timeout).await
+        let member = self.member(node).ok_or(PeerCallError::UnknownNode(node))?;
+        self.call_at_address(&member, request, timeout).await
     }
 
     /// Sends a request to the call handler of another node.

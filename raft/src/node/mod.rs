@@ -220,8 +220,7 @@ impl<M: StateMachine> Node<M> {
     /// Sends a request to [`CallHandler::query`] of another node, over a connection that heartbeats do not use. The
     /// request and the response may have almost 64 MiB each. There is no timeout: drop the future to cancel.
     pub async fn query(&self, node: u64, request: Bytes) -> Result<Bytes, PeerCallError> {
-        let member = self.members().into_iter().find(|member| member.node == node);
-        let member = member.ok_or(PeerCallError::UnknownNode(node))?;
+        let member = self.inner.member(node).ok_or(PeerCallError::UnknownNode(node))?;
         self.on_own_runtime(crate::net::query::send(&self.inner.peer_connections, member, request)).await
     }
 

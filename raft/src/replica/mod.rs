@@ -361,7 +361,11 @@ impl RunningReplica {
 
 /// Returns whether a replica has its final role in `membership`. Only partition 0 has permanent learners.
 fn is_full_member(membership: &StoredMembership, partition: u32, id: u64) -> bool {
-    if partition == 0 { membership.get_node(&id).is_some() } else { membership.voter_ids().any(|voter| voter == id) }
+    if partition == 0 {
+        return membership.get_node(&id).is_some();
+    }
+    // `voter_ids` would build a set on each call.
+    membership.membership().get_joint_config().iter().any(|voters| voters.contains(&id))
 }
 
 /// Waits until a replica's [`Applier`] is gone. openraft's worker drops it after the core has ended.

@@ -73,7 +73,7 @@ impl NodeInner {
     async fn await_member(&self, node: u64) -> Result<Member, GroupChangeError> {
         let started_at = Instant::now();
         loop {
-            match self.members().into_iter().find(|member| member.node == node) {
+            match self.member(node) {
                 Some(member) => return Ok(member),
                 None if started_at.elapsed() >= self.config.timing.election_max => {
                     return Err(GroupChangeError::UnknownNode(node));

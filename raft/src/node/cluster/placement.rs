@@ -13,7 +13,7 @@ use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::runtime::concurrent::join_all;
 use crate::status::Health;
-use crate::types::{Member, node_of_replica};
+use crate::types::{Member, StoredMembership, node_of_replica};
 use crate::wire::MalformedField;
 use crate::wire::admin_request::Action;
 
@@ -23,14 +23,9 @@ impl NodeInner {
         let partition_zero = &self.groups[0];
         let cluster_membership = partition_zero.best_known_membership();
         let is_starting = cluster_membership.is_none() && partition_zero.health() == Health::Running;
-        // Every node is a member of partition 0, unless its removal is unfinished. The membership of a replica that is
-        // catching up, or that was removed, may list former members.
-        let others = self.groups[1..]
-            .iter()
-            .filter(|group| cluster_membership.is_none() || group.has_member_replica_with_data());
-        let others: Vec<_> = others.filter_map(|group| group.local_replica_membership()).collect();
+        let memberships: Vec<_> = self.memberships(cluster_membership).collect();
         let mut listed = BTreeMap::new();
-        for membership in cluster_membership.iter().chain(&others) {
+        for membership in &memberships {
             listed.extend(membership.nodes().map(|(_, member)| (member.node, member)));
         }
         let mut members: BTreeMap<_, _> =
@@ -41,6 +36,28 @@ impl NodeInner {
             }
         }
         members.into_values().collect()
+    }
+
+    /// Returns one of the [members](Self::members). Every call to a peer needs it, so it reads as few groups as it can.
+    pub(crate) fn member(&self, node: u64) -> Option<Member> {
+        let listed = self.memberships(self.groups[0].best_known_membership()).rev().find_map(|membership| {
+            let (_, member) = membership.nodes().filter(|(_, member)| member.node == node).last()?;
+            Some(self.with_current_addresses(member))
+        });
+        listed.or_else(|| self.members().into_iter().find(|founder| founder.node == node))
+    }
+
+    /// Returns the memberships that list the cluster's members, beginning with that of partition 0. The last one that
+    /// lists a member decides its addresses.
+    fn memberships(
+        &self,
+        cluster_membership: Option<Arc<StoredMembership>>,
+    ) -> impl DoubleEndedIterator<Item = Arc<StoredMembership>> {
+        let trusts_all = cluster_membership.is_none();
+        // Every node is a member of partition 0, unless its removal is unfinished. The membership of a replica that is
+        // catching up, or that was removed, may list former members.
+        let others = self.groups[1..].iter().filter(move |group| trusts_all || group.has_member_replica_with_data());
+        cluster_membership.into_iter().chain(others.filter_map(|group| group.local_replica_membership()))
     }
 
     /// Returns whether some member does not vote in every partition.
