@@ -59,8 +59,8 @@ async def connect(address: str) -> AsyncIterator[Callable[[str, Json], Awaitable
 async def schedule_batch(cluster: nodes.Cluster, items: list[Json]) -> None:
     async with connect(cluster.clients[0]) as post:
         response = await post("batch/schedule", {"items": items})
-    if errors := [result["error"] for result in response["results"] if "error" in result]:
-        raise RuntimeError(f"{len(errors)} jobs were rejected: {errors[0]}")
+    if problems := [result["problem"] for result in response["results"] if "problem" in result]:
+        raise RuntimeError(f"{len(problems)} jobs were rejected: {problems[0]}")
 
 
 def success(delivery: Json) -> Json:
