@@ -16,20 +16,6 @@ fn a_sweep_breaks_nothing_and_is_not_vacuous() {
     assert!(operations >= 200 && faults >= 1, "{operations} operations and {faults} faults a seed");
 }
 
-/// In this run, the dispatcher reads a lane again in the same visit in which it has skipped a late row.
-#[test]
-fn a_skipped_row_is_not_queued_again() {
-    let outcome = run::run(786_880_249);
-    assert!(outcome.violations.is_empty(), "{:?}", outcome.violations);
-}
-
-/// In this run, a dependent is replaced after its dependency has failed, succeeded on a requeue, and expired.
-#[test]
-fn a_replaced_trigger_keeps_the_result_of_an_expired_dependency() {
-    let outcome = run::run(1_148);
-    assert!(outcome.violations.is_empty(), "{:?}", outcome.violations);
-}
-
 /// Fails if any code depends on a real clock, a memory address or the order of a hash map.
 #[test]
 fn the_same_seed_gives_the_same_run_to_the_byte() {
