@@ -50,7 +50,10 @@ class RecordsTest {
                     Support.NODE.client().call("GET", "/openapi.json", null).get("components"))
             .get("schemas"));
 
-    /** The fields of the API that a record leaves out on purpose. Any other missing field fails the test. */
+    /**
+     * The fields of the API that a record leaves out on purpose. Any other missing field fails the test. A released
+     * record gains no component, so list a new field here, and offer it through a method or a new type.
+     */
     private static final Map<Class<?>, String> OMITTED = Map.ofEntries(
             Map.entry(Problem.class, "instance requestId title type"),
             Map.entry(Debounced.class, "namespace"),
