@@ -2,7 +2,7 @@
 
 use super::store::Store;
 use super::world::*;
-use scheduler::command::TopicSettings;
+use scheduler::command::{CommandKind, TopicSettings};
 use scheduler::dispatcher::{Action, Config, FiredRow, Hello, RowLocation, RowSource, ScanProgress, Topic, WaitCause};
 use scheduler::lane::{Class, Generation, LaneId, Position};
 use scheduler::store::StoreError;
@@ -293,6 +293,31 @@ fn a_first_delivery_that_comes_too_late_is_skipped() {
     w.wait(1_001);
     w.open("a", "shop", &["send"], 10);
     assert_eq!(ids(&w.settle()), ["patient", "whenever"]);
+    assert_eq!(w.store.dead, [late]);
+}
+
+/// Fails if a skipped row gets its lease only at the end of the visit. A read in that visit would queue it again.
+#[test]
+fn a_skipped_row_is_not_queued_again_when_its_lane_is_reread() {
+    let (mut w, topic) = with_topic();
+    w.schedule(topic, Class::Normal, 2_000, "keyed", "a");
+    w.schedule(topic, Class::Normal, 2_000, "first", "b");
+    let late = w.schedule_with(topic, Class::Normal, 2_000, "late", "b", Delay::from_millis(100), 10);
+    w.advance(2_000);
+
+    // A new leader defers the row with a concurrency key. `late` stays ready, because `first` uses the only credit.
+    w.new_term();
+    let session = w.open_with(Hello { reduced_initial_credit: 1, ..w.hello("a", "shop", &["send"], 10) }).session;
+    w.wait(w.config.failover_grace.as_millis());
+    assert_eq!(ids(&w.poll()), ["first"]);
+
+    // The cursor moves back to the deferred row. One visit skips `late`, and then reads all three rows again.
+    w.wait(w.config.concurrency_key_grace.as_millis());
+    w.d.grant_credit(w.now(), session, 9);
+    assert_eq!(ids(&w.poll()), ["keyed"]);
+    let skips = w.proposals.iter().filter(|(_, command)| matches!(command, CommandKind::SkipLate(_)));
+    assert_eq!(skips.count(), 1);
+    assert!(w.settle().is_empty());
     assert_eq!(w.store.dead, [late]);
 }
 

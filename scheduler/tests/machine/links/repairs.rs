@@ -48,6 +48,21 @@ fn a_restart_waits_for_the_new_dependency_and_keeps_its_dependents() {
     assert_eq!(linked.states("pay log"), "Fired Blocked");
 }
 
+/// Fails if `relink_parent_and_dependencies` looks up a dependency that has delivered its result and has expired.
+#[test]
+fn a_replacement_keeps_the_old_result_only_if_its_dependency_has_expired() {
+    for (passed_ms, outcome) in [(DAY, TriggerStatus::Completed), (8 * DAY, TriggerStatus::DeadLettered)] {
+        let pay = linked("pay", 30 * DAY, after_any_end("sum"));
+        let mut linked = Linked::with([plain("sum"), CommandKind::Schedule(pay.clone())]);
+        linked.fail("sum");
+        linked.all([requeue("sum")]);
+        linked.complete("sum", "");
+        linked.pass(passed_ms);
+        linked.all([CommandKind::Schedule(Schedule { if_exists: IfExists::Replace.into(), fingerprint: 2, ..pay })]);
+        assert_eq!(linked.dependencies("pay")[0].outcome(), Some(outcome), "after {passed_ms} ms");
+    }
+}
+
 #[test]
 fn a_restart_cannot_make_a_cycle() {
     let mut linked = Linked::with([plain("a"), tomorrow("b", after("a")), new("c", after("b"))]);

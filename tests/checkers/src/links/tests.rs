@@ -58,6 +58,50 @@ fn the_model_finds_each_wrong_state() {
     }
 }
 
+/// `b` receives the failure of `a`. Then `a` succeeds on a requeue, and `b` is replaced.
+///
+/// Fails if the model gives the replacement the newer result of a dependency that has expired.
+#[test]
+fn the_model_expects_a_replacement_to_keep_the_result_of_an_expired_dependency() {
+    use TriggerState::{Completed, DeadLettered, Scheduled, Unspecified};
+
+    // The state of `a` at the replacement, which is unspecified after its expiry, and the result that `b` then shows.
+    let cases: [(_, _, &[&str]); 4] = [
+        (Unspecified, DeadLettered, &[]),
+        (Unspecified, Completed, &[WAITS]),
+        (Completed, Completed, &[]),
+        (Completed, DeadLettered, &[WAITS]),
+    ];
+    let get = |state_of_a: TriggerState, received: TriggerState| {
+        move |id: &str| {
+            let (state, dependencies) = match id {
+                "a" => (state_of_a, Vec::new()),
+                _ => (Scheduled, vec![result("a", received, Vec::new())]),
+            };
+            v1::Trigger { id: id.into(), state: state.into(), dependencies, ..Default::default() }
+        }
+    };
+    let plain = |id: &str| v1::ScheduleRequest { id: id.into(), ..Default::default() };
+    let dependent =
+        v1::ScheduleRequest { depends_on: vec!["a".into()], ignore_failed_dependencies: true, ..plain("b") };
+    for (state_of_a, received, expected) in cases {
+        let mut model = Model::default();
+        model.has_level_5 = true;
+        model.schedule(0, plain("a"), 1, 0);
+        model.schedule(0, dependent.clone(), 2, 10);
+        model.decide(1, DeadLettered, Vec::new());
+        model.reschedule(0, "a", 3, 0);
+        model.decide(3, Completed, Vec::new());
+        model.check(0, get(Completed, DeadLettered));
+        assert!(model.violations().is_empty(), "{:?}", model.violations());
+
+        model.record_expiries(get(state_of_a, received));
+        model.schedule(1, dependent.clone(), 4, 10);
+        model.check(1, get(state_of_a, received));
+        assert_eq!(promises(&model.violations()), expected, "a is {state_of_a:?}, and b shows {received:?}");
+    }
+}
+
 /// Returns a life in which the trigger fires at this index, and is completed by the next entry.
 fn completed(request: v1::ScheduleRequest, fired_index: u64) -> Life {
     let fencing = Some(v1::FencingToken { counter: fired_index, ..Default::default() });
