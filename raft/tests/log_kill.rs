@@ -58,8 +58,8 @@ struct Acknowledged {
     entries: BTreeMap<u64, u64>,
 }
 
-/// Fails if the writer acknowledges appends before it flushes them, or deletes a segment without waiting for the queued
-/// requests.
+/// Fails if the writer acknowledges appends before it writes them to the file, or deletes a segment without waiting for
+/// the queued requests. A kill keeps the page cache, so a missing sync shows only in tests such as `log_power.rs`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_at_any_moment_nothing_acknowledged_is_lost() {
     // The test starts itself as the child process.

@@ -50,7 +50,8 @@ async fn leader_killed_in_the_middle_of_a_burst() {
 
 /// Kills nodes one at a time while callers schedule, reschedule, cancel and read. All responses must stay consistent.
 ///
-/// Fails if an append is acknowledged before it is synced.
+/// A kill keeps the page cache, so this test cannot detect an acknowledgement before its sync.
+/// `a_power_failure_at_any_call_loses_nothing_acknowledged` in `raft/tests/log_power.rs` does.
 #[tokio::test]
 async fn random_nodes_killed_under_load() {
     let mut scene = Scene::three().await.unwrap();

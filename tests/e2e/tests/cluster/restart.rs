@@ -13,8 +13,10 @@ use proto::v1;
 /// Kills all nodes in the middle of a burst. After the restart, every acknowledged trigger exists and the burst
 /// completes.
 ///
-/// Fails if an append is reported as durable before the log is synced, or if entries after the last flush are not
-/// replayed.
+/// Fails if entries after the last flush are not replayed.
+///
+/// A kill keeps the page cache, so this test cannot detect an acknowledgement before its sync.
+/// `a_power_failure_at_any_call_loses_nothing_acknowledged` in `raft/tests/log_power.rs` does.
 #[tokio::test]
 async fn all_three_killed_at_once_and_restarted() {
     const BURST: u64 = 1_000;
