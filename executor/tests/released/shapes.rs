@@ -1,4 +1,4 @@
-//! The fields and variants of every exhaustive type that release 0.5.0 exports.
+//! The fields and variants of every exhaustive type that release 0.6.0 exports.
 //!
 //! Callers may construct these structs and match these enums without a wildcard. A new, removed or retyped field or
 //! variant breaks such callers, and it breaks this file too. The non-exhaustive structs at the end may gain

@@ -1,4 +1,4 @@
-//! A call of every function that release 0.5.0 exports, with the types of its arguments and of its result.
+//! A call of every function that release 0.6.0 exports, with the types of its arguments and of its result.
 //!
 //! The calls are compiled and never run. A generic parameter has one of the types that it accepts.
 

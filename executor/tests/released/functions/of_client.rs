@@ -23,8 +23,8 @@ use client::zoned::chrono::{DateTime, NaiveDateTime};
 use client::zoned::chrono_tz::Tz;
 use client::zoned::{self, ZonedDue};
 use client::{
-    Access, AccessError, Backup, Builder, Client, Error, FieldViolation, GiftWatch, OrderWatch, Reason, Refusal,
-    Repeat, Schedule, StreamOptions, StreamScheduler, Watch, WatchRecord, WorkStream, route,
+    Access, AccessError, Backup, Builder, Client, DisconnectCause, Error, FieldViolation, GiftWatch, OrderWatch,
+    Reason, Refusal, Repeat, Schedule, StreamOptions, StreamScheduler, Watch, WatchRecord, WorkStream, route,
 };
 use futures::TryStreamExt;
 use futures::stream::Empty;
@@ -35,6 +35,7 @@ use tonic::transport::{Channel, Endpoint};
 type Result<T, E = Error> = std::result::Result<T, E>;
 
 const _: (&[Reason], [Duration; 2], u16) = (Reason::ALL, [leaders::COOL_DOWN, leaders::REFRESH], route::SLOTS);
+const _: [DisconnectCause; 2] = [DisconnectCause::TlsHandshake, DisconnectCause::ClusterOutage];
 
 released! {
     Access::read(&Path) -> Result<Access, AccessError>;
@@ -168,6 +169,7 @@ released! {
     Error::is_retryable(&Error) -> bool;
     Error::repeat(&Error) -> Repeat;
     Error::reason(&Error) -> Option<&Reason>;
+    Error::disconnect_cause(&Error) -> Option<DisconnectCause>;
     Error::refusal(&Error) -> Option<&Refusal>;
     Error::field_violations(&Error) -> &[FieldViolation];
     Error::receipt(&Error) -> Option<&Receipt>;

@@ -172,6 +172,7 @@ released! {
     PaymentProvider::refundable_until(&Toss, &Captured) -> Option<SystemTime>;
     PaymentProvider::capture(&Toss, Confirm) -> BoxFuture<'static, CaptureResponse>;
     PaymentProvider::awaits_capture(&Toss, &str) -> bool;
+    PaymentProvider::account_error_code(&Toss, &str) -> Option<&str>;
     Payments::new() -> Payments;
     Payments::with(Payments, Toss, Option<u32>) -> Payments;
     Payments::is_empty(&Payments) -> bool;
