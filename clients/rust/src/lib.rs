@@ -19,6 +19,10 @@
 //! a method of their own. For high rates, [`StreamScheduler`] multiplexes concurrent `schedule` calls over a few
 //! streams.
 //!
+//! **The generated types in [`proto`] gain fields and variants in any release.** So that your program still compiles,
+//! end each of their struct literals with `..Default::default()`, even if it sets every field. Clippy's
+//! `needless_update` then needs an `allow`. End their patterns with `..`, and give each `match` on them a wildcard arm.
+//!
 //! # Invariants
 //!
 //! - `Ok` from a mutating call means that the change is durable on a majority of a partition's replicas.
