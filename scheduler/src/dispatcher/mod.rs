@@ -160,6 +160,7 @@ struct TopicState {
     /// Until this time, only a suspect may use the room under its limits.
     reserved_for_suspect_until: Uptime,
     drain: Option<deliver::Drain>,
+    timed_offers: deliver::TimedOffers,
     /// Its work since the last call of [`Dispatcher::take_activity`].
     activity_minutes: Vec<MinuteActivity>,
     /// Whether rows may have become due since the last call of [`Dispatcher::take_due_or_leased_topics`].
@@ -322,6 +323,7 @@ impl Dispatcher {
             resumed_at: Timestamp::MIN,
             reserved_for_suspect_until: Uptime::default(),
             drain: None,
+            timed_offers: deliver::TimedOffers::default(),
             activity_minutes: Vec::new(),
             may_have_newly_due_rows: true,
         };

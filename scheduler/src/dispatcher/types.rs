@@ -507,6 +507,8 @@ pub struct Delivery {
     /// True if the loss of the lease uses no attempt until the executor [claims](super::Dispatcher::claim_offers) it.
     /// So a job that waits for a handler keeps its last attempt if another job crashes the executor.
     pub is_offer: bool,
+    /// True for an offer that has waited too long to run alone. Its executor must start no other work before it.
+    pub blocks_other_starts: bool,
     /// The time of the previous delivery of this attempt, if that was taken back.
     pub previous_delivery_time: Option<Timestamp>,
     /// Set for the first delivery of a trigger that is later than [`Config::lateness_threshold`].

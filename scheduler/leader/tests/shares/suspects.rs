@@ -58,6 +58,96 @@ fn suspects_leave_a_limit_to_other_jobs_until_an_executor_is_idle() {
     }
 }
 
+/// Returns a cluster without a tight limit, whose polling executor has crashed with jobs in each partition. It is
+/// now busy for an hour, and reports no occupancy.
+fn after_crashes(partitions: usize, jobs_per_partition: usize) -> World {
+    let mut world = World::new(1, partitions);
+    world.has_stream = false;
+    world.has_poller = true;
+    world.idle_after_ms = Some(3_600_000);
+    world.set_limits(1_000, 0);
+    world.allow_two_attempts();
+    (0..partitions).for_each(|partition| world.schedule(partition, jobs_per_partition as u64));
+    for _ in 0..LEASE_MS / 2 {
+        world.run(2);
+        world.lose_jobs();
+    }
+    assert_eq!(world.deliveries.len(), partitions * jobs_per_partition);
+    world.deliveries.clear();
+    world
+}
+
+#[test]
+fn a_busy_executor_without_reports_gets_one_suspect_of_a_partition_and_not_for_long() {
+    for (partitions, jobs_per_partition, offers) in [(1, 4, 1), (4, 1, 4)] {
+        let mut world = after_crashes(partitions, jobs_per_partition);
+        world.set_limits(4, 0);
+        let deadline = world.now + 10 * LEASE_MS;
+        while world.suspects() < offers {
+            assert!(world.now < deadline, "only {} suspects were offered", world.suspects());
+            world.run(2);
+        }
+        world.schedule(0, 20);
+        world.run(LEASE_MS);
+        assert_eq!((world.deliveries.len(), world.suspects()), (20, offers));
+    }
+}
+
+#[test]
+fn many_suspects_without_reports_leave_most_of_the_time_to_other_jobs() {
+    const PARTITIONS: usize = 16;
+    let mut world = after_crashes(PARTITIONS, 10);
+    world.set_limits(1, 0);
+    world.job_ms = (500, 500);
+    // These jobs need the slot for half of the time.
+    for second in 0..60 {
+        world.schedule(second % PARTITIONS, 1);
+        world.run(1_000);
+    }
+    assert!(world.suspects() > 0);
+    assert!(world.deliveries.len() >= 52, "only {} jobs ran", world.deliveries.len());
+    world.job_ms = (20, 20);
+    world.idle_after_ms = Some(0);
+    world.run(40_000);
+    assert_eq!(world.deliveries.len(), 220);
+}
+
+#[test]
+fn suspects_drain_an_executor_without_reports_after_five_minutes() {
+    for suspects in [1, 3] {
+        let mut world = after_crashes(1, suspects);
+        world.set_limits(1, 0);
+        world.run(295_000);
+        assert_eq!(world.deliveries.len(), 0);
+        world.run(30_000);
+        assert_eq!(world.deliveries.len(), suspects);
+        world.finish();
+    }
+}
+
+#[test]
+fn an_executor_that_reports_takes_a_suspect_whose_offer_was_withdrawn() {
+    let mut world = with_suspect(3_600_000);
+    world.run(2_000);
+    world.occupancy = Some(Occupancy::Idle);
+    world.idle_after_ms = Some(0);
+    world.run(2_000);
+    assert_eq!(world.deliveries.len(), 1);
+}
+
+#[test]
+fn a_new_leader_rejects_the_claim_of_a_withdrawn_offer() {
+    let mut world = with_suspect(20_000);
+    world.set_lease(60_000);
+    world.job_ms = (30_000, 30_000);
+    world.schedule(1, 1);
+    world.run(18_000);
+    world.change_leader(0, 0);
+    world.run(4_000);
+    assert_eq!(world.suspects(), 0);
+    assert_eq!(world.running(), 1);
+}
+
 #[test]
 fn a_claimed_suspect_keeps_its_slot() {
     let mut world = with_suspect(50);

@@ -526,7 +526,7 @@ impl World {
                         };
                         let is_polled = poll == Some(session);
                         if let Some(wait_ms) = self.idle_after_ms.filter(|_| delivery.is_offer) {
-                            let claims_at = self.now + wait_ms;
+                            let claims_at = self.now + if delivery.blocks_other_starts { 0 } else { wait_ms };
                             self.suspects.push(Suspect { partition: number, lease, is_polled, claims_at });
                         } else {
                             self.start_job(number, lease, is_polled);

@@ -6,9 +6,11 @@
 //! priority comes first, because there the executors' credit is the scarce resource.
 
 mod suspects;
+mod timed_offers;
 mod topic;
 
 pub(super) use suspects::Drain;
+pub(super) use timed_offers::TimedOffers;
 
 use super::priority::{HIGH_AND_NORMAL_RETRY_LANES, LANES_BY_PRIORITY, RetryDebts};
 use super::types::{Action, Occupancy, RowSource, SessionId, WaitCause};
@@ -108,6 +110,7 @@ impl Dispatcher {
         if self.concurrency_key_grace_end.take_if(|end| *end <= now.uptime).is_some() {
             self.topics.values_mut().flat_map(|topic| &mut topic.lanes).for_each(|lane| lane.reread_deferred_rows());
         }
+        self.close_timed_offers(now);
         self.deliver_suspects(now, source, actions)?;
         // Stop while too many reported outcomes still wait for the log.
         if self.proposals.undecided_outcome_count() >= self.config.undecided_outcomes_max {

@@ -45,7 +45,8 @@ impl Dispatcher {
         self.delivery.occupancy_reports.push((id, occupancy));
     }
 
-    /// Answers the reports, and asks for further ones. Executors that send none get suspects within their credit.
+    /// Answers the reports, and asks for further ones. Executors that send none get suspects within their credit, or
+    /// as [timed offers](super::timed_offers).
     pub(super) fn deliver_suspects(
         &mut self,
         now: Now,
@@ -60,13 +61,14 @@ impl Dispatcher {
             if !topic.has_overdue_suspect(now) {
                 topic.drain.take_if(|drain| drain.reported_at.after(SILENCE_MAX) <= now.uptime);
             }
+            self.delivery.wake_at = earlier(self.delivery.wake_at, topic.timed_offers.pause_end(now));
             let is_overdue = topic.wants_drain(now);
             let name = topic.info.name.clone();
             let members: Vec<SessionId> = topic.shards.members().iter().map(|member| member.session).collect();
             for session in members {
                 let Some(state) = self.sessions.get_mut(session) else { continue };
                 if !state.reports_occupancy_for(&name) {
-                    while self.sessions.free_credit(session) > 0
+                    while self.takes_suspect_without_report(now, id, session)
                         && self.deliver_suspect(now, id, session, source, actions)?.is_some()
                     {}
                 } else if !state.is_poll && state.announced_overdue < Some(is_overdue) {
@@ -76,6 +78,11 @@ impl Dispatcher {
             }
         }
         Ok(())
+    }
+
+    fn takes_suspect_without_report(&self, now: Now, id: TopicId, session: SessionId) -> bool {
+        let Some((topic, state)) = self.topics.get(&id).zip(self.sessions.get(session)) else { return false };
+        state.free_credit() > 0 && topic.may_send_suspect_to(now, state)
     }
 
     fn answer_report(
@@ -171,7 +178,11 @@ impl TopicState {
     }
 
     fn has_overdue_suspect(&self, now: Now) -> bool {
-        self.first_suspects().any(|(_, position)| position.due.after(DRAIN_AFTER) <= now.time)
+        self.first_suspects().any(|(_, position)| self.is_suspect_overdue(now, position))
+    }
+
+    pub(super) fn is_suspect_overdue(&self, now: Now, position: Position) -> bool {
+        self.timed_offers.waits_since(position).after(DRAIN_AFTER) <= now.time
     }
 
     /// Drains this executor unless another one drains. One that has just got a `suspect` has nothing left to wait for,

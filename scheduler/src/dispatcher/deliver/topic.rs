@@ -232,7 +232,7 @@ impl Dispatcher {
         self.total_ready_bytes -= row.encoded_trigger.len();
         let session = topic.shards.members()[member].session;
         if row.runs_alone(&topic.info)
-            && self.sessions.get(session).is_some_and(|state| state.reports_occupancy_for(&topic.info.name))
+            && self.sessions.get(session).is_some_and(|state| !topic.may_send_suspect_to(now, state))
         {
             topic.lanes[lane_index].suspects.insert(row.position);
             // The next poll asks for an idle executor.
@@ -289,6 +289,13 @@ impl Dispatcher {
         let deadline = now.uptime.after(lease_duration).after(self.config.lease_slack);
         let state = self.sessions.get(session)?;
         let is_offer = state.accepts_offers && (row.is_last_attempt(&topic.info) || row.runs_alone(&topic.info));
+        let is_timed_offer = is_offer && row.runs_alone(&topic.info) && topic.needs_timed_offers(state);
+        let blocks_other_starts = is_timed_offer && topic.is_suspect_overdue(now, row.position);
+        if is_timed_offer {
+            topic.timed_offers.open(now, row.position, blocks_other_starts);
+            // The next poll schedules the withdrawal.
+            self.delivery.wake_at = Some(now.uptime);
+        }
         let new_lease = Lease {
             token,
             session,
@@ -331,6 +338,7 @@ impl Dispatcher {
             in_doubt_from_this_term,
             is_untouched,
             is_offer,
+            blocks_other_starts,
             previous_delivery_time: delivered_before,
             late_cause: None,
         })

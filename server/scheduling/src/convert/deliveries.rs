@@ -76,7 +76,7 @@ fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
         // A trigger whose leases keep expiring may be crashing its executor, so it runs without other jobs.
         run_alone: row.runs_alone(&topic),
         offer: is_offer,
-        drain: false,
+        drain: delivery.blocks_other_starts,
         max_run_time: (max_run_ms > 0).then(|| delay_to_proto(Delay::from_millis(max_run_ms))),
         created: Some(timestamp_to_proto(Timestamp::from_millis(record.created_ms))),
         no_earlier_effect,

@@ -93,7 +93,7 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
         idempotency_key,
         run_alone: row.runs_alone(&topic),
         offer: is_offer,
-        drain: false,
+        drain: delivery.blocks_other_starts,
         max_run_time: (max_run_ms > 0).then(|| length(Delay::from_millis(max_run_ms))),
         created: Some(moment(Timestamp::from_millis(record.created_ms))),
         no_earlier_effect,
