@@ -89,11 +89,7 @@ impl Output {
             }
             return Ok(());
         }
-        let mut document = serde_json::json!({ key: items });
-        if let Some(token) = next_page_token {
-            document["nextPageToken"] = token.into();
-        }
-        self.write_json(&document)
+        self.write_json(&json_list(key, items, next_page_token))
     }
 
     /// Prints one line of a stream, and flushes it.
@@ -137,6 +133,15 @@ impl Output {
     pub fn in_red(&self, text: &str) -> String {
         if self.uses_colour { format!("\x1b[31m{text}\x1b[0m") } else { text.to_owned() }
     }
+}
+
+/// Returns the JSON document of a list, with the items under `key`.
+pub fn json_list(key: &str, items: Vec<Value>, next_page_token: Option<&str>) -> Value {
+    let mut document = serde_json::json!({ key: items });
+    if let Some(token) = next_page_token {
+        document["nextPageToken"] = token.into();
+    }
+    document
 }
 
 /// Writes a note to standard error, unless the format is JSON.

@@ -13,8 +13,8 @@ fn a_label_search_warns_only_if_it_leaves_out_ended_triggers() {
     for (options, expected) in [
         ("-l a=b", Some("add --history")),
         ("-l a=b --state dead-lettered", Some("add --history")),
-        ("-l a=b -l parent=p -o json", Some("add --history")),
-        ("-l a=b --state fired --state completed -q", Some("before 0.6.0")),
+        ("-l a=b -l parent=p", Some("add --history")),
+        ("-l a=b --state fired --state completed", Some("before 0.6.0")),
         ("-l a=b --state fired", None),
         ("-l a=b --blocked", None),
         ("-l parent=p", None),
@@ -28,6 +28,32 @@ fn a_label_search_warns_only_if_it_leaves_out_ended_triggers() {
 }
 
 #[test]
+fn output_for_scripts_has_no_hints() {
+    for filter in ["-l a=b", "-l a=b --state completed", "--topic searched -l a=b --state completed"] {
+        assert_ne!(error(&run_line(&format!("trigger list {filter}"))), "", "{filter}");
+        for format in ["-o json", "-o jsonl", "-q", "-q -o json"] {
+            let output = run_line(&format!("trigger list {filter} {format}"));
+            assert!(output.status.success() && output.stderr.is_empty(), "{filter} {format}: {output:?}");
+        }
+    }
+}
+
+#[test]
+fn the_json_of_a_search_has_its_coverage() {
+    let document = |options: &str| {
+        let output = run_line(&format!("trigger list -o json {options}"));
+        assert_eq!(error(&output), "", "{options}");
+        serde_json::from_slice::<Value>(&output.stdout).expect("it is JSON")
+    };
+    let by_state = document("--topic searched -l a=b --state completed");
+    assert_eq!(by_state["coverage"]["gaps"][0]["topic"], "mail");
+    assert_eq!(by_state.get("nextPageToken"), None, "scripts stop at a page without a token");
+    assert_eq!(document("--topic searched -l a=b --history")["coverage"], by_state["coverage"]);
+    assert_eq!(document("--topic searched --running")["coverage"]["newLeader"], true);
+    assert_eq!(document("-l a=b").get("coverage"), None);
+}
+
+#[test]
 fn an_option_that_an_old_node_ignores_is_an_error() {
     for line in ["trigger list --running -q", "trigger list --history", "topic update old --history none"] {
         let output = run_line(line);
@@ -37,22 +63,27 @@ fn an_option_that_an_old_node_ignores_is_an_error() {
 }
 
 #[test]
-fn a_search_reports_its_gaps_and_an_early_stop_in_every_format() {
-    for format in ["table", "json", "jsonl"] {
-        let line = format!("trigger list --topic searched -l a=b --history -o {format}");
-        let whole = run_line(&line);
+fn a_search_of_history_warns_of_gaps_that_its_output_cannot_show() {
+    for format in ["-o table", "-o jsonl", "-q", "-q -o json"] {
+        let whole = run_line(&format!("trigger list --topic searched -l a=b --history {format}"));
         assert!(text(&whole.stdout).contains("found"), "{whole:?}");
         for words in ["of mail that ended before 2027-02-13T15:00:00Z", "of all topics that ended were not searched"] {
             assert!(error(&whole).contains(words), "{whole:?}");
         }
         assert_eq!(error(&whole).lines().count(), 2, "{whole:?}");
-        let stopped = run_line(&format!("{line} --limit 1"));
-        assert!(error(&stopped).contains("unfinished: --limit 0 for all, or --page-token last"), "{stopped:?}");
+        let running = run_line(&format!("trigger list --topic searched --running {format}"));
+        assert!(error(&running).contains("a new leader"), "{running:?}");
     }
-    let running = run_line("trigger list --topic searched --running -o json");
-    assert!(error(&running).contains("a new leader"), "{running:?}");
-    let document: Value = serde_json::from_slice(&running.stdout).expect("it is JSON");
-    assert_eq!(document["coverage"]["newLeader"], true);
+}
+
+#[test]
+fn an_unfinished_search_warns_in_every_format() {
+    for search in ["--history", "--state completed"] {
+        for format in ["-o table", "-o json", "-o jsonl", "-q"] {
+            let stopped = run_line(&format!("trigger list --topic searched -l a=b {search} --limit 1 {format}"));
+            assert!(error(&stopped).contains("unfinished: --limit 0 for all, or --page-token last"), "{stopped:?}");
+        }
+    }
 }
 
 #[test]

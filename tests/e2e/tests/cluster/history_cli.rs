@@ -46,7 +46,9 @@ async fn jobs_of_a_customer(scene: &Scene) {
     assert_eq!(run(scene, &format!("{search} --history")).await.text(), "second\nfirst\n");
     assert_eq!(run(scene, &format!("{search} --state completed --order time")).await.text(), "first\nsecond\n");
     let pending = run(scene, search).await;
-    assert!(pending.out.is_empty() && pending.error.contains("add --history"), "{pending:?}");
+    assert!(pending.out.is_empty() && pending.error.is_empty(), "{pending:?}");
+    let table = run(scene, "trigger list --topic mail -l customer=42").await;
+    assert!(table.error.contains("add --history"), "{table:?}");
 
     expect(scene, "trigger get first", 0, &["LABELS       customer=42", "PAYLOAD      hi"]).await;
     expect(scene, "trigger explain first", 0, &["by mail-worker", "customer=42"]).await;

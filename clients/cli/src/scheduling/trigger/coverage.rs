@@ -30,27 +30,23 @@ impl Drop for ProgressLine {
     }
 }
 
-/// Returns the reasons why a list that stops with `last_page` may lack matching triggers.
-pub fn warnings(request: &ListRequest, last_page: &ListResponse) -> Vec<String> {
+/// Returns the reasons why a list that stops with `last_page` may lack matching triggers, apart from its limit.
+pub fn hints(request: &ListRequest, last_page: &ListResponse) -> Vec<String> {
     let Some(coverage) = &last_page.coverage else {
         return request.filter.iter().filter_map(why_ended_triggers_are_missing).map(str::to_owned).collect();
     };
-    let mut warnings: Vec<String> = coverage.gaps.iter().take(GAPS_SHOWN_MAX).map(describe_gap).collect();
+    let mut hints: Vec<String> = coverage.gaps.iter().take(GAPS_SHOWN_MAX).map(describe_gap).collect();
     if coverage.gaps.len() > GAPS_SHOWN_MAX {
         let others = plural(coverage.gaps.len() - GAPS_SHOWN_MAX, "more topic");
-        warnings.push(format!("labels are also missing in {others}; use --topic to check one"));
+        hints.push(format!("labels are also missing in {others}; use --topic to check one"));
     }
     if request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some()) {
-        warnings.push("only dead letters were searched, because the filter is on their errors or times".to_owned());
+        hints.push("only dead letters were searched, because the filter is on their errors or times".to_owned());
     }
     if coverage.new_leader {
-        warnings.push("a new leader may not know all running triggers yet; repeat the command".to_owned());
+        hints.push("a new leader may not know all running triggers yet; repeat the command".to_owned());
     }
-    let token = &last_page.next_page_token;
-    if !token.is_empty() {
-        warnings.push(format!("the search is unfinished: --limit 0 for all, or --page-token {token}"));
-    }
-    warnings
+    hints
 }
 
 /// Explains the result of a filter whose labels the server has not compared with those of ended triggers.
@@ -82,7 +78,7 @@ mod tests {
     #[test]
     fn many_gaps_are_counted() {
         let coverage = ListCoverage { gaps: vec![HistoryGap::default(); 200], ..Default::default() };
-        let lines = warnings(&ListRequest::default(), &ListResponse { coverage: Some(coverage), ..Default::default() });
+        let lines = hints(&ListRequest::default(), &ListResponse { coverage: Some(coverage), ..Default::default() });
         assert_eq!(lines[GAPS_SHOWN_MAX..], ["labels are also missing in 195 more topics; use --topic to check one"]);
     }
 }

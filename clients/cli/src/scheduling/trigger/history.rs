@@ -37,19 +37,16 @@ fn last_failure(trigger: &Trigger) -> Option<&FailedAttempt> {
     failures(trigger).last()
 }
 
-/// Formats `attempt`, the number of failures since the last requeue. An abort records at least 1 for any trigger that
-/// may have been delivered, so only the history can tell what that value means.
-pub fn format_failed_attempts(trigger: &Trigger) -> String {
-    if trigger.state() != TriggerState::Aborted || trigger.attempt != 1 {
-        return trigger.attempt.to_string();
+/// Returns `attempt`, the number of failures since the last requeue. An abort records at least 1 for any trigger that
+/// may have been delivered, so the history corrects that value, if it was kept.
+pub fn failed_attempts(trigger: &Trigger) -> u32 {
+    let kept = trigger.history.as_ref().map(|history| history.kept());
+    let has_history = matches!(kept, Some(HistoryLevel::Labels | HistoryLevel::Full));
+    if trigger.state() != TriggerState::Aborted || trigger.attempt != 1 || !has_history {
+        return trigger.attempt;
     }
-    match trigger.history.as_ref().map(|history| history.kept()) {
-        Some(HistoryLevel::Labels | HistoryLevel::Full) => {
-            let has_failed_since_requeue = last_failure(trigger).is_some_and(|failure| !failure.dead_lettered);
-            u32::from(has_failed_since_requeue).to_string()
-        }
-        _ => "0-1".to_owned(),
-    }
+    let has_failed_since_requeue = last_failure(trigger).is_some_and(|failure| !failure.dead_lettered);
+    has_failed_since_requeue.into()
 }
 
 fn running_attempt(trigger: &Trigger) -> Option<&RunningAttempt> {
@@ -92,7 +89,7 @@ pub fn table(triggers: &[Trigger]) -> Table {
             format_state(trigger),
             timestamp::format(trigger.due),
             // Unlike `attempt`, the number includes the failures before a requeue.
-            failure.map_or_else(|| format_failed_attempts(trigger), |failure| failure.number.to_string()),
+            failure.map_or_else(|| failed_attempts(trigger), |failure| failure.number).to_string(),
             truncate_to_width(&format_labels(trigger), 40),
             truncate_to_width(&format_payload_of(trigger), 40),
             truncate_to_width(failure.map_or(&trigger.last_error, |failure| &failure.error), 60),
@@ -122,13 +119,13 @@ mod tests {
         let count = |state: TriggerState, attempt, kept: HistoryLevel, failure_count| {
             let failures = vec![FailedAttempt::default(); failure_count];
             let history = Some(TriggerHistory { kept: kept.into(), failures, ..TriggerHistory::default() });
-            format_failed_attempts(&Trigger { state: state.into(), attempt, history, ..Trigger::default() })
+            failed_attempts(&Trigger { state: state.into(), attempt, history, ..Trigger::default() })
         };
-        assert_eq!(count(TriggerState::Aborted, 1, HistoryLevel::Labels, 0), "0");
-        assert_eq!(count(TriggerState::Aborted, 1, HistoryLevel::Labels, 1), "1");
-        assert_eq!(count(TriggerState::Aborted, 1, HistoryLevel::None, 0), "0-1");
-        assert_eq!(count(TriggerState::Aborted, 2, HistoryLevel::None, 0), "2");
-        assert_eq!(count(TriggerState::Completed, 1, HistoryLevel::None, 0), "1");
+        assert_eq!(count(TriggerState::Aborted, 1, HistoryLevel::Labels, 0), 0);
+        assert_eq!(count(TriggerState::Aborted, 1, HistoryLevel::Labels, 1), 1);
+        assert_eq!(count(TriggerState::Aborted, 1, HistoryLevel::None, 0), 1);
+        assert_eq!(count(TriggerState::Aborted, 2, HistoryLevel::None, 0), 2);
+        assert_eq!(count(TriggerState::Completed, 1, HistoryLevel::None, 0), 1);
     }
 
     #[test]
@@ -136,6 +133,6 @@ mod tests {
         let failures = vec![FailedAttempt { dead_lettered: true, ..FailedAttempt::default() }];
         let history = Some(TriggerHistory { kept: HistoryLevel::Labels.into(), failures, ..TriggerHistory::default() });
         let trigger = Trigger { state: TriggerState::Aborted.into(), attempt: 1, history, ..Trigger::default() };
-        assert_eq!(format_failed_attempts(&trigger), "0");
+        assert_eq!(failed_attempts(&trigger), 0);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proto::v1::{ListOrder, ListRequest, ListResponse, Trigger, TriggerFilter, TriggerState};
 
 use crate::common::failure::Failure;
-use crate::common::output::{Format, print_note, warn};
+use crate::common::output::{Format, json_list, print_note, warn};
 use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Context, json, timestamp, when};
 use crate::scheduling::trigger::coverage::{self, ProgressLine};
@@ -151,12 +151,24 @@ impl FilterOptions {
     }
 }
 
+impl ListOptions {
+    /// Returns whether to explain on standard error what was not searched. Scripts get such hints only if they ask for
+    /// history, and their output has no place for its coverage.
+    fn shows_hints(&self, format: Format) -> bool {
+        match format {
+            Format::Table if !self.quiet => true,
+            Format::Json if !self.quiet => false,
+            _ => self.history || self.running,
+        }
+    }
+}
+
 pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Failure> {
     let dead_letters = options.conditions.to_proto()?;
     let mut request = ListRequest {
         filter: Some(TriggerFilter { blocked: options.blocked, dead_letters, ..options.filter.to_proto()? }),
         order: options.order.into(),
-        page_token: options.page_token,
+        page_token: options.page_token.clone(),
         with_history: options.history,
         running: options.running,
         ..ListRequest::default()
@@ -193,7 +205,7 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
         progress_line = page.coverage.and_then(|coverage| ProgressLine::show(&coverage, pages, received));
     };
 
-    let warnings = coverage::warnings(&request, &last_page);
+    let hints = if options.shows_hints(context.out.format) { coverage::hints(&request, &last_page) } else { vec![] };
     let is_search = last_page.coverage.is_some();
     let next_page_token = Some(request.page_token.as_str()).filter(|token| !token.is_empty());
     if options.quiet {
@@ -203,7 +215,11 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
     } else if context.out.format == Format::Json && (options.history || options.running) {
         context.out.write_as_json(&ListResponse { triggers, ..last_page })?;
     } else if context.out.format == Format::Json {
-        context.out.write_json_list("triggers", json::to_values(&triggers)?, next_page_token)?;
+        let mut document = json_list("triggers", json::to_values(&triggers)?, next_page_token);
+        if let Some(coverage) = &last_page.coverage {
+            document["coverage"] = json::to_value(coverage)?;
+        }
+        context.out.write_json(&document)?;
     } else if context.out.format == Format::Table {
         let table = if options.running {
             history::running_table(&triggers)
@@ -216,11 +232,14 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
     }
 
     context.out.flush()?;
-    warnings.iter().for_each(|warning| warn(context.out.format, &escape_controls(warning)));
-    // A search has its token in a warning.
-    if let Some(token) = next_page_token.filter(|_| !is_search) {
-        let text = format!("there are more: --limit 0 for all, or --page-token {token}");
-        print_note(context.out.format, &text);
+    hints.iter().for_each(|hint| warn(context.out.format, &escape_controls(hint)));
+    if let Some(token) = next_page_token {
+        let remedy = format!("--limit 0 for all, or --page-token {}", escape_controls(token));
+        if is_search {
+            warn(context.out.format, &format!("the search is unfinished: {remedy}"));
+        } else {
+            print_note(context.out.format, &format!("there are more: {remedy}"));
+        }
     }
     Ok(0)
 }
@@ -234,7 +253,7 @@ fn table(triggers: &[Trigger]) -> Table {
             format_state(trigger),
             timestamp::format(trigger.due),
             timestamp::format_relative(trigger.due),
-            history::format_failed_attempts(trigger),
+            history::failed_attempts(trigger).to_string(),
             truncate_to_width(&format_payload_of(trigger), 40),
         ]);
     }

@@ -228,7 +228,7 @@ fn detail_rows(trigger: &Trigger) -> Vec<(&'static str, String)> {
     };
     let lateness_limit =
         trigger.late.and_then(|lateness_limit| duration::from_proto(lateness_limit.skip_when_later_than));
-    let failed_attempts = Some(history::format_failed_attempts(trigger)).filter(|count| count != "0");
+    let failed_attempts = Some(history::failed_attempts(trigger)).filter(|count| *count > 0);
     let mut rows = vec![
         ("ID", escape_controls(&trigger.id)),
         ("NAMESPACE", escape_controls(&trigger.namespace)),
@@ -247,7 +247,7 @@ fn detail_rows(trigger: &Trigger) -> Vec<(&'static str, String)> {
         ("SHARD KEY", escape_controls(&trigger.shard_key)),
         ("LABELS", format_labels(trigger)),
         ("SKIP LATE", lateness_limit.map(duration::format).unwrap_or_default()),
-        ("FAILED", failed_attempts.unwrap_or_default()),
+        ("FAILED", failed_attempts.map(|count| count.to_string()).unwrap_or_default()),
         ("LAST ERROR", escape_controls(&trigger.last_error)),
         ("RETRY AT", timestamp::format_with_relative(trigger.retry_at)),
         ("CREATED", timestamp::format(trigger.created)),
