@@ -172,7 +172,7 @@ impl ReplicaClient {
             let accepts_leader =
                 matches!(appended::Result::try_from(response.result), Ok(Success | Partial | Conflict));
             if accepts_leader && local_node.record_sender_durably(frame.from).is_ok() {
-                acks.record(target, term, Ack { sent_at, granted_lease: response.lease_ms.map(Duration::from_millis) });
+                acks.record(target, term, Ack { sent_at, granted_lease: Duration::from_millis(response.lease_ms()) });
             }
         })
     }

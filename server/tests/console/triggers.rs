@@ -58,7 +58,7 @@ async fn the_list_is_in_due_order_and_pages_in_both_directions() {
 
     let long = operator.open(&format!("{}{}", second.url, "&before=old".repeat(100))).await;
     assert_eq!(long.href("Next page").matches("before=").count(), 20);
-    for wrong in ["page=time-nothing", "state=LOST", "state=FIRED&error=x", "label=x", "order=x"] {
+    for wrong in ["page=nothing", "state=LOST", "state=FIRED&error=x", "label=x", "order=x"] {
         let page = operator.open(&format!("triggers?{wrong}")).await;
         assert_eq!((page.status, prefixes(&page).len()), (400, 0), "{wrong}");
     }

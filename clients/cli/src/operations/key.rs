@@ -21,8 +21,6 @@ const START_DELAY_MAX: Duration = Duration::from_hours(365 * 24);
 #[derive(Subcommand)]
 pub enum KeySubcommand {
     /// Appends a new key to a key file. Run it once, and copy the file to every node. Works offline.
-    ///
-    /// Upgrade all nodes first: releases up to 0.5.0 cannot read a file with several keys.
     #[command(group(clap::ArgGroup::new("kind").args(["payload", "gift"]).required(true)))]
     Add {
         /// A copy of the file that the nodes use.

@@ -62,8 +62,8 @@ pub(super) enum SendError {
 }
 
 impl SendError {
-    /// Classifies the receiver's error in reply to `Begin` by its text, because a `Refusal` has no error code. Release
-    /// 0.5.0 sends the same texts.
+    /// Classifies the receiver's error in reply to `Begin` by its text, because a `Refusal` has no error code. The
+    /// previous release sends the same texts.
     fn parse_refusal(reason: String) -> Self {
         if reason == RECEIVER_BUSY { SendError::NotBegun(reason) } else { SendError::TransferFailed(reason) }
     }

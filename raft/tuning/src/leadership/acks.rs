@@ -27,13 +27,13 @@ struct TermAcks {
 pub struct Ack {
     /// When the leader sent the request.
     pub sent_at: Duration,
-    /// The leader lease that the follower's own timeouts allow, if it has reported one.
-    pub granted_lease: Option<Duration>,
+    /// The leader lease that the follower's own timeouts allow.
+    pub granted_lease: Duration,
 }
 
 impl Ack {
     pub(super) fn lease_end(self, own_lease: Duration) -> Duration {
-        self.sent_at + self.granted_lease.map_or(own_lease, |granted| granted.min(own_lease))
+        self.sent_at + self.granted_lease.min(own_lease)
     }
 }
 
@@ -65,7 +65,7 @@ impl FollowerAcks {
         let is_same_term = acks.term == raft_metrics.vote.leader_id.term;
         let ack_of = |voter: &u64| {
             if *voter == raft_metrics.id {
-                Some(Ack { sent_at: now, granted_lease: None })
+                Some(Ack { sent_at: now, granted_lease: Duration::MAX })
             } else {
                 acks.by_replica.get(voter).copied().filter(|_| is_same_term)
             }
@@ -104,7 +104,7 @@ mod tests {
     }
 
     fn sent_at(second: u32) -> Ack {
-        Ack { sent_at: second * SECOND, granted_lease: None }
+        Ack { sent_at: second * SECOND, granted_lease: Duration::MAX }
     }
 
     /// Fails if a reply from another term counts, or if the newest reply is used as the time of the majority.
@@ -132,11 +132,9 @@ mod tests {
     fn each_acknowledgement_counts_for_the_shorter_of_the_two_leases() {
         let acks = FollowerAcks::default();
         let lease_end = || acks.quorum_time(&leader_of(&[&[1, 2, 3]]), NOW, |ack| ack.lease_end(10 * SECOND));
-        acks.record(2, 7, Ack { granted_lease: Some(3 * SECOND), ..sent_at(58) });
+        acks.record(2, 7, Ack { granted_lease: 3 * SECOND, ..sent_at(58) });
         assert_eq!(lease_end(), Some(61 * SECOND));
-        acks.record(3, 7, Ack { granted_lease: Some(20 * SECOND), ..sent_at(55) });
+        acks.record(3, 7, Ack { granted_lease: 20 * SECOND, ..sent_at(55) });
         assert_eq!(lease_end(), Some(65 * SECOND), "an older acknowledgement lasts longer");
-        acks.record(3, 7, sent_at(56));
-        assert_eq!(lease_end(), Some(66 * SECOND), "a node of 0.5.0 reports no lease");
     }
 }

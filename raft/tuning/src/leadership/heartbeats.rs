@@ -73,7 +73,7 @@ pub fn should_pause_appends(
     // The longest silence that a follower allows its leader, plus the longest election timeout.
     let pause = timing.leader_silence_max() + timing.election_max;
     // All disks may be slow. A follower's first reply in a term waits for the write in progress, and then for that of
-    // its vote. On a node of 0.5.0, every reply can wait for two writes.
+    // its vote.
     let majority_overdue = since_quorum.checked_sub(sending_period + write_latency * 2);
     let transfer_overdue = unfit_for.checked_sub(timing.election_max);
     let overdue = majority_overdue.max(transfer_overdue);

@@ -236,7 +236,7 @@ pub enum PayloadKeyError {
     WrongKey(String),
     #[error("its {0}.key is unusable or differs from that of node {1}; copy the newest file to all nodes")]
     Differs(String, u64),
-    #[error("it has not confirmed the keys in {0}.key, because it does not respond or runs an older release")]
+    #[error("it has not confirmed the keys in {0}.key, because it does not respond")]
     Unconfirmed(String),
 }
 

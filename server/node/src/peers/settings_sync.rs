@@ -6,11 +6,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use raft::concurrent::join_all;
-use scheduler::command::{CommandKind, DeleteTopic, HistoryLevel, SetNamespace, SetTopic};
+use scheduler::command::{CommandKind, DeleteTopic, SetNamespace, SetTopic};
 use scheduler::read;
 use scheduler::record::{Namespace, Topic};
 use scheduler::reply::Refusal;
-use scheduler::upgrade::LEVEL_0_6;
 
 use crate::call::CallContext;
 use crate::cluster::protocol::{PartitionCommand, SET_NAMESPACE, SET_TOPIC};
@@ -18,7 +17,6 @@ use crate::cluster::queries::Query;
 use crate::error::Error;
 use crate::leadership::proposer::PendingReply;
 use crate::node::Node;
-use crate::partition::commands::require_feature_level;
 use crate::partition::{Partition, Replica};
 use crate::time::clock::sleep_until_process_wide_tick;
 
@@ -62,12 +60,6 @@ impl SettingsChange {
     /// Proposes the change in a partition that this node leads. It is accepted even if the disk is low, because
     /// operators must be able to pause then.
     pub fn propose(self, partition: &Partition) -> Result<PendingReply, Error> {
-        // Partitions reach a level one after another. A lower one would store the version without this field.
-        if let SettingsChange::Topic(SetTopic { settings: Some(settings), .. }) = &self
-            && settings.history() != HistoryLevel::default()
-        {
-            require_feature_level(partition, LEVEL_0_6)?;
-        }
         partition.proposer().propose_internal(match self {
             SettingsChange::Topic(command) => CommandKind::SetTopic(command),
             SettingsChange::Namespace(command) => CommandKind::SetNamespace(command),

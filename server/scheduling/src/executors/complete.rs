@@ -45,12 +45,11 @@ impl ExecutorHandler {
         };
         let sequences: Vec<u64> = message.outcomes.iter().map(|outcome| outcome.sequence).collect();
         let mut by_partition: BTreeMap<u32, Vec<(usize, v1::DeliveryOutcome)>> = BTreeMap::new();
-        for (index, mut outcome) in message.outcomes.into_iter().enumerate() {
+        for (index, outcome) in message.outcomes.into_iter().enumerate() {
             if results[index].is_none() {
-                // The caller's value is ignored. A leader of release 0.5 still reads this field of a forwarded outcome.
-                outcome.partition =
-                    self.node.partition_of(namespace_or_default(&outcome.namespace), &outcome.id).number();
-                by_partition.entry(outcome.partition).or_default().push((index, outcome));
+                // `outcome.partition` is ignored, because a caller may leave it out.
+                let partition = self.node.partition_of(namespace_or_default(&outcome.namespace), &outcome.id);
+                by_partition.entry(partition.number()).or_default().push((index, outcome));
             }
         }
         let parts = by_partition.into_iter().map(|(partition, outcomes)| {

@@ -4,7 +4,7 @@
 //! - Polls: `poll` uses `topic_watches` and `selection` to find the partitions with work, and `poller` to take it.
 //!   `poll_remote` sends its requests to other nodes, and `poll_failures` records those that fail.
 //! - Waiting polls: `subscription` sends `worker_reports` of the `polling_workers` to all leaders, and follows their
-//!   `readiness`. `readiness_by_set` does both with nodes of the previous release.
+//!   `readiness`.
 //! - Other unary calls: `complete` and `extend`. `http` has the routes of these two and of polls.
 //! - `scope` restricts all of them to the topics of the caller's API key.
 //! - `outputs` prepares jobs' outputs for the log.
@@ -23,7 +23,6 @@ mod poller;
 mod polling_workers;
 pub mod process;
 mod readiness;
-mod readiness_by_set;
 mod relay;
 mod responses;
 mod scope;
@@ -58,7 +57,6 @@ pub(crate) struct ExecutorHandler {
 impl ExecutorHandler {
     pub fn new(node: Node, triggers: TriggerHandler) -> ExecutorHandler {
         node.queries().register::<readiness::ReadinessChangesQuery>();
-        node.queries().register::<readiness_by_set::SetReadinessQuery>();
         node.queries().register::<readiness::WorkersQuery>();
         ExecutorHandler {
             output_budgets: outputs::OutputBudgets::new(&node),

@@ -241,7 +241,7 @@ mod tests {
         }
         let ready = TopicReadiness { work: Readiness::Ready(1), ..TopicReadiness::default() };
         for (topic, woken) in [("common", 1), ("own-1999", 1), ("later", 0)] {
-            workers.watches.set_hint(1, &("".into(), topic.into()), Some(ready));
+            workers.watches.set_hint(1, &("".into(), topic.into()), ready);
             assert_eq!(count_woken(), woken, "{topic}");
         }
         assert!(workers.begin_poll(&hello("w", &["later"])).topics().hints(true)[1].is_known_to_have_work());
@@ -293,10 +293,10 @@ mod tests {
         let poll = workers.begin_poll(&hello("w", &["mail"]));
         let waiting = TopicReadiness { wants_idle_executor: true, ..TopicReadiness::default() };
         let topic = ("".into(), "mail".into());
-        workers.watches.set_hint(0, &topic, Some(waiting));
+        workers.watches.set_hint(0, &topic, waiting);
         assert_eq!(poll.topics().partitions_for_report(false), [0]);
         assert_eq!(poll.topics().partitions_for_report(true), [0, 1, 2]);
-        workers.watches.set_hint(2, &topic, Some(TopicReadiness { wants_drain: true, ..waiting }));
+        workers.watches.set_hint(2, &topic, TopicReadiness { wants_drain: true, ..waiting });
         assert_eq!(poll.topics().partitions_for_report(true), [2]);
     }
 }

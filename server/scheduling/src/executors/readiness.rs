@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use node::cluster::queries::Query;
 use node::error::Error;
-use node::leadership::dispatch::{DispatchEvent, ReadinessFeed, TopicReadiness, WorkerReport};
+use node::leadership::dispatch::{DispatchEvent, TopicReadiness, WorkerReport};
 use node::partition::Replica;
 use scheduler::dispatcher::{Readiness, TopicName};
-use tokio::sync::watch;
 
 /// How long a leader waits for a change.
 const WAIT_MAX: Duration = Duration::from_secs(4);
@@ -58,7 +57,7 @@ impl ReadinessNotice {
         ReadinessNotice {
             namespace: namespace.to_string(),
             topic: topic.to_string(),
-            work: encode(Some(readiness.work)),
+            work: encode(readiness.work),
             wants_idle_executor: readiness.wants_idle_executor,
             prefers_other_nodes: readiness.prefers_other_nodes,
             wants_drain: readiness.wants_drain,
@@ -82,7 +81,10 @@ impl Query for ReadinessChangesQuery {
     type Response = ReadinessChanges;
 
     async fn run(&self, replica: &Replica) -> Result<ReadinessChanges, Error> {
-        let feed = wait_for(replica, WAIT_MAX, |feed| self.cursor != Some(feed.cursor())).await?;
+        let mut feed = replica.wait_for_dispatcher().await?.readiness_feed();
+        let _ = tokio::time::timeout(WAIT_MAX, feed.wait_for(|feed| self.cursor != Some(feed.cursor()))).await;
+        // This fails if the dispatcher has ended.
+        feed.has_changed().map_err(|_| replica.not_leader_error())?;
         let feed = feed.borrow();
         let changes = self.cursor.and_then(|cursor| feed.changes_after(cursor));
         let has_all_topics = changes.is_none();
@@ -115,31 +117,17 @@ impl Query for WorkersQuery {
     }
 }
 
-/// Returns the feed of the partition's dispatcher when it meets the condition, or after `wait`.
-pub(super) async fn wait_for(
-    replica: &Replica,
-    wait: Duration,
-    condition: impl Fn(&ReadinessFeed) -> bool,
-) -> Result<watch::Receiver<ReadinessFeed>, Error> {
-    let mut feed = replica.wait_for_dispatcher().await?.readiness_feed();
-    let _ = tokio::time::timeout(wait, feed.wait_for(condition)).await;
-    // This fails if the dispatcher has ended.
-    feed.has_changed().map_err(|_| replica.not_leader_error())?;
-    Ok(feed)
-}
-
-/// Returns the number of a readiness in the protocol between nodes. `None` means that it is unknown. `Ready` has the
-/// best priority of the waiting work, from 0 (high) to 2 (low).
-pub(super) fn encode(readiness: Option<Readiness>) -> u32 {
+/// Returns the number of a readiness in the protocol between nodes. `Ready` has the best priority of the waiting work,
+/// from 0 (high) to 2 (low).
+fn encode(readiness: Readiness) -> u32 {
     match readiness {
-        None => 0,
-        Some(Readiness::Empty) => 1,
-        Some(Readiness::Limited) => 2,
-        Some(Readiness::Ready(priority)) => 3 + u32::from(priority),
+        Readiness::Empty => 1,
+        Readiness::Limited => 2,
+        Readiness::Ready(priority) => 3 + u32::from(priority),
     }
 }
 
-pub(super) fn decode(number: u32) -> Option<Readiness> {
+fn decode(number: u32) -> Option<Readiness> {
     match number {
         1 => Some(Readiness::Empty),
         2 => Some(Readiness::Limited),
@@ -156,9 +144,9 @@ mod tests {
     #[test]
     fn the_numbers_of_readiness_never_change() {
         use Readiness::{Empty, Limited, Ready};
-        let all = [None, Some(Empty), Some(Limited), Some(Ready(0)), Some(Ready(1)), Some(Ready(2))];
-        assert_eq!(all.map(encode), [0, 1, 2, 3, 4, 5]);
-        assert_eq!([0, 1, 2, 3, 4, 5].map(decode), all);
-        assert_eq!(decode(6), None);
+        let all = [Empty, Limited, Ready(0), Ready(1), Ready(2)];
+        assert_eq!(all.map(encode), [1, 2, 3, 4, 5]);
+        assert_eq!([1, 2, 3, 4, 5].map(decode), all.map(Some));
+        assert_eq!([0, 6].map(decode), [None; 2]);
     }
 }

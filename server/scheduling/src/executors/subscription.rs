@@ -9,17 +9,15 @@ use futures::future::join;
 use futures::stream::{FuturesUnordered, StreamExt};
 use node::Node;
 use node::call::CallContext;
-use node::concurrent::join_all;
 use node::leadership::dispatch::DispatchEvent;
 use node::partition::Partition;
 use node::time::clock::sleep_until_process_wide_tick;
-use node::wire::status::Reason;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::sleep;
 
 use super::polling_workers::PollingWorkers;
 use super::readiness::{QUERY_RETRY_DELAY, QUERY_TIMEOUT, ReadinessChangesQuery, WorkersQuery};
-use super::{readiness_by_set, worker_reports};
+use super::worker_reports;
 
 /// The interval at which this node checks that it reaches the leaders.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -48,26 +46,19 @@ async fn follow_readiness(node: &Node, partition: &Partition, workers: &PollingW
     let watches = &workers.watches;
     let mut query = ReadinessChangesQuery::default();
     loop {
-        let changes = match node.query_partition(partition, &query, CallContext::with_timeout(QUERY_TIMEOUT)).await {
-            Ok(changes) => changes,
-            Err(error) => {
-                let retry_at = Instant::now() + QUERY_RETRY_DELAY;
-                if query.cursor.take().is_some() {
-                    watches.replace_partition(index, None);
-                }
-                if Reason::UpgradeUnfinished.matches(&error) {
-                    let groups = workers.report().groups.into_iter();
-                    join_all(groups.map(|group| readiness_by_set::follow(node, partition, group, watches))).await;
-                }
-                sleep_until(retry_at).await;
-                continue;
+        let call = CallContext::with_timeout(QUERY_TIMEOUT);
+        let Ok(changes) = node.query_partition(partition, &query, call).await else {
+            if query.cursor.take().is_some() {
+                watches.replace_partition(index, None);
             }
+            sleep(QUERY_RETRY_DELAY).await;
+            continue;
         };
         query.cursor = Some(changes.cursor);
         let is_at_leader = partition.is_leader();
         let topics = changes.topics.into_iter().map(|notice| notice.parse(is_at_leader));
         if !changes.has_all_topics {
-            topics.for_each(|(topic, readiness)| watches.set_hint(index, &topic, Some(readiness)));
+            topics.for_each(|(topic, readiness)| watches.set_hint(index, &topic, readiness));
             continue;
         }
         watches.replace_partition(index, Some(topics.collect()));

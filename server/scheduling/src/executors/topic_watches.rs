@@ -103,7 +103,7 @@ impl TopicWatches {
         }
     }
 
-    /// Lets a few polls ask partitions blindly, while a leader does not report or is of the previous release.
+    /// Lets a few polls ask partitions blindly, while a leader does not report.
     pub fn permit_blind_asks(&self) -> Option<SemaphorePermit<'_>> {
         let lacks_reports = self.tables.lock().ready_topics.iter().any(Option::is_none);
         lacks_reports.then(|| self.blind_polls.try_acquire().ok())?
@@ -118,16 +118,17 @@ impl TopicWatches {
         tables.ready_topics[partition] = topics;
     }
 
-    pub fn set_hint(&self, partition: usize, topic: &TopicName, readiness: Option<TopicReadiness>) {
+    pub fn set_hint(&self, partition: usize, topic: &TopicName, readiness: TopicReadiness) {
         let mut tables = self.tables.lock();
         if let Some(topics) = &mut tables.ready_topics[partition] {
-            match readiness.filter(|readiness| *readiness != TopicReadiness::default()) {
-                Some(readiness) => topics.insert(topic.clone(), readiness),
-                None => topics.remove(topic),
-            };
+            if readiness == TopicReadiness::default() {
+                topics.remove(topic);
+            } else {
+                topics.insert(topic.clone(), readiness);
+            }
         }
         if let Some(watch) = tables.watches.get(topic) {
-            self.update_and_wake(watch, partition, readiness);
+            self.update_and_wake(watch, partition, Some(readiness));
         }
     }
 

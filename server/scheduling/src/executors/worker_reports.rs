@@ -10,7 +10,6 @@ use node::concurrent::join_all;
 use node::error::Error;
 use node::leadership::dispatch::WorkerReport;
 use node::partition::Partition;
-use node::wire::status::Reason;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -67,8 +66,7 @@ pub(super) async fn send_reports(node: &Node, partition: &Partition, mut reports
             () = sleep(QUERY_RETRY_DELAY), if must_retry => {}
         }
         let query = reports.borrow_and_update().clone();
-        let sent = send(node, partition, &query).await;
-        must_retry = sent.is_err_and(|error| !Reason::UpgradeUnfinished.matches(&error));
+        must_retry = send(node, partition, &query).await.is_err();
     }
 }
 

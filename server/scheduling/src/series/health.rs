@@ -4,8 +4,6 @@
 use std::collections::BTreeMap;
 
 use domain::series::{self, NotRunReason, TIMER_TOPIC};
-use node::cluster::queries::Query;
-use node::error::Error;
 use node::leadership::targets::{DefaultTargets, lateness_target};
 use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
@@ -14,8 +12,6 @@ use node::partition::Replica;
 const NOT_RUN_METRIC: &str = "bosingak_series_not_run_total";
 /// Series that keep skipping, by `namespace` and `partition`.
 const SKIPPING_METRIC: &str = "bosingak_series_skipping";
-/// The maximum number of series that the cluster status lists by name.
-const WARNINGS_MAX: usize = 5;
 
 /// Writes the metrics of the partitions that this node leads. The counts are stored, so a new leader continues them.
 pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica], default_targets: DefaultTargets) {
@@ -57,41 +53,6 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica], default_t
                 page.add_sample(&[("namespace", namespace), ("partition", replica.number().to_string())], count.into());
             }
         }
-    }
-}
-
-/// Asks for the series of a partition that keep skipping. Only nodes of release 0.5.0 send it.
-#[derive(prost::Message)]
-pub(super) struct RepeatedlySkippingSeriesQuery {}
-
-#[derive(prost::Message)]
-pub(super) struct SkippingSeries {
-    /// The warnings about the first of them.
-    #[prost(string, repeated, tag = "1")]
-    warnings: Vec<String>,
-    #[prost(uint64, tag = "2")]
-    count: u64,
-}
-
-impl Query for RepeatedlySkippingSeriesQuery {
-    const NAME: &'static str = "series.skipping";
-    type Response = SkippingSeries;
-
-    async fn run(&self, replica: &Replica) -> Result<SkippingSeries, Error> {
-        let mut skipping = SkippingSeries::default();
-        let warn = |namespace: &str, series: series::Series| {
-            skipping.count += 1;
-            if skipping.warnings.len() < WARNINGS_MAX {
-                skipping.warnings.push(format!(
-                    "series {namespace}/{} has skipped {} occurrences in a row, because trigger {} has not ended: \
-                     abort it, or give topic {} a maximum run time",
-                    series.id, series.skipped_in_a_row, series.latest_work_trigger_id, series.settings.template.topic
-                ));
-            }
-        };
-        let now_ms = replica.current_time().as_millis();
-        replica.read_local(|rows| series::for_each_series_that_keeps_skipping(rows, now_ms, |_, _| 0, warn))?;
-        Ok(skipping)
     }
 }
 

@@ -48,7 +48,6 @@ pub(crate) use timers::run_timers;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().register::<health::RepeatedlySkippingSeriesQuery>();
     node.queries().register::<named_calendars::AwaitCalendarVersionQuery>();
     node.queries().register::<named_calendars::SeriesUsingCalendarQuery>();
     node.queries().register::<node::peers::series_revision::SeriesRevisionQuery>();

@@ -38,7 +38,7 @@ pub(super) async fn select_newest(node: &Node, namespace: &str) -> Result<Vec<u8
     Ok(own_hashes.last().expect("a key file has a key").to_vec())
 }
 
-/// Returns `None` if the member does not respond, or its release lacks the query.
+/// Returns `None` if the member does not respond.
 async fn query_member(node: &Node, id: u64, namespace: &str) -> Option<KeyHashes> {
     if node.unreachable_members().contains(&id) {
         return None;

@@ -23,7 +23,6 @@ use scheduler::machine::check_limits_for_new_topic;
 use scheduler::read;
 use scheduler::record::{self, Topic};
 use scheduler::reply::{Refusal, Reply};
-use scheduler::upgrade::{LEVEL_0_6, PREVIOUS_RELEASE_LEVEL};
 
 use super::{TopicHandler, pause};
 use crate::convert;
@@ -74,13 +73,6 @@ impl LeaderHandler<v1::ListTopicsRequest> for TopicHandler {
 }
 
 impl LeaderHandler<v1::UpdateTopicRequest> for TopicHandler {
-    fn feature_level_needed(message: &v1::UpdateTopicRequest) -> u32 {
-        match message.limits.unwrap_or_default().history() {
-            v1::HistoryLevel::None | v1::HistoryLevel::Full => LEVEL_0_6,
-            v1::HistoryLevel::Unspecified | v1::HistoryLevel::Labels => PREVIOUS_RELEASE_LEVEL,
-        }
-    }
-
     async fn handle_on_leader(
         &self,
         leader: LeaderContext<'_>,

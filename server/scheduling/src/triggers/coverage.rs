@@ -10,7 +10,6 @@ use node::partition::Replica;
 use node::wire::timestamp_to_proto;
 use proto::v1;
 use scheduler::read::{self, HistoryUse, ListQuery};
-use scheduler::upgrade::LEVEL_0_6;
 
 use super::TriggerHandler;
 use super::list_by_time::{ListSelection, time_of_page_token};
@@ -31,10 +30,6 @@ impl TriggerHandler {
         let reached = time_of_page_token(next_page_token).map(timestamp_to_proto);
         let mut coverage = v1::ListCoverage { reached, ..v1::ListCoverage::default() };
         if !may_be_incomplete || !next_page_token.is_empty() {
-            return Ok(Some(coverage));
-        }
-        if self.node.check_all_nodes_support_level(self.node.partition(0)?, LEVEL_0_6).is_err() {
-            coverage.gaps.push(v1::HistoryGap::default());
             return Ok(Some(coverage));
         }
         for part in self.node.query_all_partitions(&CoverageQuery { selection: selection.clone() }, call).await? {

@@ -19,7 +19,6 @@ use scheduler::lane::{Generation, Position};
 use scheduler::read::{self, HistoryUse, ListQuery};
 use scheduler::store::Direction;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_6;
 
 use super::TriggerHandler;
 use super::list::{TriggerPage, filter_to_query};
@@ -148,10 +147,6 @@ impl TriggerHandler {
     ) -> Result<TriggerPage, Error> {
         let partitions = self.node.partitions();
         let direction = start.direction;
-        if direction == Direction::Descending || selection.only_running {
-            // A leader of the previous release would ignore these fields of the query.
-            self.node.check_all_nodes_support_level(&partitions[0], LEVEL_0_6)?;
-        }
         let mut budget = PageBudget::new(start.size);
         let mut page = Vec::new();
         let mut last_key = start.after;

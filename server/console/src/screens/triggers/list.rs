@@ -3,7 +3,6 @@
 use jiff::SignedDuration;
 use node::error::Error;
 use proto::v1::{HistoryLevel, ListOrder, ListRequest, RunningAttempt, Trigger, TriggerState};
-use scheduler::upgrade::LEVEL_0_6;
 
 use super::pager::{self, Paging, TriggerPage};
 use super::{filter, selected_rows, trigger_links};
@@ -16,11 +15,8 @@ const STATES: [TriggerState; 7] = {
     [Unspecified, Scheduled, Fired, Completed, DeadLettered, Cancelled, Aborted]
 };
 
-/// Returns the parameters that list triggers in any state, newest first. That order needs feature level 6.
-pub fn history_params(cx: &Cx) -> [(&'static str, &'static str); 2] {
-    let is_upgraded = cx.node().partitions()[0].local_replica_feature_level() >= LEVEL_0_6;
-    [("state", "UNSPECIFIED"), ("order", if is_upgraded { "newest" } else { "" })]
-}
+/// The parameters that list triggers in any state, newest first.
+pub const HISTORY_PARAMS: [(&str, &str); 2] = [("state", "UNSPECIFIED"), ("order", "newest")];
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let (form, results) = tokio::join!(form(cx), results(cx));
@@ -116,7 +112,7 @@ fn lists_running(cx: &Cx) -> bool {
 
 /// Keeps a search with the default state from suggesting that nothing was ever sent.
 fn ended_triggers_hint(cx: &Cx) -> Block {
-    let params = [cx.current_params_named(&["topic", "label", "from", "to"]), history_params(cx).into()].concat();
+    let params = [cx.current_params_named(&["topic", "label", "from", "to"]), HISTORY_PARAMS.into()].concat();
     let text = tr!(
         cx,
         "종료된 트리거와 데드 레터는 검색하지 않았습니다.",

@@ -68,8 +68,7 @@ impl TriggerPage {
         request: impl Fn(Paging) -> R + Send + Sync,
         to_list_response: impl Fn(R::Response) -> ListResponse + Send + Sync,
     ) -> Result<TriggerPage, Error> {
-        // Nodes of release 0.5.0 add this prefix in their links.
-        let token = cx.param("page").trim_start_matches("time-").to_owned();
+        let token = cx.param("page").to_owned();
         let total = OnceLock::new();
         let request =
             |page_token, page_size| request(Paging { page_token, page_size, with_total: total.get().is_none() });
@@ -153,7 +152,7 @@ impl TriggerPage {
 }
 
 fn gap_text(cx: &Cx, gap: &HistoryGap) -> String {
-    let topic = if gap.topic.is_empty() { cx.t("업그레이드 중", "During the upgrade") } else { &gap.topic };
+    let topic = &gap.topic;
     let time = cx.format_time(gap.ended_before);
     match gap.ended_before {
         Some(_) => tr!(

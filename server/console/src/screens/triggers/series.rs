@@ -96,7 +96,7 @@ fn series_row(cx: &Cx, series: &Series, last_result: Cell) -> [Cell; 9] {
         .map(|(count, why)| format!("{why} {}", format_with_commas(*count)))
         .collect();
     let label = format!("series={id}");
-    let runs_url = cx.url("triggers", &[&[("label", label.as_str())][..], &list::history_params(cx)].concat());
+    let runs_url = cx.url("triggers", &[&[("label", label.as_str())][..], &list::HISTORY_PARAMS].concat());
     let rule = format!("{} {}", status.description, series.time_zone);
     let calendars: Vec<_> = series.calendars.iter().map(|id| ("id", id.as_str())).collect();
     let run_now = cx.link_if_permitted(cx.t("지금 실행", "Run now"), "series-run", &[("id", id)]);

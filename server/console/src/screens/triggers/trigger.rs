@@ -88,12 +88,7 @@ fn details(cx: &Cx, trigger: &Trigger) -> Block {
 }
 
 fn payload_block(cx: &Cx, trigger: &Trigger) -> Block {
-    // During an upgrade, a trigger may come without its history.
-    let keeps_payload = match (&trigger.history, trigger.state()) {
-        (Some(history), _) => history.kept() == HistoryLevel::Full,
-        (None, TriggerState::DeadLettered) => !trigger.dropped,
-        (None, state) => matches!(state, TriggerState::Scheduled | TriggerState::Fired),
-    };
+    let keeps_payload = trigger.history.as_ref().is_some_and(|history| history.kept() == HistoryLevel::Full);
     if keeps_payload || !is_application_trigger(&trigger.id) {
         return payload_or_output_block(cx, trigger, &trigger.payload);
     }

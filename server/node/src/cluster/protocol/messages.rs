@@ -136,7 +136,7 @@ pub struct WarningAndConfigReport {
     /// The nodes with which its configuration would bootstrap a cluster.
     #[prost(uint64, repeated, tag = "60")]
     pub initial_members: Vec<u64>,
-    /// A hash of the node's payload keys, for each sealed namespace. Empty before release 0.6.0.
+    /// A hash of the node's payload keys, for each sealed namespace.
     #[prost(btree_map = "string, uint64", tag = "61")]
     pub payload_keys_hashes: BTreeMap<String, u64>,
     /// The start of each gift key but the first, in Unix milliseconds, by fingerprint.

@@ -91,7 +91,6 @@ pub struct NodeActivitySummary {
     ended_attempts: u64,
     #[prost(uint64, tag = "4")]
     total_run_ms: u64,
-    // Release 0.5.0 still sends the tags 5 and 6.
     #[prost(message, repeated, tag = "7")]
     pub(super) errors: Vec<ErrorCount>,
     /// The minutes that show the speed and the latest outcomes, in order.

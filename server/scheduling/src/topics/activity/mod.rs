@@ -263,7 +263,6 @@ impl TopicActivityQuery {
 struct RecentActivityQuery {
     #[prost(string, tag = "1")]
     namespace: String,
-    // Release 0.5.0 still sends the tag 2.
 }
 
 #[derive(prost::Message)]

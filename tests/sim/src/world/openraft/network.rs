@@ -101,7 +101,8 @@ impl Client {
         let sent = TypeConfig::uptime();
         Box::new(move |body| {
             let Body::Appended(answer, lease) = body else { return };
-            let granted_lease = (!injected_bugs::is_enabled(Bug::IgnoresGrantedLease)).then_some(*lease);
+            let granted_lease =
+                if injected_bugs::is_enabled(Bug::IgnoresGrantedLease) { Duration::MAX } else { *lease };
             let sent_at = if injected_bugs::is_enabled(Bug::LeaseFromReply) { TypeConfig::uptime() } else { sent };
             if !matches!(answer, Err(AppendError::HigherVote(_))) {
                 acks.record(target, term, Ack { sent_at, granted_lease });
