@@ -15,9 +15,9 @@ REPOSITORY = Path(__file__).resolve().parents[2]
 MANUAL = (REPOSITORY / "docs/operations/containers.md").read_text()
 
 
-def documented(heading: str, manual: str = MANUAL) -> list[str]:
+def documented(heading: str) -> list[str]:
     """Returns the shell blocks of a section of the manual."""
-    section = manual.split(f"\n### {heading}\n")[1].split("\n##")[0]
+    section = MANUAL.split(f"\n### {heading}\n")[1].split("\n##")[0]
     return re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
 
 

@@ -25,12 +25,26 @@ from tasks import wait_for
 
 MANIFEST = (REPOSITORY / "packaging/kubernetes.yaml").read_text()
 EVICTED, REFUSED = 201, 429
+# The manual moves such a cluster to Helm: its folder was created without --kubernetes, and its Secret is Opaque.
+START_WITH_AN_OPAQUE_SECRET = """
+bosingak setup shop --link-base https://shop.example/gift/ \\
+    --node 1=bosingak-1.bosingak-nodes.jobs.svc,bosingak.jobs.svc,localhost \\
+    --node 2=bosingak-2.bosingak-nodes.jobs.svc,bosingak.jobs.svc,localhost \\
+    --node 3=bosingak-3.bosingak-nodes.jobs.svc,bosingak.jobs.svc,localhost
+mkdir -p -m 700 shop/secret
+for node in shop/node-*; do
+    pod=shop/secret/bosingak-${node##*-}
+    cp $node/bosingakd.toml $pod.toml && cp $node/node.pem $pod.pem && cp $node/node.key $pod.key
+done
+cp shop/node-1/ca.pem shop/node-1/keys.toml shop/node-1/gift.key shop/secret/
+kubectl -n jobs create secret generic bosingak --from-file=shop/secret --dry-run=client -o yaml | kubectl apply -f -
+kubectl -n jobs apply -f packaging/kubernetes.yaml
+"""
 
 
 def the_previous_manifest_is_replaced_without_downtime(site: Site) -> None:
     site.shell.set_manifest(site.previous_file("packaging/kubernetes.yaml"), "bosingak:old")
-    steps, _ = documented("Start a cluster", site.previous_file("docs/operations/containers.md"))
-    site.shell.run(f"PATH={site.previous_programs}:$PATH\n{steps}")
+    site.shell.run(f"PATH={site.previous_programs}:$PATH{START_WITH_AN_OPAQUE_SECRET}")
     site.wait_until_ready(PODS)
     site.shell.set_manifest(MANIFEST, "bosingak")
     site.kubectl("apply --dry-run=server -f packaging/kubernetes.yaml")
