@@ -42,6 +42,11 @@ READS = {
         *("triggers?order=time&withTotal=true", "dead-letters?order=time&withTotal=true"),
     ],
     "marketing": ["campaigns"],
+    "history": [
+        "triggers?withHistory=true&label=customer=kim&order=time_descending",
+        "triggers?withHistory=true&label=customer=lee&order=time_descending&withTotal=true",
+    ],
+    "batch": ["verdict"],
     "festival": ["orders?orderId=whole-only", "sales/queue/line?userId=kim"],
 }
 OTHER_CALLS = [
@@ -49,7 +54,6 @@ OTHER_CALLS = [
     ("GET", "/v1/forecast?step=24h&span=3d", None),
     ("GET", "/v1/cluster", None),
     ("POST", "/v1/namespaces/support/gift-search", {"phone": "010-5555-0001"}),
-    ("POST", "/v1/namespaces/jobs/work/poll", {"executor": "idle", "topics": ["none"], "max": 1, "wait": "300ms"}),
     ("POST", "/v1/namespaces/marketing/bulk/preview", {"change": record.UNFINISHED_SHIFT}),
     ("GET", "/v1/cluster/rebalance?replicas=2", None),
     # A topic and a calendar that are in use, and a namespace that is at its quota.
@@ -57,6 +61,8 @@ OTHER_CALLS = [
     ("DELETE", "/v1/namespaces/office/calendars/closed", None),
     ("POST", "/v1/namespaces/limited/triggers", {"id": "second", "topic": "mail", "when": {"after": "1h"}}),
 ]
+# A node keeps this error in memory for its health reports. The test reports it too.
+PROVIDER_ERROR = protobuf.encode("outage", "no-balance", "solapi", "NotEnoughBalance")
 # The fields of a Frame in raft/proto/peer.proto.
 SEQUENCE, CALL, CALL_REPLY = 5, 18, 19
 # The field of a health report.
@@ -136,6 +142,19 @@ def make_calls(programs: Path, port: int, values: dict[str, str]) -> None:
     subprocess.run([programs / "bosingak", f"--address=127.0.0.1:{port}", "cluster", "status"], capture_output=True)
 
 
+def longest_exchanges(connections: list[Connection]) -> dict[tuple[str, str], str]:
+    """Returns a line for each kind and name: that of the longest exchange, which has the most fields."""
+    longest: dict[tuple[str, str], str] = {}
+    for node, received, sent in connections:
+        for kind, name, request, response in exchanges(bytes(received), bytes(sent)):
+            # A health report has alarms only while its node starts.
+            if name == "s" and ALARMS in protobuf.decode(response):
+                continue
+            line = f"{kind} {node} {name} 0x{request.hex()} 0x{response.hex()}"
+            longest[kind, name] = max(line, longest.get((kind, name), ""), key=len)
+    return longest
+
+
 def main(programs: Path, out: Path) -> None:
     connections: list[Connection] = []
     ports = {node: release.PORT + 10 * (node - 1) for node in range(1, release.NODES + 1)}
@@ -149,20 +168,15 @@ def main(programs: Path, out: Path) -> None:
             arguments += [*release.settings(out), *(f"--set={option}" for option in options)]
             nodes.enter_context(release.running(programs, arguments, record.END, out / "LOG"))
         release.until(lambda: all((out / f"ready-{node}").exists() for node in ports))
-        # The leader settles the last gift in real time, which adds triggers.
-        release.until(lambda: "NEWS_SENT" in str(record.call("GET", "gifts/unsettled-2/notifications", None, "burst")))
+        record.grpc("bosingak.notification.v1.ProviderService/ReportProviderError", PROVIDER_ERROR)
         for port in ports.values():
             make_calls(programs, port, json.loads((out / "values.json").read_text()))
-    # Of each name, keep the longest exchange, which has the most fields.
-    longest: dict[tuple[str, str], str] = {}
-    for node, received, sent in connections:
-        for kind, name, request, response in exchanges(bytes(received), bytes(sent)):
-            # A health report has alarms only while its node starts.
-            if name == "s" and ALARMS in protobuf.decode(response):
-                continue
-            line = f"{kind} {node} {name} 0x{request.hex()} 0x{response.hex()}"
-            longest[kind, name] = max(line, longest.get((kind, name), ""), key=len)
-    print(*(line for _, line in sorted(longest.items(), reverse=True)), sep="\n")
+        lines = longest_exchanges(connections)
+        # These calls change other responses, so they only add the queries that are still missing.
+        record.call("POST", "work/poll", {"executor": "idle", "topics": ["none"], "max": 1, "wait": "1s"}, "jobs")
+        record.call("PATCH", "", {"sealed": True}, "vault")
+        lines = longest_exchanges(connections) | lines
+    print(*(line for _, line in sorted(lines.items(), reverse=True)), sep="\n")
 
 
 if __name__ == "__main__":

@@ -37,16 +37,18 @@ START = "2030-01-01T00:00:00Z"
 NOW = "2031-03-03T03:00:00Z"
 LAST_HOUR = "2031-03-05T02:00:00Z"
 BEFORE_BURST = "2031-03-05T02:30:00Z"
+BURST_DUE = "2031-03-05T02:56:00Z"
 END = "2031-03-05T03:00:00Z"
 OPEN = {"opensAt": "2031-03-01T12:00 Asia/Seoul", "closesAt": "2031-04-30T12:00 Asia/Seoul"}
 TRACE = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 PASSWORD = "종이 울리면 열어요"
 # These ids belong to one partition.
-BURST = ("settled-5", "begun-2", "unsettled-2", "prepared-1")
+BURST = ("settled-5", "announced-2", "begun-2", "unsettled-2", "prepared-1")
 CAPTURED, DECLINED, NOT_REACHED, UNKNOWN = 1, 2, 3, 4
 REFUNDED, REFUND_REJECTED = 1, 2
 SHIFT = 2
 NOT_SENT = 2
+CHANNELS = {"notify.kakao": 1, "notify.sms": 2}
 # The nonce of the BeginSendRequest that begins an attempt.
 NONCE = 4711
 UNFINISHED_SHIFT = {"action": "shift", "by": "30m", "filter": {"topic": "texts"}}
@@ -104,19 +106,32 @@ def result(name, *fields, package="payment"):
     return {"success": {"result": {"typeUrl": f"type.googleapis.com/bosingak.{package}.v1.{name}", "value": value}}}
 
 
+def take_many(topic: str, count: int, **options: Any) -> list[dict[str, Any]]:
+    """Takes this many due triggers of a topic."""
+    deliveries: list[dict[str, Any]] = []
+    while len(deliveries) < count:
+        poll = {"executor": "recorder", "topics": [topic], "max": count - len(deliveries), "wait": "10s"}
+        polled = post("work/poll", poll, **options)["deliveries"]
+        assert polled, (topic, deliveries)
+        deliveries += polled
+    return deliveries
+
+
 def take(topic: str, **options: Any) -> dict[str, Any]:
-    """Takes one due trigger of a topic."""
-    poll = {"executor": "recorder", "topics": [topic], "max": 1, "wait": "10s"}
-    (delivery,) = post("work/poll", poll, **options)["deliveries"]
-    return delivery
+    return take_many(topic, 1, **options)[0]
+
+
+def report_many(outcomes: list[tuple[dict[str, Any], dict[str, Any]]], **options: Any) -> None:
+    """Reports the outcomes of deliveries in one call, so that their successes can share a run."""
+    names = ("id", "generation", "attempt", "token")
+    items = [{name: delivery[name] for name in names} | outcome for delivery, outcome in outcomes]
+    for verdict in post("work/complete", {"executor": "recorder", "outcomes": items}, **options)["results"]:
+        assert verdict["verdict"] == "OUTCOME_VERDICT_ACCEPTED", verdict
 
 
 def report(delivery: dict[str, Any], outcome: dict[str, Any] | None = None, **options: Any) -> None:
     """Reports an outcome, by default a success."""
-    lease = {name: delivery[name] for name in ("id", "generation", "attempt", "token", "partition")}
-    body = {"executor": "recorder", "outcomes": [lease | (outcome or {"success": {}})]}
-    (verdict,) = post("work/complete", body, **options)["results"]
-    assert verdict["verdict"] == "OUTCOME_VERDICT_ACCEPTED", verdict
+    report_many([(delivery, outcome or {"success": {}})], **options)
 
 
 def work(topic, outcome=None, **options):
@@ -211,6 +226,16 @@ def send(delivery: dict[str, Any]) -> str:
     turn = begin_send(gift)
     report(delivery, result("Sent", gift, 1, protobuf.decode(turn)[2], f"message-of-{gift}", package="gift"))
     return link_token_of(turn)
+
+
+def notify(deliveries: list[dict[str, Any]]) -> None:
+    """Reports that the notifications of these deliveries were sent."""
+
+    def sent(delivery: dict[str, Any]) -> dict[str, Any]:
+        gift = gift_of(delivery)
+        return result("Told", gift, CHANNELS[delivery["topic"]], f"notice-of-{gift}", package="notification")
+
+    report_many([(delivery, sent(delivery)) for delivery in deliveries])
 
 
 def accept(token: str) -> str:
@@ -373,6 +398,10 @@ def old_gifts() -> None:
         reserve(gift, "2030-01-02")
         post(f"gifts/{gift}/cancel")
         refund(gift)
+    # The first notification stays pending. The later ones of its lane therefore keep their rows past their retention.
+    first, *later = take_many("notify.kakao", 4)
+    notify(later)
+    report(first, {"release": {}})
     call("PUT", "gift-retention", {"keepDays": 30})
 
 
@@ -469,9 +498,12 @@ def fired_work() -> None:
         bulk(action=action, filter={"topic": name})
 
     call("PATCH", "topics/crashing", {"limits": {"lease": "1s", "maxRunTime": "10m"}})
-    schedule("crashing", "crashing", "0s")
+    call("PATCH", "topics/alone", {"limits": {"lease": "1s"}})
+    for name in ("crashing", "alone"):
+        schedule(name, name, "0s")
     for _ in range(2):
         take("crashing")
+        take("alone")
         advance("1m")
 
 
@@ -507,22 +539,31 @@ def calendars() -> None:
 
 @in_namespace("burst")
 def burst() -> None:
-    """Gifts that are due at END in one partition, whose leader prepares them."""
+    """Gifts that are due at BURST_DUE in one partition, whose leader prepares them."""
     put_coffee(topic="gift-events")
     for gift in BURST:
-        reserve(gift, END)
+        reserve(gift, BURST_DUE)
 
 
 @in_namespace("burst")
-def begin_burst() -> dict[str, Any]:
-    """Leaves one prepared gift settled, one being sent and two waiting. Returns the delivery of one of those two."""
-    deliveries = {}
-    for _ in BURST:
-        delivery = take("gift.send")
-        deliveries[gift_of(delivery)] = delivery
-    settled, begun, unsettled, _ = BURST
-    values["settledLink"] = send(deliveries[settled])
-    until(lambda: len(call("GET", f"gifts/{settled}/notifications")["notifications"]) == 2)
+def begin_burst() -> None:
+    """Sends the first prepared gift and its postponed notification. The gift is settled two minutes later."""
+    cli("clock", "advance", "--to", "2031-03-05T02:56:20Z")
+    delivery = take("gift.send")
+    assert gift_of(delivery) == BURST[0], delivery
+    values["settledLink"] = send(delivery)
+    advance("10s")
+    notify(take_many("notify.kakao", len(BURST) + 1))
+    cli("clock", "advance", "--to", "2031-03-05T02:58:30Z")
+    until(lambda: "gift.find" in (trigger["topic"] for trigger in call("GET", "triggers")["triggers"]))
+
+
+@in_namespace("burst")
+def continue_burst() -> dict[str, Any]:
+    """Leaves one prepared gift announced, one being sent and two waiting. Returns the delivery of one of those two."""
+    deliveries = {gift_of(delivery): delivery for delivery in take_many("gift.send", len(BURST) - 1)}
+    _, announced, begun, unsettled, _ = BURST
+    values["announcedLink"] = send(deliveries[announced])
     begin_send(begun)
     return deliveries[unsettled]
 
@@ -624,6 +665,8 @@ def corrected_gifts() -> None:
     advance("5m")
     work("gift.find", result("SendFound", "corrected", 1, "message-of-corrected", package="gift"))
     post("gifts/corrected/resend", {"phone": "010-5555-0007", "reason": "case 1045", "requestId": "correct-1"})
+    # The result of the notification to the wrong number removes that number from its trigger.
+    notify([take("notify.sms")])
 
 
 @in_namespace("festival")
@@ -773,6 +816,93 @@ def repaired_keys() -> None:
     bulk(action="shift", by="30m", filter={"topic": "book"})
 
 
+@in_namespace("history")
+def job_history() -> None:
+    """Triggers end in every way, in topics with every level of history."""
+    call("PATCH", "topics/mail", {"limits": {"history": "full"}})
+    content = {"shardKey": "kim", "retry": {"maxAttempts": 20}, "traceparent": TRACE}
+
+    def mail(name: str, after: str = "0s") -> None:
+        labels = {"customer": "kim", "kind": name}
+        schedule(f"{name}-{{kim}}", "mail", after, labels=labels, payloadText=f"the {name} mail", **content)
+
+    # These share a history block.
+    for name in ("welcome", "receipt", "survey"):
+        mail(name)
+    report_many([(delivery, {"success": {}}) for delivery in take_many("mail", 3)])
+    mail("answered")
+    work("mail", {"success": {"outputText": "message-1"}})
+    mail("cancelled", "1d")
+    post("triggers/cancelled-{kim}/cancel")
+    mail("dropped")
+    work("mail", {"fail": {"error": "no such mailbox"}})
+    post("dead-letters/dropped-{kim}/drop")
+    mail("requeued")
+    work("mail", {"fail": {"error": "the mailbox is full"}})
+    post("dead-letters/requeued-{kim}/requeue")
+    advance("1ms")
+    work("mail")
+    # It has more failures than a trigger lists, and the next release adds to them.
+    mail("failing")
+    for number in range(1, 12):
+        if number > 1:
+            post("triggers/failing-{kim}/retry-now")
+        work("mail", {"retry": {"error": f"timeout {number}", "retryAfter": "2h"}})
+
+    # `reopened` keeps labels only later, which records a gap. The blocks of the last two expire before and after END.
+    topics = {"texts": {"history": "labels"}, "quiet": {"history": "none"}, "reopened": {"history": "none"}}
+    topics |= {"expired": {"retention": "30m"}, "expiring": {"retention": "2h"}}
+    for topic, limits in topics.items():
+        call("PATCH", f"topics/{topic}", {"limits": limits})
+        schedule(topic, topic, "0s", labels={"customer": "lee"}, payloadText=f"work of {topic}")
+        work(topic)
+    call("PATCH", "topics/reopened", {"limits": {"history": "labels"}})
+
+    with in_namespace("vault"):
+        call("PATCH", "topics/letters", {"limits": {"history": "full"}})
+        schedule("kept", "letters", "0s", payloadText="secret of an ended trigger")
+        work("letters")
+
+
+@in_namespace("batch")
+def stuck_series() -> None:
+    """Two runs of a series complete in minutes. The third does not end, so later occurrences are skipped."""
+    call("PUT", "series/stock", {"cron": "0 */6 * * *", "timeZone": "UTC", "trigger": {"topic": "stock"}})
+    snooze = {"snooze": {"after": "24h", "reason": "locked"}}
+    for time, outcome in [("03T18:01", None), ("04T00:02", None), ("04T06:00", snooze)]:
+        cli("clock", "advance", "--to", f"2031-03-{time}:00Z")
+        work("stock", outcome)
+
+
+def revoked_sign_ins() -> None:
+    """Writes the audit entries of a sign-out and of a changed key as a node does, because the cluster has no keys."""
+    expiry_s = int(datetime.fromisoformat(END).timestamp()) + 3600
+    subjects = {"SignOut": f"sign_in={expiry_s}-{'5e' * 8}", "RemoveKey": "node=1 id=park (was role=support)"}
+    for method, subject in subjects.items():
+        entry = protobuf.encode(1, method, subject, "", "", "OK", first=5)
+        assert grpc("bosingak.admin.v1.AuditService/WriteAudit", protobuf.encode(entry)), method
+
+
+def add_key(*arguments: str | Path) -> None:
+    command = [binaries / "bosingak", "key", "add", *arguments]
+    subprocess.run(command, env=release.standing_clock(binaries, LAST_HOUR), check=True, stdout=subprocess.DEVNULL)
+
+
+def rotate_keys(out: Path) -> None:
+    """Adds a payload key, a gift key that starts before BEFORE_BURST, and one that starts after END."""
+    add_key("--payload", out / "payload-keys/vault.key")
+    call("PATCH", "", {"sealed": True}, namespace="vault")
+    schedule("rotated", "mail", "3d", namespace="vault", payloadText="secret under the second key")
+    for delay in ("25m", "6h"):
+        add_key("--gift", out / "gift.key", "--in", delay)
+
+
+@in_namespace("keys")
+def gift_under_second_key() -> None:
+    put_coffee()
+    reserve("rotated", END)
+
+
 def unfinished_work():
     """Leaves work in flight, which the next release must finish."""
     bulk(action="skip", filter={"topic": "gift.send"})
@@ -820,7 +950,7 @@ def unfinished_work():
 
 
 def record(out: Path) -> None:
-    with release.cluster(binaries, out, START):
+    with release.cluster(binaries, out, START) as server:
         expired_sale()
         old_gifts()
         long_chain()
@@ -831,30 +961,42 @@ def record(out: Path) -> None:
             part()
         for part in (shows_and_adjustments, calendars, fired_work, gift_support, unconfirmed_gift, burst):
             part()
-        for part in (returned_gift, emails_in_doubt, account_failure):
+        for part in (returned_gift, emails_in_doubt, account_failure, stuck_series):
             part()
         cli("clock", "advance", "--to", LAST_HOUR)
         for part in (dependencies, parents, concurrency_keys, retries, campaigns, corrected_gifts, sale_options):
             part()
-        for part in (corrected_date, repaired_workflows, repaired_keys):
+        for part in (corrected_date, repaired_workflows, repaired_keys, job_history, revoked_sign_ins):
             part()
+        rotate_keys(out)
         cli("clock", "advance", "--to", BEFORE_BURST)
+        # Only nodes that are not killed save the speeds of their topics.
+        server.terminate()
+        server.wait()
     # Nodes prepare no gifts on a virtual clock.
     with release.cluster(binaries, out, BEFORE_BURST, clock="real"):
         until(lambda: "prepared gifts" in (out / "LOG").read_text())
     with release.cluster(binaries, out, BEFORE_BURST):
+        gift_under_second_key()
         parked_debounce()
+        begin_burst()
         cli("clock", "advance", "--to", "2031-03-05T02:58:50Z")
         uncaptured_payment()
         cli("clock", "advance", "--to", END)
         unfinished_work()
-        last_gift = begin_burst()
+        last_gift = continue_burst()
         cli("cluster", "transfer-leader", "0", "--to", "1")
         cli("cluster", "backup", out / "backup")
         # The backup flushed the tables, so these writes are only in the log.
         post("wallets/late/charge", {"chargeId": "after-backup", "amountWon": 7000})
         schedule("after-backup", "late", "30d", namespace="vault", payloadText="secret in the log only")
-        # The nodes are killed before they settle this gift.
+        # A restored cluster must derive the same link.
+        with in_namespace("keys"):
+            values["rotatedLink"] = send(take("gift.send"))
+        # The nodes are killed before they settle this gift, and before they move this job into a history block.
+        with in_namespace("history"):
+            schedule("last-{kim}", "mail", "0s", labels={"customer": "kim"}, payloadText="the last mail")
+            work("mail")
         with in_namespace("burst"):
             values["unsettledLink"] = send(last_gift)
 

@@ -10,7 +10,7 @@ from datetime import datetime
 from pathlib import Path
 
 # The N of recording.N.txt.
-RECORDING = 5
+RECORDING = 6
 NODES = 3
 PARTITIONS = 3
 # The data directories store the nodes' addresses, so the tests use these ports too. No system assigns them by itself.
@@ -43,29 +43,34 @@ def settings(out: Path) -> list[str]:
     return [f"--set={option}" for option in options]
 
 
-@contextmanager
-def running(programs: Path, arguments: list[str], now: str, log: Path) -> Iterator[None]:
-    """Runs bosingakd on a system clock that stands at `now` (see clock.c), and kills it at the end."""
+def standing_clock(programs: Path, now: str) -> dict[str, str]:
+    """Returns an environment in which the system clock stands at `now` (see clock.c)."""
     seconds = int(datetime.fromisoformat(now).timestamp())
-    environment = {**os.environ, "LD_PRELOAD": str(programs / "clock.so"), "STANDING_CLOCK": str(seconds)}
+    return {**os.environ, "LD_PRELOAD": str(programs / "clock.so"), "STANDING_CLOCK": str(seconds)}
+
+
+@contextmanager
+def running(programs: Path, arguments: list[str], now: str, log: Path) -> Iterator[subprocess.Popen[bytes]]:
+    """Runs bosingakd on a system clock that stands at `now`, and kills it at the end."""
+    environment = standing_clock(programs, now)
     with log.open("a") as file:
         server = subprocess.Popen([programs / "bosingakd", *arguments], env=environment, stdout=file, stderr=file)
     try:
-        yield
+        yield server
     finally:
         server.kill()
         server.wait()
 
 
 @contextmanager
-def cluster(programs: Path, out: Path, now: str, clock: str = "virtual") -> Iterator[None]:
+def cluster(programs: Path, out: Path, now: str, clock: str = "virtual") -> Iterator[subprocess.Popen[bytes]]:
     """Runs all nodes in one process, on the data directories `out/node-N`."""
     ready = out / "ready.json"
     arguments = ["dev", f"--nodes={NODES}", f"--clock={clock}", f"--port={PORT}", f"--data={out}"]
-    with running(programs, [*arguments, f"--ready-file={ready}", *settings(out)], now, out / "LOG"):
+    with running(programs, [*arguments, f"--ready-file={ready}", *settings(out)], now, out / "LOG") as server:
         until(ready.exists)
         ready.unlink()
-        yield
+        yield server
 
 
 def proposed_entries(data: Path) -> dict[int, dict[int, bytes]]:

@@ -12,7 +12,7 @@ use prost::encoding::{WireType, decode_key, decode_varint};
 
 use super::caller::Caller;
 use super::golden_file;
-use super::recordings::RELEASE_5;
+use super::recordings::RELEASE_6;
 use crate::support::{PATIENCE, until, within};
 
 /// Requests whose responses depend on the build or the process: the feature level, log indexes, warnings, the schedule
@@ -24,20 +24,25 @@ const UNSTABLE_FIELDS: &[(&str, &[&[u32]])] = &[
     ("s", &[&[2, 4], &[2, 6], &[76], &[77]]),
     // Whether the leader is new.
     ("verdict.part", &[&[1, 2]]),
+    // The random cursor, and the topics, which `has_same_topics` compares.
+    (CHANGES_QUERY, &[&[1, 1], &[1, 3]]),
 ];
+/// The query whose response lists the readiness of topics in random order.
+const CHANGES_QUERY: &str = "work.changes";
 /// The field of a query that holds its timeout in milliseconds.
 const TIMEOUT_FIELD: u32 = 4;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_nodes_of_release_5_get_the_same_responses() {
-    let dir = RELEASE_5.unpacked();
-    let mut caller = Caller::start(RELEASE_5.setup(dir.path())).await;
-    // As in `peers.py`, the last gift is settled first, which adds triggers.
-    caller.ask("until NEWS_SENT GET /v1/namespaces/burst/gifts/unsettled-2/notifications").await;
+async fn the_nodes_of_release_6_get_the_same_responses() {
+    let dir = RELEASE_6.unpacked();
+    let mut caller = Caller::start(RELEASE_6.setup(dir.path())).await;
+    // As in `peers.py`, a health report has the error of a provider.
+    let error = r#"{"namespace":"outage","triggerId":"no-balance","provider":"solapi","code":"NotEnoughBalance"}"#;
+    caller.ask(&format!("bosingak.notification.v1.ProviderService/ReportProviderError {error}")).await;
     let nodes = caller.nodes;
     let pinned = &nodes.servers[0].node().partitions()[0];
     until(async || pinned.is_leader().then_some(())).await;
-    let text = fs::read_to_string(golden_file(&format!("peers.{}.txt", RELEASE_5.number))).expect("a golden file");
+    let text = fs::read_to_string(golden_file(&format!("peers.{}.txt", RELEASE_6.number))).expect("a golden file");
     let mut wrong = Vec::new();
     for line in text.lines() {
         let words: Vec<&str> = line.split(' ').collect();
@@ -56,7 +61,9 @@ async fn the_nodes_of_release_5_get_the_same_responses() {
         };
         let today: Bytes = today.unwrap_or_else(|error| panic!("{line}: {error}"));
         let unstable = UNSTABLE_FIELDS.iter().find(|(of, _)| *of == name).map_or(&[][..], |(_, paths)| paths);
-        if !ANY_RESPONSE.contains(&name) && !contains(&today, &response, unstable) {
+        let is_same =
+            contains(&today, &response, unstable) && (name != CHANGES_QUERY || has_same_topics(&today, &response));
+        if !ANY_RESPONSE.contains(&name) && !is_same {
             wrong.push(format!("{line}\n    today: {}", hex(&today).replace('\n', "")));
         }
     }
@@ -84,6 +91,13 @@ fn contains(today: &[u8], kept: &[u8], unstable: &[&[u32]]) -> bool {
     };
     // An empty response is a default value, and not a message that has gained fields.
     !kept.is_empty() && kept.keys().all(has_field)
+}
+
+/// Returns whether two responses to [`CHANGES_QUERY`] have the same topics in any order, apart from added fields.
+fn has_same_topics(today: &[u8], kept: &[u8]) -> bool {
+    let topics = |response| fields(fields(response)?.get(&1)?[0].1)?.remove(&3);
+    let Some((today, kept)) = topics(today).zip(topics(kept)) else { return false };
+    today.len() == kept.len() && kept.iter().all(|(_, kept)| today.iter().any(|(_, today)| contains(today, kept, &[])))
 }
 
 /// The values of a message, by field number.

@@ -37,7 +37,8 @@ pub(super) const RELEASE_2: Recording = Recording { number: 2, data: &["data"], 
 /// Every node has partition 0, and only one node has each other partition.
 const RELEASE_3: Recording = Recording { number: 3, data: &["node-1", "node-2", "node-3"], partitions: 3 };
 const RELEASE_4: Recording = Recording { number: 4, ..RELEASE_3 };
-pub(super) const RELEASE_5: Recording = Recording { number: 5, ..RELEASE_3 };
+const RELEASE_5: Recording = Recording { number: 5, ..RELEASE_3 };
+pub(super) const RELEASE_6: Recording = Recording { number: 6, ..RELEASE_3 };
 
 /// 2031-03-05T03:00:00Z, when the recordings ended.
 pub(super) const END: u64 = 1_930_446_000_000;
@@ -94,6 +95,16 @@ async fn the_directories_of_release_5_are_read_and_their_work_continues() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_backup_of_release_5_is_restored_into_a_working_cluster() {
     RELEASE_5.restore_backup().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_directories_of_release_6_are_read_and_their_work_continues() {
+    RELEASE_6.continue_directories().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_backup_of_release_6_is_restored_into_a_working_cluster() {
+    RELEASE_6.restore_backup().await;
 }
 
 /// Release 0.3.0 sent this link and code when it continued from the recording. It derived them from data that an

@@ -7,6 +7,8 @@
 //! to record one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
@@ -39,7 +41,9 @@ const ANY_LATER: &[&str] = &[
     // Depends on the real time.
     "lastTriggerId", "schedulesPerSecondUsed",
     // Free text.
-    "description", "note", "text",
+    "description", "note", "text", "detail",
+    // `setup` may write further files.
+    "written",
 ];
 
 /// Fails if a script that was written for the first release gets less or different output.
@@ -69,6 +73,11 @@ async fn commands_print_what_release_5_did() {
     replay_later(5).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_print_what_release_6_did() {
+    replay_later(6).await;
+}
+
 /// Fails if a script that was written for a later release gets another exit code, or less or different output.
 async fn replay_later(release: u32) {
     let keys = tempfile::tempdir().expect("a directory");
@@ -87,11 +96,14 @@ async fn replay_later(release: u32) {
 }
 
 /// Runs the commands of a golden file. `echo 'TEXT' | bosingak …` gives a command its standard input, and
-/// `let NAME POINTER` makes `$NAME` stand for the text at a JSON pointer in the previous output.
+/// `let NAME POINTER` makes `$NAME` stand for the text at a JSON pointer in the previous output. `$dir` is an empty
+/// directory, and `append FILE LINE…` adds lines to a file.
 async fn replay(world: World, file: &str, any: &[&'static str]) {
     let now = world.clock().now().await.expect("a time");
     let in_days = |days: i64| format!("{:.0}", now + SignedDuration::from_hours(24 * days));
     let mut said = BTreeMap::from([("tomorrow".to_owned(), in_days(1)), ("nextYear".to_owned(), in_days(365))]);
+    let dir = tempfile::tempdir().expect("a directory");
+    said.insert("dir".into(), dir.path().display().to_string());
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(file);
     let mut exchanges = Exchanges::of(kept, any);
     let mut previous = Value::Null;
@@ -105,6 +117,11 @@ async fn replay(world: World, file: &str, any: &[&'static str]) {
             ["let", name, pointer] => {
                 let value = previous["printed"][0].pointer(pointer).and_then(Value::as_str);
                 said.insert(name.into(), value.unwrap_or_else(|| panic!("{request}: not in {previous}")).into());
+                Value::Null
+            }
+            ["append", file, ref lines @ ..] => {
+                let mut file = File::options().append(true).create(true).open(file).expect("opened");
+                writeln!(file, "{}", lines.join("\n")).expect("written");
                 Value::Null
             }
             ["pay", gift, won] => {
@@ -125,7 +142,8 @@ async fn replay(world: World, file: &str, any: &[&'static str]) {
             }
             _ => panic!("{request}"),
         };
-        exchanges.answered(&answer);
+        let portable = answer.to_string().replace(&said["dir"], "$dir");
+        exchanges.answered(&serde_json::from_str(&portable).expect("JSON"));
         previous = answer;
     }
     exchanges.done();
