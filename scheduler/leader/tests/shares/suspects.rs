@@ -128,10 +128,10 @@ fn suspects_drain_an_executor_without_reports_after_five_minutes() {
 #[test]
 fn an_executor_that_reports_takes_a_suspect_whose_offer_was_withdrawn() {
     let mut world = with_suspect(3_600_000);
-    world.run(2_000);
     world.occupancy = Some(Occupancy::Idle);
     world.idle_after_ms = Some(0);
-    world.run(2_000);
+    // The offer would also end with its lease.
+    world.run(LEASE_MS - 100);
     assert_eq!(world.deliveries.len(), 1);
 }
 
