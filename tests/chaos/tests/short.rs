@@ -1,13 +1,22 @@
 //! Short chaos runs, with each fault or crash point once, and the handling of invalid arguments.
 
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
+/// Runs the program, and checks that it leaves no network namespace behind.
 fn chaos(arguments: &[&str], directory: &Path) -> Output {
     // The program finds the servers in its own directory.
     let mut command = Command::new(env!("CARGO_BIN_EXE_bosingak-chaos"));
     command.args(arguments).arg("--dir").arg(directory);
-    command.output().unwrap()
+    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // Another test's run may have its own namespaces meanwhile.
+    let prefix = format!("bosingak-{}-", child.id());
+    let output = child.wait_with_output().unwrap();
+    for namespace in std::fs::read_dir("/run/netns").into_iter().flatten() {
+        let name = namespace.unwrap().file_name();
+        assert!(!name.to_string_lossy().starts_with(&prefix), "{name:?} is left: {output:?}");
+    }
+    output
 }
 
 /// Runs the program, requires the verdict PROVEN, and returns the report. After a failure, the history and the logs
@@ -36,12 +45,6 @@ fn every_fault_once() {
     for kind in ["delayed", "lost", "cut"] {
         assert!(report["packets"][kind].as_u64().unwrap() > 0, "{kind}: {report:#}");
     }
-    assert!(
-        Command::new("ip")
-            .arg("netns")
-            .output()
-            .is_ok_and(|list| { !String::from_utf8_lossy(&list.stdout).contains("bosingak-") })
-    );
 }
 
 /// Injects the faults that only a cluster with placed replicas can have, apart from moves.
