@@ -35,7 +35,6 @@ impl TopicState {
         self.lanes.iter().any(lane_waits)
             || self.limit_share.as_ref().is_some_and(|limit_share| limit_share.needs_visits)
             || self.wants_idle_executor()
-            || self.timed_offers.has_unclaimed()
     }
 }
 

@@ -88,6 +88,47 @@ fn executors_that_do_not_report_get_suspects_within_their_credit() {
     assert_eq!(w.poll().len(), 3);
 }
 
+/// Returns a world in which the second of two overdue suspects drains the first of three executors that do not report.
+fn with_draining_offer() -> (World, Delivery) {
+    let (mut w, topic) = with_topic();
+    w.set(topic, TopicSettings { concurrency_per_partition: 4, lease_ms: 60 * MINUTE, ..TopicSettings::default() });
+    for number in 0..2 {
+        w.schedule(topic, Class::Normal, 2_000, &format!("{SUSPECT}-{number}"), "");
+    }
+    w.advance(2_000);
+    let [_, a, _] =
+        ["c", "a", "b"].map(|name| w.open_with(Hello { reports_occupancy: false, ..hello(&w, name) }).session);
+    let early: Vec<_> = (0..3).flat_map(|_| w.poll()).collect();
+    assert!(matches!(&early[..], [(_, offer)] if !offer.blocks_other_starts), "{early:?}");
+    w.wait(5 * MINUTE);
+    let mut overdue = w.settle();
+    assert!(matches!(&overdue[..], [(session, offer)] if *session == a && offer.blocks_other_starts), "{overdue:?}");
+    w.revoked.clear();
+    (w, overdue.remove(0).1)
+}
+
+#[test]
+fn an_overdue_offer_stays_with_the_executor_that_all_partitions_choose() {
+    let (mut w, _) = with_draining_offer();
+    w.wait(10 * MINUTE);
+    assert_eq!(w.settle(), []);
+    assert!(w.revoked.is_empty(), "{:?}", w.revoked);
+}
+
+#[test]
+fn an_overdue_offer_is_withdrawn_for_a_spare_executor_that_reports() {
+    let (mut w, offer) = with_draining_offer();
+    let spare = w.open_with(hello(&w, "spare")).session;
+    assert_eq!(report(&mut w, spare, Idle), (vec![], Drain));
+    w.settle();
+    assert_eq!(w.revoked.len(), 1);
+    // Both snoozes have ended by now.
+    w.advance(w.now().time.as_millis() + 1);
+    assert_eq!(w.settle(), []);
+    let taken: Vec<Delivery> = (0..2).flat_map(|_| report(&mut w, spare, Idle).0).collect();
+    assert!(taken.iter().any(|job| job.row.id == offer.row.id), "{taken:?}");
+}
+
 #[test]
 fn one_executor_drains_after_five_minutes_and_another_if_that_does_not_finish() {
     let (mut w, _, [a, b]) = with_suspects(1);

@@ -19,7 +19,7 @@ use crate::time::{Delay, Now, Uptime};
 /// How long after its due time a suspect causes a drain. An executor rests as long after a drain that did not finish.
 const DRAIN_AFTER: Delay = Delay::from_secs(300);
 /// The longest drain. It exceeds the ten minutes after which an executor ignores a handler.
-const DRAIN_MAX: Delay = Delay::from_secs(660);
+pub(super) const DRAIN_MAX: Delay = Delay::from_secs(660);
 /// A drain ends when its executor has not reported for this long.
 const SILENCE_MAX: Delay = Delay::from_secs(5);
 /// How long other jobs wait after a limit has kept a suspect from an idle executor. They would otherwise take every
@@ -45,8 +45,7 @@ impl Dispatcher {
         self.delivery.occupancy_reports.push((id, occupancy));
     }
 
-    /// Answers the reports, and asks for further ones. Executors that send none get suspects within their credit, or
-    /// as [timed offers](super::timed_offers).
+    /// Answers the reports, and asks for further ones. Executors that send none get suspects within their credit.
     pub(super) fn deliver_suspects(
         &mut self,
         now: Now,
@@ -58,8 +57,8 @@ impl Dispatcher {
         }
         for id in self.topics.active_ids_where(TopicState::wants_idle_executor) {
             let Some(topic) = self.topics.get_mut(&id) else { continue };
-            if !topic.has_overdue_suspect(now) {
-                topic.drain.take_if(|drain| drain.reported_at.after(SILENCE_MAX) <= now.uptime);
+            if !topic.has_overdue_suspect(now) && !topic.has_reporting_drain(now.uptime) {
+                topic.drain = None;
             }
             self.delivery.wake_at = earlier(self.delivery.wake_at, topic.timed_offers.pause_end(now));
             let is_overdue = topic.wants_drain(now);
@@ -80,8 +79,11 @@ impl Dispatcher {
         Ok(())
     }
 
-    fn takes_suspect_without_report(&self, now: Now, id: TopicId, session: SessionId) -> bool {
-        let Some((topic, state)) = self.topics.get(&id).zip(self.sessions.get(session)) else { return false };
+    fn takes_suspect_without_report(&mut self, now: Now, id: TopicId, session: SessionId) -> bool {
+        let Some((topic, state)) = self.topics.get_mut(&id).zip(self.sessions.get(session)) else { return false };
+        if topic.needs_timed_offers(state) {
+            topic.timed_offers.consider_for_drain(now.uptime, &state.executor);
+        }
         state.free_credit() > 0 && topic.may_send_suspect_to(now, state)
     }
 
@@ -145,7 +147,6 @@ impl Dispatcher {
         source.read_unended_rows(topic.lanes[lane_index].id, position, position, 1, usize::MAX, &mut rows)?;
         // Without a row, the suspect has ended in an entry that the dispatcher will see next.
         let Some((row, state)) = rows.pop().zip(self.sessions.get_mut(session)) else { return Ok(None) };
-        topic.lanes[lane_index].suspects.remove(&position);
         topic.charge_limits(1);
         // The response to a report needs no credit.
         state.credit += u32::from(state.reports_occupancy_for(&topic.info.name));
@@ -160,7 +161,8 @@ impl Dispatcher {
 impl TopicState {
     /// Returns whether the topic's executors should report their occupancy.
     pub(in crate::dispatcher) fn wants_idle_executor(&self) -> bool {
-        !self.info.settings.paused && (self.drain.is_some() || self.first_suspects().next().is_some())
+        let has_suspect = self.first_suspects().next().is_some() || self.timed_offers.has_unclaimed();
+        !self.info.settings.paused && (self.drain.is_some() || has_suspect)
     }
 
     pub(in crate::dispatcher) fn wants_drain(&self, now: Now) -> bool {
@@ -177,12 +179,14 @@ impl TopicState {
         LANES_BY_PRIORITY.into_iter().flatten().filter_map(|&index| Some((index, *self.lanes[index].suspects.first()?)))
     }
 
-    fn has_overdue_suspect(&self, now: Now) -> bool {
-        self.first_suspects().any(|(_, position)| self.is_suspect_overdue(now, position))
+    pub(super) fn has_overdue_suspect(&self, now: Now) -> bool {
+        let is_overdue = |position| self.timed_offers.waits_since(position).after(DRAIN_AFTER) <= now.time;
+        self.timed_offers.is_draining() || self.first_suspects().any(|(_, position)| is_overdue(position))
     }
 
-    pub(super) fn is_suspect_overdue(&self, now: Now, position: Position) -> bool {
-        self.timed_offers.waits_since(position).after(DRAIN_AFTER) <= now.time
+    /// Returns whether an executor was chosen for a drain, and still reports.
+    pub(super) fn has_reporting_drain(&self, now: Uptime) -> bool {
+        self.drain.as_ref().is_some_and(|drain| now < drain.reported_at.after(SILENCE_MAX))
     }
 
     /// Drains this executor unless another one drains. One that has just got a `suspect` has nothing left to wait for,

@@ -4,14 +4,20 @@
 //! Such an executor keeps a suspect until it is idle, and the suspect occupies a slot meanwhile. So a partition offers
 //! it one suspect of a topic at a time. That alone is not enough, because the suspects of different partitions can
 //! still fill all slots. So an offer that is not claimed soon is withdrawn, and the partition makes no other until a
-//! time that is the same in all partitions. Only the offer of an overdue suspect stays, and it drains its executor.
+//! time that is the same in all partitions.
+//!
+//! If suspects are overdue, and no executor that reports is draining for them, one offer stays and drains its executor.
+//! That is the executor with the lowest name, so that all partitions choose the same one.
+
+use std::sync::Arc;
 
 use super::earlier;
+use super::suspects::DRAIN_MAX;
 use crate::command::{CommandKind, Retry};
 use crate::dispatcher::leases::Lease;
 use crate::dispatcher::sessions::Session;
 use crate::dispatcher::{Dispatcher, TopicState};
-use crate::lane::{Position, TopicId};
+use crate::lane::Position;
 use crate::time::{Delay, Now, Timestamp, Uptime};
 
 /// A pause between offers ends at the next multiple of this.
@@ -28,30 +34,50 @@ pub(in crate::dispatcher) struct TimedOffers {
     paused_until: Timestamp,
     /// Since when the suspect of the last withdrawn offer has waited. Its due time has lost that information.
     withdrawn_waits_since: Timestamp,
+    /// The executor to drain. It asks for no work while it drains, so it stays the candidate for that long.
+    drain_candidate: Arc<str>,
+    drain_candidate_expires_at: Uptime,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct TimedOffer {
     position: Position,
-    /// `None` for an overdue suspect.
+    /// `None` if the offer drains its executor.
     claim_by: Option<Uptime>,
 }
 
 impl TimedOffers {
-    pub fn has_unclaimed(&self) -> bool {
+    pub(super) fn has_unclaimed(&self) -> bool {
         self.unclaimed.is_some()
     }
 
+    pub(super) fn is_draining(&self) -> bool {
+        self.unclaimed.is_some_and(|offer| offer.claim_by.is_none())
+    }
+
+    pub(super) fn consider_for_drain(&mut self, now: Uptime, executor: &Arc<str>) {
+        if *executor <= self.drain_candidate || self.drain_candidate_expires_at <= now {
+            self.drain_candidate = executor.clone();
+            self.drain_candidate_expires_at = now.after(DRAIN_MAX);
+        }
+    }
+
     /// Records the offer of the suspect at this position.
-    pub(super) fn open(&mut self, now: Now, position: Position, is_overdue: bool) {
+    pub(super) fn open(&mut self, now: Now, position: Position, drains: bool) {
         let delayed_ms = now.time.saturating_since(position.due.max(self.paused_until)).as_millis();
         let claim_wait = Delay::from_millis(CLAIM_WAIT_MS.saturating_sub(delayed_ms).max(CLAIM_WAIT_MIN_MS));
-        self.unclaimed = Some(TimedOffer { position, claim_by: (!is_overdue).then(|| now.uptime.after(claim_wait)) });
+        self.unclaimed = Some(TimedOffer { position, claim_by: (!drains).then(|| now.uptime.after(claim_wait)) });
     }
 
     /// Returns since when the suspect at this position has waited, regardless of withdrawn offers.
     pub(super) fn waits_since(&self, position: Position) -> Timestamp {
         if position.due < self.paused_until { position.due.min(self.withdrawn_waits_since) } else { position.due }
+    }
+
+    fn begin_pause(&mut self, now: Now, withdrawn: Position) {
+        self.withdrawn_waits_since = self.waits_since(withdrawn);
+        let pause_ms = OFFER_INTERVAL_MS - now.time.as_millis() % OFFER_INTERVAL_MS;
+        self.paused_until = now.time.after(Delay::from_millis(pause_ms));
     }
 
     /// Returns when the pause between offers ends, if there is one.
@@ -65,10 +91,16 @@ impl TopicState {
         session.accepts_offers && !session.reports_occupancy && self.free_concurrency_slots().is_some()
     }
 
+    pub(super) fn should_drain_by_offer(&self, now: Now, session: &Session) -> bool {
+        let is_candidate = self.timed_offers.drain_candidate == session.executor;
+        is_candidate && self.has_overdue_suspect(now) && !self.has_reporting_drain(now.uptime)
+    }
+
     /// Returns whether an executor may get a suspect now, without reporting that it is idle.
     pub(super) fn may_send_suspect_to(&self, now: Now, session: &Session) -> bool {
         if self.needs_timed_offers(session) {
-            !self.timed_offers.has_unclaimed() && self.timed_offers.pause_end(now).is_none()
+            let is_paused = self.timed_offers.pause_end(now).is_some();
+            !self.timed_offers.has_unclaimed() && (!is_paused || self.should_drain_by_offer(now, session))
         } else {
             !session.reports_occupancy_for(&self.info.name)
         }
@@ -76,15 +108,20 @@ impl TopicState {
 }
 
 impl Dispatcher {
-    /// Forgets the offers that were claimed or have ended, and withdraws those whose time is over.
+    /// Forgets the offers that were claimed or have ended, and withdraws those that are late or no longer needed.
     pub(super) fn close_timed_offers(&mut self, now: Now) {
         for id in self.topics.active_ids_where(|topic| topic.timed_offers.has_unclaimed()) {
             let Some(topic) = self.topics.get_mut(&id) else { continue };
             let is_unclaimed = |lease: &Lease| lease.is_awaiting_outcome() && lease.is_offer;
+            let has_reporting_drain = topic.has_reporting_drain(now.uptime);
+            let is_over = |offer: &mut TimedOffer| offer.claim_by.map_or(has_reporting_drain, |end| end <= now.uptime);
             let offers = &mut topic.timed_offers;
             offers.unclaimed.take_if(|offer| !self.leases.get(offer.position.generation).is_some_and(is_unclaimed));
-            match offers.unclaimed.take_if(|offer| offer.claim_by.is_some_and(|time| time <= now.uptime)) {
-                Some(offer) => self.withdraw_offer(now, id, offer.position),
+            match offers.unclaimed.take_if(is_over) {
+                Some(offer) => {
+                    offers.begin_pause(now, offer.position);
+                    self.withdraw_offer(now, offer.position);
+                }
                 None => {
                     let claim_by = offers.unclaimed.and_then(|offer| offer.claim_by);
                     self.delivery.wake_at = earlier(self.delivery.wake_at, claim_by);
@@ -93,15 +130,9 @@ impl Dispatcher {
         }
     }
 
-    /// Begins a pause, and snoozes the suspect without a delay, so that an executor that reports can still take it. The
-    /// snooze goes through the log, so that no later leader accepts a claim of the offer.
-    fn withdraw_offer(&mut self, now: Now, id: TopicId, position: Position) {
-        let Some(topic) = self.topics.get_mut(&id) else { return };
-        let offers = &mut topic.timed_offers;
-        offers.withdrawn_waits_since = offers.waits_since(position);
-        let pause_ms = OFFER_INTERVAL_MS - now.time.as_millis() % OFFER_INTERVAL_MS;
-        offers.paused_until = now.time.after(Delay::from_millis(pause_ms));
-
+    /// Snoozes the suspect without a delay, so that an executor that reports can still take it. The snooze goes through
+    /// the log, so that no later leader accepts a claim of the offer.
+    fn withdraw_offer(&mut self, now: Now, position: Position) {
         let Some(lease) = self.leases.get(position.generation) else { return };
         let snooze = Retry {
             delivery: Some(self.topics.delivery_ref_for(lease)),

@@ -289,8 +289,8 @@ impl Dispatcher {
         let deadline = now.uptime.after(lease_duration).after(self.config.lease_slack);
         let state = self.sessions.get(session)?;
         let is_offer = state.accepts_offers && (row.is_last_attempt(&topic.info) || row.runs_alone(&topic.info));
-        let is_timed_offer = is_offer && row.runs_alone(&topic.info) && topic.needs_timed_offers(state);
-        let blocks_other_starts = is_timed_offer && topic.is_suspect_overdue(now, row.position);
+        let is_timed_offer = row.runs_alone(&topic.info) && topic.needs_timed_offers(state);
+        let blocks_other_starts = is_timed_offer && topic.should_drain_by_offer(now, state);
         if is_timed_offer {
             topic.timed_offers.open(now, row.position, blocks_other_starts);
             // The next poll schedules the withdrawal.
@@ -309,6 +309,7 @@ impl Dispatcher {
             was_counted_as_late: is_late,
             ..Lease::without_session(row.location(topic.lanes[lane_index].id), row.id.clone(), state.executor.clone())
         };
+        topic.lanes[lane_index].suspects.remove(&row.position);
         topic.lanes[lane_index].mark_leased(row.position);
         topic.add_to_in_flight(&new_lease);
         self.leases.insert(new_lease);
