@@ -69,14 +69,14 @@ pub(super) fn reset_count(cx: &mut Context, series: &mut Series) -> Result<(), D
     Ok(())
 }
 
-/// Calls `visit` with the namespace and the record of every active series that keeps skipping, and whose work has
+/// Calls `visit` with the namespace of every active series that keeps skipping, and whose work has
 /// still not ended. Leaves out those whose runs usually take that long. If that is not known, the limit is
 /// `target_ms` of the namespace and topic.
 pub fn for_each_series_that_keeps_skipping(
     rows: &dyn Read,
     now_ms: u64,
     target_ms: impl Fn(&str, &str) -> u64,
-    mut visit: impl FnMut(&str, Series),
+    mut visit: impl FnMut(&str),
 ) -> Result<(), StoreError> {
     let mut series_ids = Vec::new();
     rows.scan(&[keys::SERIES_THAT_KEEPS_SKIPPING], &[keys::SERIES_THAT_KEEPS_SKIPPING + 1], &mut |key, id| {
@@ -91,7 +91,7 @@ pub fn for_each_series_that_keeps_skipping(
         let limit_ms =
             series.stuck_after_ms().unwrap_or_else(|| target_ms(&namespace, &series.settings.template.topic));
         if start.is_some_and(|start| now_ms > start + limit_ms) {
-            visit(&namespace, series);
+            visit(&namespace);
         }
     }
     Ok(())

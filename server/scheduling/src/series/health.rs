@@ -38,7 +38,7 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica], default_t
     for replica in led_replicas {
         let mut counts: BTreeMap<String, u32> =
             namespaces_with_series(replica).into_iter().map(|name| (name, 0)).collect();
-        let count = |namespace: &str, _| *counts.entry(namespace.to_owned()).or_default() += 1;
+        let count = |namespace: &str| *counts.entry(namespace.to_owned()).or_default() += 1;
         let now_ms = replica.current_time().as_millis();
         let topics = replica.published_state().topics();
         let target_ms = |namespace: &str, name: &str| {

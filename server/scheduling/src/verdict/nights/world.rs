@@ -257,7 +257,7 @@ impl World {
                 &partition.store,
                 self.now,
                 |_, _| DEFAULT_TARGET.as_millis() as u64,
-                |_, _| count += 1,
+                |_| count += 1,
             )
             .unwrap();
         }
