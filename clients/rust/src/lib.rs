@@ -19,9 +19,8 @@
 //! a method of their own. For high rates, [`StreamScheduler`] multiplexes concurrent `schedule` calls over a few
 //! streams.
 //!
-//! **The generated types in [`proto`] gain fields and variants in any release.** So that your program still compiles,
-//! end each of their struct literals with `..Default::default()`, even if it sets every field. Clippy's
-//! `needless_update` then needs an `allow`. End their patterns with `..`, and give each `match` on them a wildcard arm.
+//! **The generated types in [`proto`] gain fields and variants in any release.** So end their struct literals with
+//! `..Default::default()`, end their patterns with `..`, and give each `match` on them a wildcard arm.
 //!
 //! # Invariants
 //!
