@@ -40,7 +40,9 @@ locked_version() { grep -A1 -Fx "name = \"$1\"" Cargo.lock | sed -n 's/^version 
 # take the output of another clone for ours.
 claim_target_dir() {
     local owner=$CARGO_TARGET_DIR/clone.$1
-    if [ -f "$owner" ] && [ "$(<"$owner")" != "$(pwd -P)" ]; then
+    if [ -f "$owner" ]; then
+        # Another ./dev of this clone may be reading the file, so it is not written again.
+        [ "$(<"$owner")" != "$(pwd -P)" ] || return 0
         cargo clean --quiet --workspace --profile "$1"
     fi
     mkdir -p "$CARGO_TARGET_DIR"

@@ -1,12 +1,23 @@
 # shellcheck shell=bash
 # The commands `t`, `test` and `upgrade-test` of ./dev, which sources this file. The default filter in
-# .config/nextest.toml defines the quick tier, and the slow tier has every other test.
+# .config/nextest.toml defines the quick tier, and EXTENDED_TESTS the extended one. The slow tier has every other test.
 
 # The programs that tests start as processes.
 TESTED_PROGRAMS=(bosingakd bosingakd-next bosingak bosingak-{executor,loadtest,fakes,demo})
 
 # The quick tier has no test of these packages, so it does not compile them.
 SLOW_PACKAGES=(bosingak-{chaos,conformance,sim})
+
+# These tests check our own tools, or repeat a check of a release. `./dev check-release` runs them, and CI does not.
+EXTENDED_TESTS='
+    (binary_id(bosingak-sim::bugs) - test(=every_injected_bug_has_a_test))
+    | (binary_id(bosingak-sim::openraft) & test(=a_sweep_breaks_nothing_and_is_not_vacuous))
+    | (binary_id(bosingak-chaos::short) & test(/^(every_fault_of_six|a_sick_node|a_disk|a_move|the_drill)_/))
+    | (binary_id(bosingak-e2e::cluster) & (
+        test(/^loadtest::(churn|mixed|soak|valentine)_is_good/)
+        | test(/^loadtest::a_flash_sale_sells_exactly_its_stock/)
+        | test(=loadtest::the_scenarios_of_tickets_are_good)
+    ))'
 
 # ---- the tools that tests need ---------------------------------------------------------------------------------------
 
@@ -96,16 +107,12 @@ prepare_tests() {
     done
 }
 
-# The subshell keeps the CPU time of the Java tests, which may end meanwhile, out of this stage.
+# The subshell keeps the CPU time of the clients' tests, which may end meanwhile, out of this stage.
 run_tests() (stage "tests: run" nextest run --cargo-quiet --filterset "$FILTER")
 
 run_doc_tests() { stage "doc tests" cargo test --profile "$PROFILE" --doc --quiet "$@"; }
 
 # ---- Java ------------------------------------------------------------------------------------------------------------
-
-# The process group and the log of the Java tests, while they run in the background.
-JAVA_TESTS=
-JAVA_LOG=$CARGO_TARGET_DIR/java-tests.log
 
 # JUnit itself reports the tests as skipped.
 provide_java_tools() {
@@ -117,28 +124,6 @@ provide_java_tools() {
         export BOSINGAK_GRADLE=skip
         UNCHECKED+=("the Gradle build and virtual threads: $REASON")
     fi
-}
-
-start_java_tests() {
-    say "Java tests: running in the background, with their output in $JAVA_LOG"
-    set -m
-    stage "Java tests" maven test </dev/null >"$JAVA_LOG" 2>&1 &
-    JAVA_TESTS=$!
-    set +m
-}
-
-# Prints the totals, or the whole log after a failure.
-wait_for_java_tests() {
-    local code=0
-    say "Java tests"
-    wait "$JAVA_TESTS" || code=$?
-    JAVA_TESTS=
-    [ "$code" -eq 0 ] || { cat "$JAVA_LOG" && return 1; }
-    grep --extended-regexp 'Tests run: .*Skipped: [0-9]+$|    Java tests: ' "$JAVA_LOG"
-}
-
-stop_java_tests() {
-    [ -z "$JAVA_TESTS" ] || kill -- "-$JAVA_TESTS" 2>/dev/null || true
 }
 
 test_java() {
@@ -180,20 +165,75 @@ test_typescript() {
     stage "TypeScript tests" run_typescript_tests "${files[@]}"
 }
 
+# ---- the clients' tests in the slow tier -----------------------------------------------------------------------------
+
+# Their process group and their log, while they run in the background.
+CLIENT_TESTS=
+CLIENT_LOG=$CARGO_TARGET_DIR/client-tests.log
+# This Rust test starts a cluster, and runs the tests of the Python client.
+PYTHON_TESTS='binary_id(bosingak-e2e::cluster) & test(/^python::/)'
+
+# run_client_tests LANGUAGE...: a failure does not stop the other languages.
+run_client_tests() {
+    local language failed=0
+    for language in "$@"; do
+        case $language in
+            Java) stage "Java tests" maven test ;;
+            TypeScript) stage "TypeScript tests" run_typescript_tests ;;
+            Python) stage "Python tests" nextest run --cargo-quiet --profile clients --filterset "$PYTHON_TESTS" ;;
+        esac || { say "failed: $language tests" && failed=1; }
+    done
+    return $failed
+}
+
+# They mostly wait, so they run beside the Rust tests, one language at a time.
+start_client_tests() {
+    local languages=()
+    if optional java "the Java tests"; then provide_java_tools && languages+=(Java); fi
+    if optional typescript "the TypeScript tests"; then provide_typescript_tools && languages+=(TypeScript); fi
+    if provide python; then languages+=(Python); fi
+    say "the clients' tests: running in the background, with their output in $CLIENT_LOG"
+    set -m
+    run_client_tests "${languages[@]}" </dev/null >"$CLIENT_LOG" 2>&1 &
+    CLIENT_TESTS=$!
+    set +m
+}
+
+# Prints the totals, or the whole log after a failure.
+wait_for_client_tests() {
+    local code=0
+    say "the clients' tests"
+    wait "$CLIENT_TESTS" || code=$?
+    CLIENT_TESTS=
+    [ "$code" -eq 0 ] || { cat "$CLIENT_LOG" && return 1; }
+    sed -nE '/Tests run: .*Skipped: [0-9]+$|^# (pass|skipped) | Summary |    [A-Za-z]+ tests: /p' "$CLIENT_LOG"
+}
+
+stop_client_tests() {
+    [ -z "$CLIENT_TESTS" ] || kill -- "-$CLIENT_TESTS" 2>/dev/null || true
+}
+
 # ---- commands --------------------------------------------------------------------------------------------------------
 
-RELEASE_CHECKS="the upgrade from a release, long simulation and chaos runs, drills and packages: ./dev check-release"
+RELEASE_CHECKS="the extended tests, rustdoc, upgrades, long simulation and chaos runs, packages: ./dev check-release"
+QUICK_PACKAGES=(--workspace "${SLOW_PACKAGES[@]/#/--exclude=}")
 
-# test_quick [FILTER]
-test_quick() {
-    local packages=(--workspace "${SLOW_PACKAGES[@]/#/--exclude=}")
+# prepare_tier TIER [FILTER]: selects the tests of a tier, compiles them and provides their tools.
+prepare_tier() {
     # --tests leaves out the examples, which clippy checks.
-    TARGETS=("${packages[@]}" --tests)
-    FILTER="default() & (${1:-all()})"
-    prepare_tests "no quick test matches ${1:-}. For the other tests, add --slow"
+    TARGETS=(--workspace --tests)
+    case $1 in
+        quick) FILTER='default()' TARGETS=("${QUICK_PACKAGES[@]}" --tests) ;;
+        slow) FILTER="(not default()) - ($EXTENDED_TESTS)" ;;
+        extended) FILTER=$EXTENDED_TESTS ;;
+    esac
+    FILTER="($FILTER) & (${2:-all()})"
+    prepare_tests "no $1 test matches ${2:-}. ./dev help lists the other tiers"
+}
+
+test_quick() {
     run_tests || die "failed: Rust tests"
-    [ $# -eq 0 ] || return 0
-    run_doc_tests "${packages[@]}" || die "failed: doc tests"
+    run_doc_tests "${QUICK_PACKAGES[@]}" || die "failed: doc tests"
     say "the quick tests passed"
     UNCHECKED+=(
         "most end-to-end tests, simulation, chaos, browsers, Prometheus and the clients: ./dev test --slow"
@@ -201,49 +241,65 @@ test_quick() {
     )
 }
 
-# test_slow [FILTER]: a failure of one part does not stop the others.
+# A failure of one part does not stop the others.
 test_slow() {
     local failed=()
-    TARGETS=(--workspace --tests)
-    FILTER="(not default()) & (${1:-all()})"
-    prepare_tests "no slow test matches ${1:-}. For the quick tests, leave out --slow"
-    [ $# -eq 0 ] || { run_tests; return; }
-    if optional java "the Java tests"; then provide_java_tools && start_java_tests; fi
+    start_client_tests
+    FILTER="($FILTER) - ($PYTHON_TESTS)"
     run_tests || failed+=("Rust tests")
     run_doc_tests "${SLOW_PACKAGES[@]/#/--package=}" "${FEATURES[@]}" || failed+=("doc tests")
     if optional python "the tests of scripts"; then
         stage "tests of scripts" python3 -B -m unittest discover --quiet --start-directory loadtest/bench ||
             failed+=("tests of scripts")
     fi
-    if optional typescript "the TypeScript tests"; then
-        provide_typescript_tools
-        stage "TypeScript tests" run_typescript_tests || failed+=("TypeScript tests")
-    fi
-    [ -z "$JAVA_TESTS" ] || wait_for_java_tests || failed+=("Java tests")
+    wait_for_client_tests || failed+=("the clients' tests")
     [ ${#failed[@]} -eq 0 ] || die "failed: $(printf '%s, ' "${failed[@]}" | head -c -2)"
     say "the slow tests passed"
     UNCHECKED+=("the quick tests: ./dev test" "$RELEASE_CHECKS")
 }
 
+# Checks the documentation of the product's crates, not that of the test tools.
+rustdoc() {
+    local manifest excluded=()
+    for manifest in tests/*/Cargo.toml {demos,loadtest}/Cargo.toml; do
+        # These two stay, so that rustdoc reuses the dependencies that clippy has checked.
+        [[ $manifest != tests/features/* && $manifest != tests/golden/* ]] || continue
+        excluded+=(--exclude "$(sed -n 's/^name = "\(.*\)"/\1/p' "$manifest" | head -n 1)")
+    done
+    RUSTDOCFLAGS="-D warnings" cargo doc --workspace "${TEST_FEATURES[@]}" "${excluded[@]}" \
+        --lib --bins --no-deps --quiet
+}
+
+test_extended() {
+    local failed=()
+    run_tests || failed+=("Rust tests")
+    stage "rustdoc" rustdoc || failed+=("rustdoc")
+    [ ${#failed[@]} -eq 0 ] || die "failed: $(printf '%s, ' "${failed[@]}" | head -c -2)"
+    say "the extended tests passed"
+}
+
 test_tier() {
-    local tier=quick argument filters=()
+    local tier=quick only_compiles=false argument filters=()
     for argument in "$@"; do
         case $argument in
-            --slow) tier=slow ;;
+            --slow | --extended) tier=${argument#--} ;;
+            --no-run) only_compiles=true ;;
             -h | --help) usage && return ;;
             -*) die "./dev test has no option $argument. See ./dev help" ;;
             *) filters+=("$argument") ;;
         esac
     done
     [[ ${#filters[@]} -eq 0 || (${#filters[@]} -eq 1 && ${filters[0]} == *\(*) ]] ||
-        die "usage: ./dev test [--slow] [FILTER], as in ./dev test 'package(bosingak-raft) & test(snapshot)'"
+        die "usage: ./dev test [OPTION]... [FILTER], as in ./dev test 'package(bosingak-raft) & test(snapshot)'"
     setup
     scripts/install-tools nextest curl
     build "${TESTED_PROGRAMS[@]}"
-    "test_$tier" "${filters[@]}"
+    prepare_tier "$tier" "${filters[@]}"
+    if $only_compiles; then return; fi
+    if [ ${#filters[@]} -eq 0 ]; then "test_$tier"; else run_tests; fi
 }
 
-# The edit loop, for tests of both tiers. It installs neither a browser nor Prometheus.
+# The edit loop, for tests of all tiers. It installs neither a browser nor Prometheus.
 test_crate() {
     [ $# -gt 0 ] || die "usage: ./dev t CRATE [--lib | --test PROGRAM] [NAME]..., as in ./dev t raft drained"
     local crate=$1 only=(--tests) name

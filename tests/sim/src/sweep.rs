@@ -76,15 +76,22 @@ impl Sweep {
         }
     }
 
-    /// Returns the reasons why the sweep fails: violations, nondeterminism or too little coverage.
+    /// Describes the seeds that had violations or were not deterministic.
     #[must_use]
-    pub fn problems(&self) -> Vec<String> {
-        let mut problems: Vec<String> = self
+    pub fn failures(&self) -> Vec<String> {
+        let mut failures: Vec<String> = self
             .failed
             .iter()
             .map(|outcome| format!("seed {} broke {} promises", outcome.seed, outcome.violations.len()))
             .collect();
-        problems.extend(self.unequal.iter().map(|seed| format!("seed {seed} was another run the second time")));
+        failures.extend(self.unequal.iter().map(|seed| format!("seed {seed} was another run the second time")));
+        failures
+    }
+
+    /// Returns the reasons why the sweep fails: its [failures](Self::failures), or too little coverage.
+    #[must_use]
+    pub fn problems(&self) -> Vec<String> {
+        let mut problems = self.failures();
         problems.extend(self.coverage.vacuous(self.agreement).into_iter().map(|why| format!("vacuous: {why}")));
         problems
     }

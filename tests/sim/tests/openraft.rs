@@ -11,7 +11,15 @@ use sim::sweep::Sweep;
 use sim::world::openraft::setting::Setting;
 use sim::world::openraft::trouble::Sickness;
 
-/// Fails if a promise or a safety property of Raft is broken, or if the sweep covers too little.
+/// Fails if a promise or a safety property of Raft is broken. So few seeds need not meet every rare case.
+#[test]
+fn a_sweep_breaks_nothing_in_its_first_seeds() {
+    let sweep = Sweep::run(Agreement::Openraft, 121, 60, |_| ());
+    assert_eq!(sweep.failures(), Vec::<String>::new(), "\n{}", sweep.coverage);
+    assert_eq!((sweep.seeds, sweep.again), (60, 3));
+}
+
+/// Also fails if the sweep covers too little.
 #[test]
 fn a_sweep_breaks_nothing_and_is_not_vacuous() {
     let sweep = Sweep::run(Agreement::Openraft, 121, 260, |_| ());
