@@ -170,8 +170,6 @@ test_typescript() {
 # Their process group and their log, while they run in the background.
 CLIENT_TESTS=
 CLIENT_LOG=$CARGO_TARGET_DIR/client-tests.log
-# This Rust test starts a cluster, and runs the tests of the Python client.
-PYTHON_TESTS='binary_id(bosingak-e2e::cluster) & test(/^python::/)'
 
 # run_client_tests LANGUAGE...: a failure does not stop the other languages.
 run_client_tests() {
@@ -180,7 +178,6 @@ run_client_tests() {
         case $language in
             Java) stage "Java tests" maven test ;;
             TypeScript) stage "TypeScript tests" run_typescript_tests ;;
-            Python) stage "Python tests" nextest run --cargo-quiet --profile clients --filterset "$PYTHON_TESTS" ;;
         esac || { say "failed: $language tests" && failed=1; }
     done
     return $failed
@@ -191,7 +188,6 @@ start_client_tests() {
     local languages=()
     if optional java "the Java tests"; then provide_java_tools && languages+=(Java); fi
     if optional typescript "the TypeScript tests"; then provide_typescript_tools && languages+=(TypeScript); fi
-    if provide python; then languages+=(Python); fi
     say "the clients' tests: running in the background, with their output in $CLIENT_LOG"
     set -m
     run_client_tests "${languages[@]}" </dev/null >"$CLIENT_LOG" 2>&1 &
@@ -206,7 +202,7 @@ wait_for_client_tests() {
     wait "$CLIENT_TESTS" || code=$?
     CLIENT_TESTS=
     [ "$code" -eq 0 ] || { cat "$CLIENT_LOG" && return 1; }
-    sed -nE '/Tests run: .*Skipped: [0-9]+$|^# (pass|skipped) | Summary |    [A-Za-z]+ tests: /p' "$CLIENT_LOG"
+    sed -nE '/Tests run: .*Skipped: [0-9]+$|^# (pass|skipped) |    [A-Za-z]+ tests: /p' "$CLIENT_LOG"
 }
 
 stop_client_tests() {
@@ -245,7 +241,6 @@ test_quick() {
 test_slow() {
     local failed=()
     start_client_tests
-    FILTER="($FILTER) - ($PYTHON_TESTS)"
     run_tests || failed+=("Rust tests")
     run_doc_tests "${SLOW_PACKAGES[@]/#/--package=}" "${FEATURES[@]}" || failed+=("doc tests")
     if optional python "the tests of scripts"; then
