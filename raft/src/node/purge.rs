@@ -197,10 +197,7 @@ fn last_purgeable_index(
         upto = upto.min(progress.checkpoint_index_older_than(limits.silent_follower_timeout).max(scrub_purge_index));
     }
     // A snapshot that is being sent also keeps the entries after its index.
-    match progress.lowest_index_held_by_snapshots() {
-        Some(held) => upto.min(held),
-        None => upto,
-    }
+    progress.lowest_index_held_by_snapshots().map_or(upto, |held| upto.min(held))
 }
 
 #[cfg(test)]
