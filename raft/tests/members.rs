@@ -1,6 +1,7 @@
 //! Leadership transfer, membership changes, address changes, and followers that need a snapshot.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::cluster_support::*;
 use raft::GroupChangeError;
@@ -132,7 +133,10 @@ async fn a_node_without_room_leaves_the_lead_to_others() {
 /// installed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_follower_that_was_away_for_too_long_gets_a_snapshot() {
-    let mut cluster = Cluster::with(3, 1, false, eager()).await;
+    // The first checkpoint follows the last large entries. After an earlier one, the leader would try to send a
+    // snapshot to the absent follower, and would keep the log for ten seconds after that attempt.
+    let checkpoints = raft::CheckpointConfig { after_applied_bytes: 980_000, after_elapsed: Duration::MAX, ..eager() };
+    let mut cluster = Cluster::with(3, 1, false, checkpoints).await;
     cluster.propose(0, "add a 1").await;
     cluster.settle(0).await;
     let (at, _) = cluster.leader(0).await;

@@ -20,10 +20,11 @@ const DAY_MS: u64 = 86_400_000;
 
 /// A store and its state machine, without a log.
 struct Replica {
-    dir: TempDir,
     store: Store,
     adapter: PartitionMachine,
     applied: u64,
+    /// Dropped last. A closing store flushes, and RocksDB sleeps for a second if that fails.
+    dir: TempDir,
 }
 
 impl Replica {
@@ -36,7 +37,7 @@ impl Replica {
         adapter.on_store_opened(&store).unwrap();
         // A newly opened store is entirely on disk, so its state decides what compaction may drop from now on.
         adapter.on_flushed(&store.snapshot());
-        Replica { dir, store, adapter, applied }
+        Replica { store, adapter, applied, dir }
     }
 
     fn fresh() -> Replica {

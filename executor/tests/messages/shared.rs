@@ -104,10 +104,16 @@ async fn addresses_that_are_gone_are_unregistered() {
     }
 }
 
+/// Each adapter has its own fakes, so that all can wait for their timeouts at the same time.
 #[tokio::test]
 async fn a_timeout_is_unknown_until_a_query() {
-    let outside = Outside::start().await;
-    for case in outside.cases(SHORT_TIMEOUT) {
+    let count = Outside::start().await.cases(SHORT_TIMEOUT).len();
+    let mut cases = Vec::new();
+    for index in 0..count {
+        let outside = Outside::start().await;
+        cases.push((outside.cases(SHORT_TIMEOUT).remove(index), outside));
+    }
+    let checks = cases.into_iter().map(async |(case, outside)| {
         let since = SystemTime::now();
         let accepted = case.message("slow");
         outside.switch(&case, Mode::Slow { ms: 3_600_000 }, Reach::Next(1)).await;
@@ -121,7 +127,8 @@ async fn a_timeout_is_unknown_until_a_query() {
         let outcome = case.adapter.send(&lost).await;
         assert!(matches!(outcome, SendOutcome::Unknown { .. }), "{}: {outcome:?}", case.adapter.name());
         case.check_with_long_timeout(&outside, &lost, since, false).await;
-    }
+    });
+    futures::future::join_all(checks).await;
 }
 
 #[tokio::test]

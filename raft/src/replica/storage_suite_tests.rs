@@ -1,4 +1,6 @@
 //! Runs openraft's storage suite on the real log, the real adapter and RocksDB.
+//!
+//! The suite sleeps for a second after each purge. A purge takes effect at once here, so the tests pause the clock.
 
 use std::io;
 
@@ -99,13 +101,13 @@ impl StoreBuilder<TypeConfig, GroupLog, WithTransfer, (Log, TempDir)> for Stores
 }
 
 /// Fails if `GroupState::drop_removed_entries` does not truncate the cache.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn openraft_suite_passes() {
     Suite::test_all(Stores { cache_bytes: 64 << 20 }).await.unwrap();
 }
 
 /// Fails if `Writer::encode_record` does not add `self.write_offset` to the offset.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn openraft_suite_passes_when_entries_are_read_from_disk() {
     Suite::test_all(Stores { cache_bytes: 0 }).await.unwrap();
 }

@@ -93,6 +93,9 @@ async fn time_waits_for_a_poll_as_long_as_its_lease() {
     let poll = poll_request("p", "t", 1, 10);
     let taken = within(one.executor().poll(poll)).await.expect("answered").into_inner().deliveries;
     assert_eq!(taken[0].id, "x");
+    // Without the pause, the clock would also wait for the worker to take the retry.
+    let pause = v1::PauseTopicRequest { name: "t".into(), ..Default::default() };
+    within(one.topics().pause_topic(pause)).await.expect("paused");
     let begun = std::time::Instant::now();
     assert_eq!(now(advance(&one, HOUR).await.expect("no panic")), HOUR);
     assert!(begun.elapsed() >= Duration::from_secs(1), "somebody may have been at it");

@@ -423,9 +423,8 @@ async fn days_pass_on_the_virtual_clock() {
 /// only the drained node itself knows about its drain.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_reports_down_and_drained_members() {
-    for replicas in [3, 0] {
-        reports_drains_and_losses(Three::with_replicas(replicas, true).await).await;
-    }
+    let (placed, unplaced) = (Three::with_replicas(3, true).await, Three::with_replicas(0, true).await);
+    tokio::join!(reports_drains_and_losses(placed), reports_drains_and_losses(unplaced));
 }
 
 async fn reports_drains_and_losses(three: Three) {

@@ -184,7 +184,8 @@ async fn declined_and_unknown_payments() {
     assert_eq!((down.header("retry-after"), &down.json["retryAfter"]), ("1", &json!("1s")));
     assert_eq!(http.get(&format!("{GIFTS}/down")).await.reason(), (404, "NOT_FOUND"));
     script("slow", Kind::Unknown);
-    let slow = http.post(GIFTS, gift("slow")).await;
+    // The call waits for the payment until shortly before its deadline.
+    let slow = http.send(http.posting(GIFTS, gift("slow")).header("request-timeout", "3s")).await;
     assert_eq!((slow.status, &slow.json["gift"]["state"]), (201, &json!("GIFT_STATE_PENDING_PAYMENT")), "{slow:?}");
 }
 

@@ -41,9 +41,10 @@ fn results(dependencies: &[v1::Dependency]) -> Vec<(&str, TriggerState, &[u8])> 
 #[tokio::test(flavor = "multi_thread")]
 async fn dependents_wait_for_successes_and_for_dead_letters() {
     let (world, http) = World::without_executors(|_| {}).await.with_http().await;
+    // This story comes first, because for 5 s after a poll the clock waits for that worker to take ready work.
+    a_watch_reports_the_unblocking_and_the_firing(&world.one).await;
     a_diamond_passes_outputs_on(&world.one, &http).await;
     a_dead_letter_blocks_until_it_is_requeued_or_dropped(&world.one).await;
-    a_watch_reports_the_unblocking_and_the_firing(&world.one).await;
     world.one.stop().await;
 }
 
@@ -155,8 +156,9 @@ async fn the_job_of_tomorrow_does_not_block_that_of_today() {
     assert_eq!((one.get("{k}x").await.blocked.unwrap().key_holders, forecast().await), (vec!["{k}y".into()], 1));
     run(one, &["{k}y"]).await;
     assert_eq!(forecast().await, 1);
-    assert_eq!(advance_clock(&one.channel, 86_400).await.fired, 1);
-    run(one, &["{k}x"]).await;
+    // The worker has just polled, so the clock waits for it to take the job.
+    let (advanced, _) = tokio::join!(advance_clock(&one.channel, 86_400), run(one, &["{k}x"]));
+    assert_eq!(advanced.fired, 1);
     assert_eq!(one.get("{k}x").await.receipt.unwrap().fired, x[0].due);
     let mut rows = 0;
     let count = |store: &dyn scheduler::store::Read| {

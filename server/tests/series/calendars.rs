@@ -133,10 +133,14 @@ async fn invalid_calendars_and_days_off_name_their_field() {
     assert_eq!(http.put(&path, json!({ "days": [], "removed": ["2027-02-01"] })).await.fields(), ["removed"]);
     assert_eq!(http.put(&path, json!({ "days": days(2_000) })).await.status, 200);
     assert_eq!(http.patch(&path, json!({ "add": [{ "date": "2020-01-01" }] })).await.fields(), ["add"]);
-    for number in 1..=100 {
+    let put_empty = async |number: u32| {
         let answer = http.put(&format!("{CALENDARS}/c{number}"), json!({ "days": [] })).await;
         assert_eq!(answer.status, if number < 100 { 200 } else { 400 }, "{answer:?}");
+    };
+    for first in (1..100).step_by(9) {
+        futures::future::join_all((first..first + 9).map(&put_empty)).await;
     }
+    put_empty(100).await;
     for (series, field) in [
         (json!({ "every": "1h", "dayOff": "DAY_OFF_NEXT" }), "dayOff"),
         (json!({ "every": "1h", "cronDialect": "CRON_DIALECT_SPRING" }), "cronDialect"),

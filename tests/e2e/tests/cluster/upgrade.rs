@@ -64,7 +64,7 @@ async fn lead(scene: &Scene, node: u64) {
 /// Waits until every leader has had time to query the levels of all nodes twice. Triggers due after that time mark the
 /// end of the wait.
 async fn asked_twice(scene: &Scene, rounds: &mut usize) {
-    schedule(scene, rounds, in_ms(6_000)).await;
+    schedule(scene, rounds, in_ms(5_000)).await;
     scene.finished().await.unwrap();
 }
 
