@@ -104,6 +104,14 @@ impl Business for CalendarBusiness {
     type Command = Command;
     type Answer = Calendar;
 
+    fn adds_data(command: &Command) -> bool {
+        match &command.kind {
+            Some(CommandKind::Delete(())) => false,
+            Some(CommandKind::StoreIfNewer(copy)) => !copy.is_deleted,
+            _ => true,
+        }
+    }
+
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Calendar>, DomainError> {
         let before = get_or_empty(cx, cx.namespace(), &command.id)?;
         let empty = Calendar { id: command.id, version: before.version, ..Calendar::default() };

@@ -59,6 +59,34 @@ fn rewrite(node: &Node<Counters>, partition: u32) {
     }
 }
 
+/// Fails if a follower or an idle partition keeps the log, or if a scrub needs room above the reserve.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_disk_shortens_the_log_and_can_be_scrubbed() {
+    let cluster = Cluster::with(2, 2, false, checkpoints()).await;
+    cluster.propose(0, "add a 1").await;
+    for _ in 0..50 {
+        cluster.propose(1, &format!("big {}", "x".repeat(100_000))).await;
+    }
+    cluster.settle(1).await;
+    for node in cluster.live() {
+        let segments = || node.log_stats().unwrap().segments;
+        assert!(segments() > 4);
+        node.set_disk_nearly_full(true);
+        node.set_spare_disk_bytes(0);
+        until("a short log", || (segments() <= 2).then_some(())).await;
+    }
+
+    let node = cluster.node(0);
+    node.set_free_disk_bytes(1_000);
+    assert_eq!(node.compact_rows(1, vec![1]..vec![0xff]).await.unwrap_err(), "the disk is nearly full");
+    node.set_free_disk_bytes(10 << 20);
+    node.compact_rows(1, vec![1]..vec![0xff]).await.unwrap();
+    assert_eq!(node.scrub_progress(1).unwrap().rows_scrubbed_index, 0, "a compaction is no scrub");
+    rewrite(node, 1);
+    node.scrub_log_and_checkpoints(vec![1], false).await.unwrap();
+    cluster.down().await;
+}
+
 /// Fails if an idle partition is not purged, or if a backup's checkpoint or an abandoned snapshot is overlooked.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partition_is_scrubbed_when_its_log_and_its_copies_are() {

@@ -4,9 +4,11 @@
 //! The rows with one tag are a **table**. The comment on each tag reads "key fields → value". A trigger ends
 //! **individually** if its end is not recorded in a run. "Visible until" is the end of a row's retention.
 
+use std::ops::Range;
+
 use sha2::{Digest, Sha256};
 
-use crate::lane::{LaneId, Position, TopicId};
+use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::time::Timestamp;
 
 /// The partition's metadata, in a single row.
@@ -225,6 +227,17 @@ pub(crate) fn lane_prefix(tag: u8, lane: LaneId) -> [u8; 5] {
     u32_key(tag, lane.number())
 }
 
+/// Returns the keys of a lane, in a table whose first field is a lane.
+pub fn lane_range(tag: u8, lane: LaneId) -> Range<Vec<u8>> {
+    lane_prefix(tag, lane).to_vec()..first_key_after_lane(tag, lane)
+}
+
+/// Returns the keys of all lanes of a topic, in a table whose first field is a lane.
+pub fn topic_range(tag: u8, topic: TopicId) -> Range<Vec<u8>> {
+    let first_lane = LaneId::new(topic, Class::High);
+    lane_prefix(tag, first_lane).to_vec()..first_key_after_lane(tag, LaneId::new(topic, Class::LAST))
+}
+
 /// Returns the lane of a key whose first field is a lane.
 pub fn lane_of(key: &[u8]) -> Option<LaneId> {
     LaneId::from_number(u32_at(key, 1)?)
@@ -378,7 +391,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::lane::{Class, Generation};
+    use crate::lane::Generation;
 
     fn place() -> impl Strategy<Value = (LaneId, Position)> {
         // Few distinct values, so that ties in the leading fields are common.

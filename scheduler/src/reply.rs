@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::command::{FencingToken, Links, LocalTime, SetNamespace};
-use crate::lane::{Generation, LaneId, Position};
+use crate::lane::{Generation, LaneId, Position, TopicId};
 use crate::time::Timestamp;
 
 /// The reply to one command. The comment on each variant names the commands that it replies to.
@@ -229,7 +229,8 @@ pub enum Effect {
     LaneOrTopicChanged { lane: LaneId },
     /// The settings of a namespace changed to these.
     NamespaceChanged(Box<SetNamespace>),
-    /// A command changed the visible state of a trigger or a business record. Firing by the watermark alone has no such
-    /// effect.
+    /// A command changed the visible state of a trigger. Firing by the watermark alone has no such effect.
+    TriggerChanged { topic: TopicId, id: String },
+    /// A command changed the visible state of a business record.
     NotifyWatchers { namespace: Arc<str>, id: String },
 }

@@ -36,6 +36,13 @@ pub trait Business {
         let _ = command;
         0
     }
+
+    /// Returns whether a command needs room on the disk. One that only deletes or stops something does not, and is
+    /// accepted while the disk is nearly full.
+    fn adds_data(command: &Self::Command) -> bool {
+        let _ = command;
+        true
+    }
 }
 
 /// The answer to a successful command, and the log entry that decided it.

@@ -67,6 +67,10 @@ impl Business for SeriesBusiness {
     type Command = Command;
     type Answer = Answer;
 
+    fn adds_data(command: &Command) -> bool {
+        !matches!(command.kind, Some(CommandKind::Pause(()) | CommandKind::Delete(())))
+    }
+
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Answer>, DomainError> {
         let id = command.series.as_str();
         // `Put` creates a series, or replaces its settings.

@@ -69,6 +69,8 @@ pub(crate) struct NodeInner {
     pub(crate) is_disk_nearly_full: AtomicBool,
     /// How much more disk space this node may use, as the application reports it.
     pub(crate) spare_disk_bytes: AtomicU64,
+    /// The same, plus the application's reserve, which only work that frees space may use.
+    pub(crate) free_disk_bytes: AtomicU64,
     /// Whether this node is fit and willing to lead, as the application reports it.
     pub(crate) willingness_to_lead: watch::Sender<WillingnessToLead>,
     /// Whether another node has reported a membership without this one. See the module `removal`.

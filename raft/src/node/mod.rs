@@ -295,10 +295,15 @@ impl<M: StateMachine> Node<M> {
         self.inner.is_disk_nearly_full.store(full, Ordering::Relaxed);
     }
 
-    /// Reports how much more disk space this node may use. That limits the log that it keeps for a replica that is
-    /// being filled from a snapshot, and the snapshots that it accepts for a new replica. Default: no limit.
+    /// Reports how much more disk space this node may use. That limits the log that it keeps, and the snapshots that it
+    /// accepts for a new replica. Default: no limit.
     pub fn set_spare_disk_bytes(&self, bytes: u64) {
         self.inner.spare_disk_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Reports all free disk space. A scrub or a compaction may use it for a short time. Default: no limit.
+    pub fn set_free_disk_bytes(&self, bytes: u64) {
+        self.inner.free_disk_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Adds a node to every group, first as a learner and, once it has caught up, as a voter. Works on any node. After

@@ -3,6 +3,7 @@
 //!
 //! For a follower, the log is kept up to a configured size. A [copy](crate::replica::copies) fills a replica from a
 //! snapshot and the entries after it. A purge would make it start again, so its log is kept as long as the disk allows.
+//! When the log is larger than the spare disk space, checkpoints come early, and only leaders keep older entries.
 //!
 //! ```text
 //! purged ... 40 | 41 ... 70 | 71 ... 90 | 91 ... 100
@@ -37,6 +38,9 @@ const COPY_SILENCE_MAX: Duration = Duration::from_secs(30);
 /// log anyway, and that follower needs a snapshot.
 const URGENT_SCRUB_SILENCE_MAX: Duration = Duration::from_secs(10);
 
+/// A log of this many segments is too short to be worth an early purge.
+const SEGMENTS_MIN: usize = 2;
+
 /// Triggers checkpoints and purges until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut leading_since: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
@@ -70,6 +74,12 @@ async fn checkpoint_and_purge(node: &NodeInner, group: &GroupInner, leading_sinc
         *leading_since = Some((term, Instant::now()));
     }
 
+    let Ok(stats) = node.log().map(|log| log.stats()) else { return };
+    if stats.segments > SEGMENTS_MIN && stats.bytes > node.spare_disk_bytes() {
+        // The log has more of the disk than is left. All groups purge, because even an idle one keeps whole segments.
+        progress.scrub_purge_index.fetch_max(raft_metrics.last_applied.map_or(0, |id| id.index), Ordering::Relaxed);
+    }
+
     let (bytes, age) = progress.bytes_and_time_since_checkpoint();
     // A scrub needs the log purged up to `scrub_purge_index`, and only entries in a checkpoint can be purged.
     let scrub_needs_checkpoint = progress.scrub_purge_index.load(Ordering::Relaxed) > progress.checkpoint_index();
@@ -80,7 +90,6 @@ async fn checkpoint_and_purge(node: &NodeInner, group: &GroupInner, leading_sinc
     }
     // Each incarnation of the replica has its own group id in the shared log.
     let incarnation = replica.rows.current_file.lock().replicas_created;
-    let Ok(stats) = node.log().map(|log| log.stats()) else { return };
     let pinned_bytes = stats.pinned_bytes.get(&log_group_id(group.partition, incarnation)).copied().unwrap_or(0);
     let led_for = leading_since.map(|(_, since)| since.elapsed());
     let checkpoint_index = progress.checkpoint_index();

@@ -91,6 +91,7 @@ impl NodeInner {
                 is_draining_leadership: AtomicBool::new(false),
                 is_disk_nearly_full: AtomicBool::new(false),
                 spare_disk_bytes: AtomicU64::new(u64::MAX),
+                free_disk_bytes: AtomicU64::new(u64::MAX),
                 willingness_to_lead: watch::Sender::new(WillingnessToLead::Willing),
                 is_removal_reported: AtomicBool::new(false),
                 pinned_leaders: pinned,

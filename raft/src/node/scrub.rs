@@ -46,7 +46,8 @@ pub struct RowScrub {
     partition: u32,
     /// The partition's `CURRENT` file, which names the replica and the directory of its rows, as it was at the start.
     current_file: CurrentFile,
-    applied_index: u64,
+    /// The index to record as scrubbed at the end. `None` if the rows are only compacted.
+    applied_index: Option<u64>,
     remaining_ranges: Vec<Range<Vec<u8>>>,
 }
 
@@ -59,6 +60,12 @@ impl<M: StateMachine> Node<M> {
     /// Begins the first stage. `ranges` returns the keys whose old versions must go, given the rows. Blocks.
     pub fn begin_row_scrub(&self, partition: u32, ranges: &KeyRangesFn) -> Result<RowScrub, String> {
         RowScrub::begin(self.inner.clone(), partition, ranges)
+    }
+
+    /// Frees the space of the deleted rows among these keys, in the steps of the first stage. It is no scrub, because
+    /// it covers only these keys.
+    pub fn compact_rows(&self, partition: u32, keys: Range<Vec<u8>>) -> BoxFuture<'static, Result<(), String>> {
+        compact_rows(self.inner.clone(), partition, keys).boxed()
     }
 
     /// Runs the second stage. If it fails for one partition, it still finishes the others.
@@ -106,7 +113,7 @@ impl RowScrub {
             node,
             partition,
             current_file: current,
-            applied_index: index,
+            applied_index: Some(index),
             remaining_ranges: ranges_to_compact,
         })
     }
@@ -115,12 +122,23 @@ impl RowScrub {
     pub fn scrub_next_range(mut self) -> Result<Option<RowScrub>, String> {
         let store = unchanged_store(&self.node, self.partition, &self.current_file)?;
         let Some(keys) = self.remaining_ranges.pop() else {
-            return store.end_scrub(self.applied_index).map(|()| None).map_err(error_text);
+            self.applied_index.map_or(Ok(()), |index| store.end_scrub(index)).map_err(error_text)?;
+            return Ok(None);
         };
-        check_disk_space(&self.node)?;
+        check_disk_space(&self.node, store.compaction_room_bytes())?;
         store.scrub_range(&keys).map_err(error_text)?;
         Ok(Some(self))
     }
+}
+
+async fn compact_rows(node: Arc<NodeInner>, partition: u32, keys: Range<Vec<u8>>) -> Result<(), String> {
+    let owner = node.clone();
+    let begin = move |_: &NodeInner| RowScrub::begin(owner, partition, &move |_| Ok(vec![keys.clone()]));
+    let mut next = Some(RowScrub { applied_index: None, ..run_on_blocking_thread(&node, begin).await? });
+    while let Some(steps) = next {
+        next = run_on_blocking_thread(&node, move |_| steps.scrub_next_range()).await?;
+    }
+    Ok(())
 }
 
 /// One partition in the second stage.
@@ -156,7 +174,8 @@ async fn scrub_log_and_checkpoints(node: Arc<NodeInner>, partitions: Vec<u32>, i
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
     if !ready.is_empty() {
-        check_disk_space(&node)?;
+        // One new file, and one more for the entries that are copied before the oldest file is deleted.
+        check_disk_space(&node, 2 * node.config.log.segment_bytes)?;
         let scrub = node.log().map_err(error_text)?.scrub();
         scrub.await.map_err(|error| format!("cannot replace the files of the log: {error}"))?;
         let record = move |node: &NodeInner| {
@@ -258,8 +277,12 @@ fn unchanged_store(node: &NodeInner, partition: u32, expected: &CurrentFile) -> 
 }
 
 /// Both stages write new files before they delete the old ones.
-fn check_disk_space(node: &NodeInner) -> Result<(), String> {
-    if node.is_disk_nearly_full.load(Ordering::Relaxed) { Err("the disk is nearly full".into()) } else { Ok(()) }
+fn check_disk_space(node: &NodeInner, needed_bytes: u64) -> Result<(), String> {
+    if node.free_disk_bytes.load(Ordering::Relaxed) < needed_bytes {
+        Err("the disk is nearly full".into())
+    } else {
+        Ok(())
+    }
 }
 
 async fn run_on_blocking_thread<T: Send + 'static>(

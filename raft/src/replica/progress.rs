@@ -37,7 +37,7 @@ pub(crate) struct ReplicaProgress {
     failure: OnceLock<ReplicaFailure>,
     /// Whether a snapshot is being received.
     pub(crate) is_receiving_snapshot: AtomicBool,
-    /// The index up to which a [scrub](crate::node::scrub) waits for the log to be purged.
+    /// The index up to which a [scrub](crate::node::scrub), or a disk that is short of space, needs the log purged.
     pub(crate) scrub_purge_index: AtomicU64,
     /// The same for a scrub that cannot wait for a follower that is down.
     pub(crate) urgent_scrub_purge_index: AtomicU64,

@@ -12,7 +12,7 @@ mod in_memory;
 mod options;
 mod scrub;
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -285,6 +285,11 @@ impl Store {
     /// Returns the approximate size on disk.
     pub fn disk_bytes(&self) -> u64 {
         self.db().property_int_value("rocksdb.total-sst-files-size").ok().flatten().unwrap_or(0)
+    }
+
+    /// Returns the approximate size of these keys in the files, including deleted rows. It reads only indexes.
+    pub fn approximate_bytes(&self, keys: &Range<Vec<u8>>) -> u64 {
+        self.db().get_approximate_sizes(&[rocksdb::Range::new(&keys.start, &keys.end)])[0]
     }
 
     /// Returns the budgets that the store has now, or `None` if it is read-only.

@@ -47,6 +47,11 @@ impl Store {
         Ok(ranges.iter().flat_map(|range| split_into_compaction_ranges(range, &tables)).collect())
     }
 
+    /// Estimates the room that [`scrub_range`](Self::scrub_range) needs. It writes tables before it deletes others.
+    pub(crate) fn compaction_room_bytes(&self) -> u64 {
+        self.disk_bytes().min(BYTES_PER_COMPACTION as u64)
+    }
+
     /// Rewrites all tables that have keys in this range.
     pub(crate) fn scrub_range(&self, keys: &KeyRange) -> Result<(), StoreError> {
         // Otherwise a table that is in the last level, or is only moved there, keeps its old versions and tombstones.

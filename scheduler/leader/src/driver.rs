@@ -1,22 +1,23 @@
 //! Drives the dispatcher of one term: passes it topics, applied entries and the results of its proposals, and makes it
 //! raise floors after work has ended.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use scheduler::command::CommandKind;
+use scheduler::command::{ClearCompleted, CommandKind, CompleteRun, RaiseFloor, Release};
 use scheduler::dispatcher::{
     Config, Dispatcher, ExecutorLeaseRef, ExtendResult, Hello, Marks, ProposalResult, ProposalTicket, ReportedOutcome,
-    TermStart, Topic, WorkResult,
+    TermStart, Topic, TopicName, WorkResult,
 };
-use scheduler::lane::{Class, LaneId, TopicId};
+use scheduler::lane::{Class, Generation, LaneId, TopicId};
 use scheduler::record;
 use scheduler::reply::Effect;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Now, Timestamp};
 
 use crate::due_times::AppliedEntry;
+use crate::queue::TurnOwner;
 use crate::rows::StoreAsRowSource;
 
 /// Floors are raised when no trigger has ended for this long, so that a burst finishes first. It is short, so that a
@@ -55,7 +56,7 @@ impl DispatcherProposal {
 pub struct Driver {
     /// Public for the calls about executors' streams and polls, which need nothing from the driver.
     pub dispatcher: Dispatcher,
-    known_topics: BTreeSet<TopicId>,
+    known_topics: BTreeMap<TopicId, TopicName>,
     raise_floors_at: Option<Duration>,
     /// The time beyond which `raise_floors_at` is not postponed.
     floors_deadline: Duration,
@@ -70,7 +71,7 @@ impl Driver {
         let dispatcher = Dispatcher::new(config, term, now);
         Driver {
             dispatcher,
-            known_topics: BTreeSet::new(),
+            known_topics: BTreeMap::new(),
             raise_floors_at: Some(floors_deadline),
             floors_deadline,
             last_raised_at: None,
@@ -105,7 +106,7 @@ impl Driver {
         let AppliedEntry { watermark, newly_due_lanes: lanes, effects, .. } = entry;
         let changed_topics = effects.iter().filter_map(|effect| match effect {
             Effect::LaneOrTopicChanged { lane } => Some(lane.topic()),
-            Effect::RowInserted { lane, .. } if !self.known_topics.contains(&lane.topic()) => Some(lane.topic()),
+            Effect::RowInserted { lane, .. } if !self.known_topics.contains_key(&lane.topic()) => Some(lane.topic()),
             _ => None,
         });
         // The dispatcher must know a topic before it learns that triggers of that topic are due.
@@ -117,6 +118,28 @@ impl Driver {
         self.dispatcher.advance_watermark(watermark, lanes);
         self.dispatcher.handle_effects(now, &effects);
         Ok(())
+    }
+
+    /// Returns the owner of a command that the dispatcher proposes. Some name only the number of their topic or lane.
+    pub fn owner_of<'a>(&'a self, command: &'a CommandKind) -> TurnOwner<'a> {
+        let topic = match command {
+            CommandKind::CompleteRun(CompleteRun { lane, .. })
+            | CommandKind::Release(Release { lane, .. })
+            | CommandKind::RaiseFloor(RaiseFloor { lane, .. })
+            | CommandKind::ClearCompleted(ClearCompleted { lane, .. }) => LaneId::from_number(*lane).map(LaneId::topic),
+            CommandKind::SetShare(command) => Some(TopicId(command.topic_id)),
+            _ => command
+                .delivery()
+                .and_then(|delivery| self.dispatcher.leased_row(Generation::from_number(delivery.generation)))
+                .map(|(lane, _)| lane.topic()),
+        };
+        match topic.and_then(|id| self.known_topics.get(&id)) {
+            // An executor can report the generation of another namespace's trigger.
+            Some((namespace, name)) if command.namespace().is_none_or(|named| *named == **namespace) => {
+                TurnOwner::of_topic(namespace, name)
+            }
+            _ => TurnOwner::of_command(command),
+        }
     }
 
     /// Passes the result of a proposal to the dispatcher. Call it after [`handle_entry`](Self::handle_entry) for the
@@ -222,9 +245,9 @@ impl Driver {
         let id = topic.id;
         let lanes = topic.lane_marks;
         let settings = topic.settings_with_effective_pause();
-        self.known_topics.insert(id);
-        self.dispatcher
-            .set_topic(now, Topic { id, namespace: topic.namespace.into(), name: topic.name.into(), settings });
+        let (namespace, name): TopicName = (topic.namespace.into(), topic.name.into());
+        self.known_topics.insert(id, (namespace.clone(), name.clone()));
+        self.dispatcher.set_topic(now, Topic { id, namespace, name, settings });
         self.dispatcher.set_share(now, id, topic.settings_version, topic.share.as_deref());
         self.dispatcher.set_former_lease_durations(id, topic.former_lease_durations);
         for class in Class::DELIVERABLE {
@@ -237,9 +260,54 @@ impl Driver {
 
 #[cfg(test)]
 mod tests {
+    use scheduler::command::{DeliveryRef, Retry, SetShare};
     use scheduler::time::Uptime;
 
     use super::*;
+
+    /// Fails if a command that names its topic by number could overtake the other commands of its namespace.
+    #[test]
+    fn commands_belong_to_the_present_namespace_of_their_topic() {
+        let now = Now { time: Timestamp::MIN, uptime: Uptime::default() };
+        let term = TermStart { epoch: 0, term: 1, first_index: 1, watermark_at_start: Timestamp::MIN };
+        let mut driver = Driver::new(Config::default(), term, now, Duration::ZERO);
+        let id = TopicId(3);
+        let lane = LaneId::new(id, Class::Low).number();
+        let commands = [
+            CommandKind::CompleteRun(CompleteRun { lane, ..Default::default() }),
+            CommandKind::Release(Release { lane, ..Default::default() }),
+            CommandKind::RaiseFloor(RaiseFloor { lane, ..Default::default() }),
+            CommandKind::ClearCompleted(ClearCompleted { lane, ..Default::default() }),
+            CommandKind::SetShare(SetShare { topic_id: id.0, ..Default::default() }),
+        ];
+        // Each topic reuses the number of the one before.
+        for (namespace, name, owner) in [
+            ("a", "mail", TurnOwner::Namespace("a")),
+            ("b", "mail", TurnOwner::Namespace("b")),
+            ("b", record::ALERT_TOPIC, TurnOwner::Alerts("b")),
+        ] {
+            let topic = record::Topic {
+                id,
+                namespace: namespace.into(),
+                name: name.into(),
+                settings: record::default_topic_settings(),
+                settings_version: 0,
+                empty_at_last_sweep: false,
+                deleted: false,
+                namespace_paused: false,
+                share: None,
+                former_lease_durations: Default::default(),
+                business_label_keys: Vec::new(),
+                history_gap: None,
+                lane_marks: Default::default(),
+            };
+            driver.set_topic(now, topic);
+            assert_eq!(commands.each_ref().map(|command| driver.owner_of(command)), [owner; 5]);
+        }
+        let delivery = Some(DeliveryRef { namespace: "c".into(), ..Default::default() });
+        let retry_without_lease = CommandKind::Retry(Retry { delivery, ..Default::default() });
+        assert_eq!(driver.owner_of(&retry_without_lease), TurnOwner::Namespace("c"));
+    }
 
     /// Fails if floors are raised in the middle of a burst, or if endless work postpones that for ever.
     #[test]

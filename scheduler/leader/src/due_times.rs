@@ -4,20 +4,14 @@
 //! finer ones, whose counts are read from the rows. Every replica splits, although only a leader needs seconds and
 //! milliseconds.
 
-use std::sync::Arc;
-
 use scheduler::injected_bugs::{self, Bug};
-use scheduler::lane::{Class, LaneId, Position};
+use scheduler::lane::{Class, LaneId, Position, TopicId};
 use scheduler::machine::ApplyOutput;
 use scheduler::read;
 use scheduler::reply::Effect;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use scheduler::wheel::{CountDrift, Level, SlotRange, Wheel};
-
-/// Maximum number of millisecond slots inspected when time advances. Beyond that, every lane with pending triggers is
-/// assumed to have new due triggers.
-const INSPECTED_SLOTS_MAX: usize = 64;
 
 /// An applied entry, in the form that the dispatcher needs.
 #[derive(Debug)]
@@ -104,9 +98,8 @@ impl DueTracker {
         &self.wheel
     }
 
-    /// Updates the wheel from an applied entry. Calls `on_change` with the namespace and id of each record whose
-    /// watchers must be notified.
-    pub fn handle_entry(&mut self, applied: ApplyOutput, mut on_change: impl FnMut(Arc<str>, String)) -> AppliedEntry {
+    /// Updates the wheel from an applied entry. Calls `on_change` with the topic and id of each changed trigger.
+    pub fn handle_entry(&mut self, applied: ApplyOutput, mut on_change: impl FnMut(TopicId, String)) -> AppliedEntry {
         self.has_unfinished_work = applied.has_unfinished_work;
         let lanes = self.advance(applied.watermark);
         let for_dispatcher = |effect: Effect| match effect {
@@ -124,10 +117,11 @@ impl DueTracker {
                 }
                 None
             }
-            Effect::NotifyWatchers { namespace, id } => {
-                on_change(namespace, id);
+            Effect::TriggerChanged { topic, id } => {
+                on_change(topic, id);
                 None
             }
+            Effect::NotifyWatchers { .. } => None,
             effect => Some(effect),
         };
         // This reuses the memory of the list.
@@ -168,9 +162,8 @@ impl DueTracker {
     /// Advances the wheel, and returns the lanes in which triggers became due.
     fn advance(&mut self, watermark: Timestamp) -> Vec<LaneId> {
         let mut lanes = Vec::new();
-        for inspected_slots in 0.. {
-            let Some(next) = self.wheel.next_due(self.wheel.now()).filter(|next| next.at <= watermark) else { break };
-            if !next.is_exact || inspected_slots == INSPECTED_SLOTS_MAX {
+        while let Some(next) = self.wheel.next_due(self.wheel.now()).filter(|next| next.at <= watermark) {
+            if !next.is_exact {
                 lanes.extend(self.wheel.not_yet_due_by_lane().iter().map(|(lane, _)| lane));
                 break;
             }
@@ -213,7 +206,6 @@ fn signed(count: u64) -> i64 {
 #[cfg(test)]
 mod tests {
     use scheduler::keys;
-    use scheduler::lane::TopicId;
     use scheduler::memory::MemoryStore;
     use scheduler::store::Write;
 

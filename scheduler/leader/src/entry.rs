@@ -1,8 +1,7 @@
 //! Encodes commands into log entries.
 
 use bytes::Bytes;
-use prost::Message;
-use scheduler::command::{Command, CommandKind, TransactChange, When};
+use scheduler::command::{CommandKind, TransactChange, When};
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
 
@@ -49,14 +48,20 @@ pub struct EncodedCommands {
     count: usize,
     reserved_generations: usize,
     has_relative_due_time: bool,
+    adds_data: bool,
 }
 
 impl EncodedCommands {
     /// Encodes a single command.
     pub fn from_command(kind: CommandKind) -> EncodedCommands {
+        EncodedCommands::from_borrowed(&kind)
+    }
+
+    /// Like [`from_command`](Self::from_command), for a caller that still needs the command.
+    pub fn from_borrowed(kind: &CommandKind) -> EncodedCommands {
         let mut commands = EncodedCommands::default();
         // The size limit does not apply to the first command.
-        commands.try_push(&Command { kind: Some(kind) }, 0);
+        commands.try_push(kind, 0);
         commands
     }
 
@@ -66,14 +71,20 @@ impl EncodedCommands {
         EncodedCommands { reserved_generations: self.reserved_generations + triggers, ..self }
     }
 
+    /// Sets whether a business command adds data, which only its business knows.
+    #[must_use]
+    pub fn with_adds_data(self, adds_data: bool) -> EncodedCommands {
+        EncodedCommands { adds_data, ..self }
+    }
+
     /// Adds a command. Returns false if it would exceed `bytes_max` or the generation numbers of one entry. The first
     /// command always fits.
     ///
     /// Also returns false if relative and absolute due times would be mixed. While the leader does not trust its clock,
     /// it rejects relative due times, and with them all commands in the same `EncodedCommands`.
-    pub fn try_push(&mut self, command: &Command, bytes_max: usize) -> bool {
-        let (generations, is_relative) =
-            command.kind.as_ref().map_or((1, false), |kind| (generations_needed(kind), has_relative_due_time(kind)));
+    pub fn try_push(&mut self, command: &CommandKind, bytes_max: usize) -> bool {
+        let (generations, is_relative) = (generations_needed(command), has_relative_due_time(command));
+        // A `Command` has no other field, so it has the same bytes as its kind.
         let length = command.encoded_len();
         let bytes = 1 + prost::length_delimiter_len(length) + length;
         let fits = self.encoded_len() + bytes <= bytes_max
@@ -85,10 +96,11 @@ impl EncodedCommands {
         // Field 2 of `Entry` is its list of commands.
         prost::encoding::encode_key(2, prost::encoding::WireType::LengthDelimited, &mut self.encoded);
         prost::encoding::encode_varint(length as u64, &mut self.encoded);
-        command.encode_raw(&mut self.encoded);
+        command.encode(&mut self.encoded);
         self.count += 1;
         self.reserved_generations += generations;
         self.has_relative_due_time = is_relative;
+        self.adds_data |= command.adds_data();
         true
     }
 
@@ -99,6 +111,7 @@ impl EncodedCommands {
         self.count += other.count;
         self.reserved_generations += other.reserved_generations;
         self.has_relative_due_time |= other.has_relative_due_time;
+        self.adds_data |= other.adds_data;
     }
 
     pub fn count(&self) -> usize {
@@ -113,6 +126,11 @@ impl EncodedCommands {
     /// Returns whether their due times are relative to the time of their entry.
     pub fn has_relative_due_time(&self) -> bool {
         self.has_relative_due_time
+    }
+
+    /// Returns whether they need room on the disk.
+    pub fn adds_data(&self) -> bool {
+        self.adds_data
     }
 
     /// Returns how many of the entry's generation numbers they may need.
@@ -139,28 +157,29 @@ pub fn encode<'a>(
 
 #[cfg(test)]
 mod tests {
-    use scheduler::command::{Cancel, Entry, Schedule};
+    use prost::Message;
+    use scheduler::command::{Cancel, Command, Entry, Schedule};
 
     use super::*;
 
-    fn schedule(when: When) -> Command {
-        Command { kind: Some(CommandKind::Schedule(Schedule { when: Some(when), ..Default::default() })) }
+    fn schedule(when: When) -> CommandKind {
+        CommandKind::Schedule(Schedule { when: Some(when), ..Default::default() })
     }
 
     #[test]
     fn an_entry_has_the_same_bytes_as_with_prost() {
         let cancel = CommandKind::Cancel(Cancel { id: "a".into(), ..Default::default() });
-        let all = vec![Command { kind: Some(cancel.clone()) }, schedule(When::At(1)), schedule(When::At(2))];
+        let all = [cancel.clone(), schedule(When::At(1)), schedule(When::At(2))];
         let mut two = EncodedCommands::default();
         assert!(all[1..].iter().all(|command| two.try_push(command, 1_024)));
         let written = encode(Timestamp::from_millis(5), [&EncodedCommands::from_command(cancel), &two].into_iter(), 3);
-        assert_eq!(written, Entry { time: 5, commands: all, feature_level: 3 }.encode_to_vec());
+        let commands = all.map(|kind| Command { kind: Some(kind) }).to_vec();
+        assert_eq!(written, Entry { time: 5, commands, feature_level: 3 }.encode_to_vec());
     }
 
     #[test]
     fn reserved_room_is_not_given_to_other_commands() {
-        let mut commands =
-            EncodedCommands::from_command(schedule(When::At(1)).kind.unwrap()).with_reserved_generations(400);
+        let mut commands = EncodedCommands::from_command(schedule(When::At(1))).with_reserved_generations(400);
         while commands.try_push(&schedule(When::At(1)), usize::MAX) {}
         assert_eq!(commands.count(), Generation::GENERATIONS_PER_ENTRY_MAX - 400);
     }

@@ -10,8 +10,9 @@
 //!   monotonic clock, from any origin.
 //! - Entry times never decrease. Without the agreement of a majority or an operator, they advance only a little faster
 //!   than the monotonic clock.
-//! - Commands are proposed in the order in which they were queued. The queue is bounded in bytes. An entry is bounded
-//!   in bytes and in generation numbers.
+//! - The commands of a namespace are proposed in the order in which they were queued. Those of other namespaces may
+//!   overtake them, and so may pauses and settings. A barrier overtakes nothing.
+//! - The queue is bounded in bytes. An entry is bounded in bytes and in generation numbers.
 //! - A due trigger never waits for a batch of commands to fill, or for a round.
 //! - The dispatcher sees an entry's effects before the replies to the commands of that entry.
 //!
@@ -24,11 +25,13 @@
 //! 5. [`due_times`] updates the timing wheel from applied entries, and finds the next due time.
 //! 6. [`driver`] passes applied entries and replies to the dispatcher.
 //! 7. [`rows`] gives the dispatcher read access to the store.
+//! 8. [`room`] limits one owner's part of a shared pool, such as the queue.
 
 pub mod driver;
 pub mod due_times;
 pub mod entry;
 pub mod queue;
+pub mod room;
 pub mod rounds;
 pub mod rows;
 pub mod time_rules;

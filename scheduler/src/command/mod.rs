@@ -9,6 +9,7 @@ mod lane;
 mod links;
 mod outcome;
 mod pause;
+mod room;
 pub mod run_codec;
 mod settings;
 mod share;
@@ -133,6 +134,53 @@ pub enum CommandKind {
     /// 4.
     #[prost(message, tag = "25")]
     CloseChildren(CloseChildren),
+}
+
+impl CommandKind {
+    /// Returns the namespace that the command names. The commands about a lane or a share name only a topic's number.
+    pub fn namespace(&self) -> Option<&str> {
+        match self {
+            Self::Schedule(Schedule { namespace, .. })
+            | Self::Cancel(Cancel { namespace, .. })
+            | Self::Reschedule(Reschedule { namespace, .. })
+            | Self::RunNow(RunNow { namespace, .. })
+            | Self::SkipLate(SkipLate { namespace, .. })
+            | Self::SetTopic(SetTopic { namespace, .. })
+            | Self::Requeue(Requeue { namespace, .. })
+            | Self::Drop(Drop { namespace, .. })
+            | Self::Business(Business { namespace, .. })
+            | Self::SetNamespace(SetNamespace { namespace, .. })
+            | Self::Skip(SkipToDeadLetters { namespace, .. })
+            | Self::Abort(Abort { namespace, .. })
+            | Self::RetryNow(RetryNow { namespace, .. })
+            | Self::SetPause(SetPause { namespace, .. })
+            | Self::DeleteTopic(DeleteTopic { namespace, .. })
+            | Self::CloseChildren(CloseChildren { namespace, .. }) => Some(namespace),
+            Self::Complete(_) | Self::Retry(_) | Self::Fail(_) => Some(&self.delivery()?.namespace),
+            // All operations have the same namespace.
+            Self::Transact(transact) => match transact.operations.first()?.change.as_ref()? {
+                TransactChange::Schedule(Schedule { namespace, .. })
+                | TransactChange::Cancel(Cancel { namespace, .. })
+                | TransactChange::Reschedule(Reschedule { namespace, .. })
+                | TransactChange::RunNow(RunNow { namespace, .. }) => Some(namespace),
+            },
+            Self::CompleteRun(_)
+            | Self::Release(_)
+            | Self::RaiseFloor(_)
+            | Self::ClearCompleted(_)
+            | Self::SetShare(_) => None,
+        }
+    }
+
+    /// Returns the delivery whose outcome the command reports.
+    pub fn delivery(&self) -> Option<&DeliveryRef> {
+        match self {
+            Self::Complete(Complete { delivery, .. })
+            | Self::Retry(Retry { delivery, .. })
+            | Self::Fail(Fail { delivery, .. }) => delivery.as_ref(),
+            _ => None,
+        }
+    }
 }
 
 /// A command for the business domains.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Dispatcher, Topic, TopicState};
-use crate::command::{CommandKind, DeliveryRef, FencingToken};
+use crate::command::{CommandKind, FencingToken};
 use crate::lane::{Generation, LaneId, TopicId};
 use crate::record::error_group;
 use crate::reply::{Reply, TriggerStatus};
@@ -226,7 +226,7 @@ impl Dispatcher {
         command: &CommandKind,
         reply: &Reply,
     ) {
-        let Some(delivery) = delivery_ref_of(command) else { return };
+        let Some(delivery) = command.delivery() else { return };
         let topic = topic
             .or_else(|| self.proposals.take_topic_of_unleased_outcome(Generation::from_number(delivery.generation)));
         let (Some(topic), Reply::OutcomeDecided(receipt)) = (topic.and_then(|id| self.topics.get_mut(&id)), reply)
@@ -248,14 +248,5 @@ impl Dispatcher {
         let example_id = delivery.id.clone();
         ErrorCount { error, count: 1, first_ms: ms, last_seen_at_ms: ms, example_id }
             .merge_into_bounded_list(&mut minute.errors, ERRORS_MAX);
-    }
-}
-
-pub(super) fn delivery_ref_of(command: &CommandKind) -> Option<&DeliveryRef> {
-    match command {
-        CommandKind::Complete(complete) => complete.delivery.as_ref(),
-        CommandKind::Retry(retry) => retry.delivery.as_ref(),
-        CommandKind::Fail(fail) => fail.delivery.as_ref(),
-        _ => None,
     }
 }

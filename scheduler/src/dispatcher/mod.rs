@@ -414,6 +414,7 @@ impl Dispatcher {
                 Effect::RowInserted { .. }
                 | Effect::LaneOrTopicChanged { .. }
                 | Effect::NamespaceChanged(_)
+                | Effect::TriggerChanged { .. }
                 | Effect::NotifyWatchers { .. } => {}
             }
         }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Topics;
-use super::activity::delivery_ref_of;
 use super::floors::RowRemoval;
 use super::late::AttemptLaneAndLateness;
 use super::leases::Lease;
@@ -86,7 +85,7 @@ impl Proposals {
         let lane_and_lateness = lease.map(AttemptLaneAndLateness::of);
         let generation_and_token = lease.map(|lease| (lease.position.generation, lease.token));
         if lease.is_none()
-            && let Some(delivery) = delivery_ref_of(&command)
+            && let Some(delivery) = command.delivery()
         {
             // Outcomes are counted by topic. Without a lease, the topic is known only when the row leaves its lane.
             self.unleased_outcomes.entry(Generation::from_number(delivery.generation)).or_default();

@@ -13,7 +13,6 @@
 //! completed. The trigger rows are deleted later, many at once, when the lane's floor rises.
 
 use std::borrow::Cow;
-use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -83,13 +82,7 @@ impl RunBuilder {
     }
 
     /// Writes the run if it has new successes, and reports each of them as ended.
-    fn write(
-        self,
-        partition: &mut PartitionWriter<'_, '_>,
-        namespace: &Arc<str>,
-        lane: LaneId,
-        (due, scheduling_index): (Timestamp, u64),
-    ) {
+    fn write(self, partition: &mut PartitionWriter<'_, '_>, lane: LaneId, (due, scheduling_index): (Timestamp, u64)) {
         let RunBuilder { mut run, groups_before, .. } = self;
         if run.groups_by_firing_entry.len() > groups_before {
             partition.buffered_store.put(&keys::run(lane, due, scheduling_index, partition.log_index), run.encode());
@@ -99,7 +92,7 @@ impl RunBuilder {
             for (place, id) in places.into_iter().zip(ids) {
                 let position = Position { due, generation: Generation::new(scheduling_index, place as usize) };
                 partition.push_effect(Effect::FiredRowEndedOrMoved { lane, position });
-                partition.push_effect(Effect::NotifyWatchers { namespace: namespace.clone(), id });
+                partition.push_effect(Effect::TriggerChanged { topic: lane.topic(), id });
             }
         }
     }
@@ -187,7 +180,7 @@ impl ApplyContext<'_, '_> {
     ) -> Result<Vec<Position>, CommandError> {
         let topic = self.partition.topic_of(lane)?;
         let visible_until = trigger_state::visible_until(self.partition.now, topic.settings.retention_ms);
-        let namespace: Arc<str> = topic.namespace.as_str().into();
+        let namespace = topic.namespace.clone();
         self.partition.reserve_effects(2 * candidates.len());
 
         let mut fire_records = FiringEntryFinder::new(lane);
@@ -232,7 +225,7 @@ impl ApplyContext<'_, '_> {
                 builder.push(success, &id, fired, successes.len());
                 merged_positions.push(position);
             }
-            builder.write(self.partition, &namespace, lane, origin(&successes[0]));
+            builder.write(self.partition, lane, origin(&successes[0]));
         }
         Ok(merged_positions)
     }

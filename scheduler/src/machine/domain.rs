@@ -9,7 +9,7 @@ use crate::command::{Abort, Cancel, Drop, Reschedule, Schedule};
 use crate::keys;
 use crate::lane::Generation;
 use crate::record::encode_erasure_time;
-use crate::reply::{Refusal, Reply, TriggerStatus};
+use crate::reply::{Effect, Refusal, Reply, TriggerStatus};
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
 use crate::upgrade::ApplyRule;
@@ -186,10 +186,9 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         }
     }
 
-    /// Notifies watchers that a domain record changed. The domain chooses `id`. An id with a space cannot collide with
-    /// a trigger's id.
+    /// Notifies watchers that a domain record changed. The domain chooses `id`.
     pub fn notify_watchers(&mut self, namespace: &str, id: &str) {
-        self.context.partition.notify_watchers(namespace, id);
+        self.context.partition.push_effect(Effect::NotifyWatchers { namespace: namespace.into(), id: id.to_owned() });
     }
 
     /// Returns whether a trigger has ended or is a dead letter. Returns `None` if it does not exist or its retention

@@ -141,8 +141,8 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         self.effects.reserve(count);
     }
 
-    pub(super) fn notify_watchers(&mut self, namespace: &str, id: &str) {
-        self.effects.push(Effect::NotifyWatchers { namespace: namespace.into(), id: id.to_owned() });
+    pub(super) fn notify_trigger_watchers(&mut self, lane: LaneId, id: &str) {
+        self.effects.push(Effect::TriggerChanged { topic: lane.topic(), id: id.to_owned() });
     }
 
     /// Returns the topic of a lane that a row refers to. A missing topic means corruption.

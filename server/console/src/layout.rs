@@ -77,7 +77,7 @@ pub async fn load_navigation_frame(cx: &Cx) -> Option<NavigationFrame> {
     };
     let namespaces = async {
         match cx.sees_all_namespaces() {
-            true => cx.call_cached(ListNamespacesRequest {}).await.map(|list| list.namespaces),
+            true => cx.call_cached(ListNamespacesRequest::default()).await.map(|list| list.namespaces),
             false => Ok(Vec::new()),
         }
     };

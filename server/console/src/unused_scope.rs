@@ -30,7 +30,7 @@ pub async fn section(cx: &Cx) -> Option<Section> {
 /// Returns the namespaces that the person may open, with their numbers of topics.
 async fn permitted_namespaces(cx: &Cx) -> Vec<Namespace> {
     if cx.sees_all_namespaces() {
-        return cx.call_cached(ListNamespacesRequest {}).await.unwrap_or_default().namespaces;
+        return cx.call_cached(ListNamespacesRequest::default()).await.unwrap_or_default().namespaces;
     }
     let scope = cx.signed_in_caller.as_ref().and_then(|caller| caller.api_key_scope());
     let mut namespaces = Vec::new();

@@ -7,8 +7,8 @@ use tonic::Request;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
 use crate::cluster::forward::{self, ForwardedCall};
-use crate::deadline;
 use crate::error::Error;
+use crate::time::deadline;
 use crate::wire::trace::{self, TraceParent};
 
 /// The metadata that forwards [`CallContext::is_deferrable`].
@@ -106,7 +106,7 @@ impl CallContext {
     }
 
     /// Runs the work of a call that may read many rows in its own task, which ends if the future is dropped. Lists end
-    /// their page early, so that the response [meets the deadline](crate::deadline).
+    /// their page early, so that the response [meets the deadline](crate::time::deadline).
     pub async fn spawn_with_deadline<T: Send + 'static>(
         self,
         work: impl Future<Output = Result<T, Error>> + Send + 'static,

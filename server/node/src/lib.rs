@@ -17,8 +17,8 @@
 //!
 //! - [`config`]: the options, their sources and their bounds.
 //! - [`error`], [`validate`]: the errors of a call, their size limits, and the checks of fields.
-//! - [`deadline`]: ends reads when their time is up.
-//! - [`time`]: the clock and the time zone data.
+//! - [`time`]: the clock, the time zone data, and the deadlines of reads.
+//! - [`sharing`]: what each namespace uses, and its share of this node.
 //! - [`alerts`], [`metrics`]: reports to operators.
 //! - [`wire`]: errors, timestamps and receipts in the types of the protocol.
 //! - [`security`]: API keys, TLS and encryption keys.
@@ -40,7 +40,6 @@ pub mod alerts;
 pub mod call;
 pub mod cluster;
 pub mod config;
-pub mod deadline;
 pub mod error;
 pub mod extension;
 pub mod health;
@@ -52,6 +51,7 @@ pub mod peers;
 pub mod ports;
 pub mod replica;
 pub mod security;
+pub mod sharing;
 pub mod tasks;
 pub mod time;
 pub mod validate;

@@ -1,9 +1,11 @@
 //! Starts a node, and lists its background tasks.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use scheduler::record::ALERT_TOPIC;
 use tokio::net::TcpListener;
 
 use crate::cluster::{feature_levels, quota, reserved_topics};
@@ -16,7 +18,9 @@ use crate::partition::Partition;
 use crate::peers::{self, pause_sync, settings_sync};
 use crate::security::api_keys::ApiKeys;
 use crate::security::payload_keys::Keyring;
+use crate::sharing;
 use crate::time::clock::{Clock, sleep_until_process_wide_tick};
+use crate::validate::SERVER_INTERNAL_NAMESPACE;
 
 const DISK_CHECK_EVERY: Duration = Duration::from_secs(2);
 /// How often the client port's connection limit is adapted to the file descriptors that the stores need. Only a few
@@ -96,6 +100,8 @@ pub fn background_tasks(node: &Node, further_alarms: fn(&Survey) -> Vec<String>)
         quota::send_reports(node.cluster().quotas.clone(), node.raft().clone()).boxed(),
         peers::shares::report_and_coordinate(node.clone()).boxed(),
         monitor_disk_space(node.clone()).boxed(),
+        crate::replica::disk::measure_and_reclaim(node.disk().clone(), node.raft().clone()).boxed(),
+        end_periods_of_usage(node.clone()).boxed(),
         keep_store_files_reserved(node.clone()).boxed(),
         settings_sync::reconcile_periodically(node.clone()).boxed(),
         pause_sync::keep_in_sync(node.clone()).boxed(),
@@ -143,6 +149,22 @@ async fn keep_store_files_reserved(node: Node) {
     }
 }
 
+/// Keeps the accounts of the namespaces current. Canaries and alerts do not make a namespace a user of this node.
+async fn end_periods_of_usage(node: Node) {
+    loop {
+        sleep_until_process_wide_tick(sharing::PERIOD).await;
+        let replicas = node.partitions().iter().filter_map(Partition::member_replica_with_data);
+        let topics_by_replica: Vec<_> = replicas.map(|replica| replica.published_state().topics()).collect();
+        let mut namespaces = BTreeSet::new();
+        for topic in topics_by_replica.iter().flat_map(|topics| topics.iter()) {
+            if !topic.deleted && topic.namespace != SERVER_INTERNAL_NAMESPACE && topic.name != ALERT_TOPIC {
+                namespaces.insert(topic.namespace.as_str());
+            }
+        }
+        node.sharing().end_period(&namespaces);
+    }
+}
+
 /// Measures the free disk space. While it is low, this node rejects writes and leaves leadership to the others.
 ///
 /// The loop waits for nothing else, so that writes stop and resume in time.
@@ -151,6 +173,7 @@ async fn monitor_disk_space(node: Node) {
         node.disk().measure(&node.config().data_dir);
         node.raft().set_disk_nearly_full(node.disk().require_free_space().is_err());
         node.raft().set_spare_disk_bytes(node.disk().free_bytes_above_minimum());
+        node.raft().set_free_disk_bytes(node.disk().free_bytes());
         sleep_until_process_wide_tick(DISK_CHECK_EVERY).await;
     }
 }

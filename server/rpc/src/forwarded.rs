@@ -24,6 +24,7 @@ use node::Node;
 use node::call::CallContext;
 use node::cluster::forward::{CALLS_IN_FLIGHT_MAX, ForwardedCall, ForwardedReply};
 use node::error::Error;
+use node::ports::meter::body_memory_full_error;
 use node::ports::{BodyMemoryMeter, FORWARD_PATH};
 use node::security::api_keys::{CallerIdentity, intern_key_id};
 use prost::Message;
@@ -34,6 +35,7 @@ use tonic::{Request, Status};
 
 use crate::address::client_address_of;
 use crate::auth::caller::Caller;
+use crate::authenticate::body_owner;
 use crate::calls::{CallHandler, MessageStream};
 use crate::gateway::Gateway;
 use crate::grpc;
@@ -195,10 +197,17 @@ impl ForwardedStream {
             .ok()?;
         let caller: Caller = self.caller_of(&item)?;
         let call: CallContext = CallContext::from_forwarded(&item, node.config().call_timeout);
+        // If one key has exceeded its share of the memory, only its call fails. The stream carries other keys too.
+        let owner = body_owner(node, &caller, handler.declaration.path);
+        let meter: Option<BodyMemoryMeter> = owner.is_none_or(|owner| meter.set_owner(owner).is_ok()).then_some(meter);
+        let is_rejected: bool = meter.is_none();
         let guards = (meter, self.connection_calls.token());
         let (gateway, address, ForwardedCall { id, request, .. }) = (self.gateway.clone(), self.address, item);
         let task: AbortHandle = self.running.spawn(async move {
             let _guards = guards;
+            if is_rejected {
+                return ForwardedReply::new(id, Err(body_memory_full_error().into()));
+            }
             ForwardedReply::new(id, grpc::answer_encoded(&gateway, &handler, caller, address, request, call).await)
         });
         self.abort_handles.insert(id, task);

@@ -44,6 +44,7 @@ use futures::{FutureExt, StreamExt, TryStreamExt};
 use node::Node;
 use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
+use node::sharing::Pool;
 use prost::Message;
 use proto::v1::executor_service_server::ExecutorServiceServer;
 use proto::v1::scheduler_service_server::SchedulerServiceServer;
@@ -80,7 +81,7 @@ impl Scheduling {
         triggers::register_queries(node);
         verdict::register_queries(node);
         // Each open Wait call, which waits for a trigger to end, holds one permit.
-        let wait_permits = Arc::new(tokio::sync::Semaphore::new(node.config().wait_calls_max));
+        let wait_permits = Pool::new(node.sharing(), node.config().wait_calls_max);
         let triggers = TriggerHandler { node: node.clone(), wait_permits };
         Scheduling {
             executors: ExecutorHandler::new(node.clone(), triggers.clone()),

@@ -19,6 +19,7 @@ use std::time::Duration;
 use commerce_rules::recovery::{self, BackupRestoreBusiness, Command};
 use node::Node;
 use node::error::Error;
+use node::leadership::proposer::TurnOwner;
 use node::metrics::gauges::MetricsPage;
 use node::partition::Partition;
 use node::partition::commands::wrap_business_command;
@@ -56,11 +57,10 @@ impl LeaderHandler<RecordBackupRequest> for AdminHandler {
 }
 
 /// Commits a command that changes a partition's stored state of backups and restores. As one of the node's own
-/// commands, it is accepted even while free disk space is low.
+/// commands, it is accepted even while free disk space is low. It overtakes no command of any namespace.
 async fn commit_recovery_command(partition: &Partition, command: Command) -> Result<(), Error> {
-    let proposal = partition
-        .proposer()
-        .propose_internal(wrap_business_command::<BackupRestoreBusiness>(DEFAULT_NAMESPACE, &command))?;
+    let command = wrap_business_command::<BackupRestoreBusiness>(DEFAULT_NAMESPACE, &command);
+    let proposal = partition.proposer().propose_internal_as(TurnOwner::Barrier, &command, 0)?;
     proposal.wait().await?.into_result(partition.number()).map(drop)
 }
 

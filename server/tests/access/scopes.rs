@@ -41,9 +41,12 @@ async fn other_namespaces_look_alike(nodes: &Guarded) {
         };
         assert_eq!(ask("mall").await, (403, ask("nowhere").await.1), "{path}");
     }
+    let usage = nodes.cluster.servers()[1].node().sharing().last_minute();
+    assert!(!usage.contains_key("nowhere"), "a denied call was counted");
     for (key, line, status) in [
         ("tenant.s", "GET sales/spring", 200),
         ("tenant.s", "GET /v1/cluster", 403),
+        ("tenant.s", "GET /v1/namespaces?withUsage=true", 403),
         ("tenant.s", "GET /metrics", 403),
         ("monitor.s", "GET /metrics", 200),
         ("app.s", "GET /metrics", 403),

@@ -1,6 +1,7 @@
 //! The verdict on a cluster whose partitions are on two nodes: in the API, the console and the metrics.
 
 use node::leadership::dispatch::{DispatchEvent, PollerActivity, PollerName};
+use node::sharing::Usage;
 use proto::admin::v1::StatusRequest;
 use serde_json::{Value, json};
 
@@ -209,6 +210,32 @@ async fn a_rejected_template_is_a_doubt_for_a_day() {
 
     shop.world.advance(2 * 3_600).await;
     until(async || findings(&shop, "doubts").await.is_empty().then_some(())).await;
+}
+
+/// Fails if an overload of another node stays green, or counts as a fault of the nodes, on which scripts act.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_overload_is_a_problem_of_its_namespace_and_not_of_the_nodes() {
+    let shop = Shop::start().await;
+    let kim = shop.person("operator").await;
+    let other_node = shop.world.one.holder.as_ref().expect("a second node").node();
+    let keep_rejecting = until(async || {
+        other_node.sharing().set_shared(true);
+        other_node.sharing().account("noisy").add(Usage::Rejections, 1);
+        None::<()>
+    });
+    let check = async {
+        shop.world.until_review_alarms(&["overload by namespace noisy: requests are rejected"]).await;
+        let status = shop.world.one.admin().status(StatusRequest {}).await.unwrap().into_inner();
+        assert_eq!(status.alarms, [""; 0]);
+        assert!(other_node.is_available());
+        let page = kim.until_shows("tonight", "overload by namespace noisy").await;
+        page.assert_shows(&["Not ready: 1 problem"], &["Ready All work", "manual review"]);
+        shop.person("tenant").await.open("tonight").await.assert_shows(&[], &["noisy"]);
+    };
+    tokio::select! {
+        () = keep_rejecting => {}
+        () = check => {}
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,7 +10,7 @@ use proto::v1::{self, BulkAction};
 use serde_json::{Value, json};
 
 use crate::links::{batch, request, schedule_all};
-use crate::support::{HOUR, One, after};
+use crate::support::{HOUR, One, after, reason, until};
 use crate::world::{NOON_BEFORE, World, reservation};
 
 const TOPIC: &str = "mail";
@@ -49,6 +49,17 @@ async fn dead_letters(one: &One) -> Vec<String> {
         super::single_node::dead_letters(one).await.into_iter().map(|trigger| trigger.id).collect();
     ids.sort();
     ids
+}
+
+async fn put_hourly_series(one: &One) -> Result<(), tonic::Status> {
+    let hourly = series::Series {
+        id: "hourly".into(),
+        rule: Some(series::series::Rule::Cron("@every 1h".into())),
+        trigger: Some(series::Template { topic: TOPIC.into(), ..Default::default() }),
+        ..Default::default()
+    };
+    let put = series::PutSeriesRequest { series: Some(hourly), ..Default::default() };
+    SeriesServiceClient::new(one.channel.clone()).put_series(put).await.map(drop)
 }
 
 fn of_topic(topic: &str) -> v1::TriggerFilter {
@@ -121,6 +132,47 @@ impl Bulk {
     }
 }
 
+/// The restart leaves the node only its files to go by, as after an upgrade.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_disk_accepts_removals_and_frees_their_space() {
+    const MIB: u64 = 1 << 20;
+    let one = World::without_executors(|config| config.partition_count = 1).await.one;
+    pause(&one, TOPIC).await;
+    // 4 MiB in each topic, which do not compress.
+    for (topic, delay) in [(TOPIC, Duration::ZERO), ("later", HOUR)] {
+        for number in 0..128 {
+            let mut payload = vec![0_u8; 32 << 10];
+            rand::fill(&mut payload[..]);
+            let labels = [("half".to_owned(), (number % 2).to_string())].into();
+            let request = after(&format!("{topic}-{number}"), topic, delay);
+            one.scheduler().schedule(v1::ScheduleRequest { payload: payload.into(), labels, ..request }).await.unwrap();
+        }
+    }
+    Bulk::preview(&one, BulkAction::Skip, of_topic(TOPIC)).await.apply().await;
+    put_hourly_series(&one).await.unwrap();
+    one.server.node().raft().groups()[0].store_if_open().unwrap().flush().unwrap();
+
+    let full = World::open(one.stop().await, NOON_BEFORE, |config| {
+        (config.partition_count, config.free_space_min_bytes) = (1, u64::MAX);
+    });
+    let one = &full.await.one;
+    let stored = || one.server.node().disk().stored_bytes().by_namespace.get("default").copied();
+    let before = until(async || stored()).await;
+    assert!((2 * MIB..8 * MIB).contains(&before.dead_letters), "{before:?}");
+    assert!((2 * MIB..8 * MIB).contains(&(before.total - before.dead_letters)), "{before:?}");
+    assert_eq!(reason(one.scheduler().schedule(after("more", TOPIC, HOUR)).await).1, "DISK_LOW");
+    assert_eq!(reason(put_hourly_series(one).await).1, "DISK_LOW");
+
+    let delete = series::DeleteSeriesRequest { id: "hourly".into(), ..Default::default() };
+    SeriesServiceClient::new(one.channel.clone()).delete_series(delete).await.unwrap();
+    one.scheduler().cancel(v1::CancelRequest { id: "later-1".into(), ..Default::default() }).await.unwrap();
+    assert_eq!(Bulk::preview(one, BulkAction::Drop, of_topic(TOPIC)).await.apply().await.0, 128);
+    let half = v1::TriggerFilter { topic: "later".into(), ..even_half() };
+    assert_eq!(Bulk::preview(one, BulkAction::Cancel, half).await.apply().await.0, 64);
+    until(async || stored().filter(|now| now.dead_letters < MIB && now.total - now.dead_letters < 3 * MIB)).await;
+    assert_eq!(one.get("later-3").await.payload.len(), 32 << 10);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn only_previewed_dead_letters_are_requeued_and_only_once() {
     let one = &start().await.one;
@@ -145,14 +197,7 @@ async fn a_preview_counts_debounced_triggers_and_series_separately() {
     let quiet = Some(prost_types::Duration { seconds: 600, nanos: 0 });
     let call = v1::DebounceRequest { id: "page".into(), topic: TOPIC.into(), quiet, ..Default::default() };
     one.scheduler().debounce(call).await.unwrap();
-    let hourly = series::Series {
-        id: "hourly".into(),
-        rule: Some(series::series::Rule::Cron("@every 1h".into())),
-        trigger: Some(series::Template { topic: TOPIC.into(), ..Default::default() }),
-        ..Default::default()
-    };
-    let put = series::PutSeriesRequest { series: Some(hourly), ..Default::default() };
-    SeriesServiceClient::new(one.channel.clone()).put_series(put).await.unwrap();
+    put_hourly_series(one).await.unwrap();
 
     let at = |seconds| Some(prost_types::Timestamp { seconds, nanos: 0 });
     let all = v1::TriggerFilter { due_from: at(1), ..Default::default() };

@@ -5,6 +5,7 @@ use std::time::Duration;
 use node::leadership::canary::{NAMESPACE, TOPIC};
 use node::partition::Partition;
 use node::replica::change_buffer::ChangeKind;
+use node::replica::change_waiters::Scope;
 use node::time::clock::Clock;
 use proto::admin::v1 as admin;
 use proto::v1;
@@ -140,12 +141,17 @@ async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
             comes_through(partition).await;
         }
         let index = replica(partition).published_state().watch_apply_progress().borrow().index;
-        let changes = replica(partition).published_state().changes_after(started.index, |_| true).expect("kept");
+        let changes_in = |namespace: &str| {
+            let scope = Scope::Topics { namespace: namespace.into(), name: None };
+            replica(partition).published_state().changes_after(started.index, &scope).expect("kept").changes
+        };
+        assert!(changes_in("default").is_empty());
+        let changes = changes_in(NAMESPACE);
         let mut told = 0;
         for change in &changes {
             match &change.kind {
-                ChangeKind::TriggerChanged { namespace, id } => {
-                    assert!(**namespace == *NAMESPACE && id.starts_with(TOPIC), "{namespace}/{id}");
+                ChangeKind::TriggerChanged { id, .. } => {
+                    assert!(id.starts_with(TOPIC), "{id}");
                     told += u64::from(change.index <= index);
                 }
                 ChangeKind::OverdueTriggersFired { .. } => panic!("{change:?}"),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::future::join_all;
+use futures::stream::{FuturesUnordered, StreamExt};
 use node::call::CallContext;
 use node::cluster::forward::{BytesCodec, CallStream, ForwardedCall, ForwardedReply};
 use node::error::Error;
@@ -18,7 +19,7 @@ use server::dev::Cluster;
 use tonic::{Code, Status, Streaming};
 
 use super::keys::write_keys;
-use crate::support::{HOUR, PATIENCE, after, channel, cluster, until, within};
+use crate::support::{HOUR, PATIENCE, after, channel, cluster, seconds, until, within};
 
 const TRACE: &str = "00-0a1b2c3d4e5f60718293a4b5c6d7e8f9-00112233445566aa-01";
 
@@ -36,11 +37,12 @@ struct RawStream {
 }
 
 impl Leader {
-    async fn start(setting: &str) -> Leader {
+    async fn start(settings: &str) -> Leader {
         let dir = tempfile::tempdir().expect("a directory");
         write_keys(&dir.path().join("keys.toml"), &["operator"]);
         let keys: String = format!("api.keys_file={}", dir.path().join("keys.toml").display());
-        let cluster: Cluster = cluster(&dir.path().join("data"), 1, &["cluster.partitions=1", &keys, setting]).await;
+        let settings: Vec<&str> = ["cluster.partitions=1", &keys].into_iter().chain(settings.split(' ')).collect();
+        let cluster: Cluster = cluster(&dir.path().join("data"), 1, &settings).await;
         Leader { endpoint: cluster.servers()[0].addresses().client.to_string(), cluster, dir }
     }
 
@@ -158,6 +160,25 @@ async fn only_a_current_node_secret_may_forward_and_a_rotation_fails_no_call() {
     let (request, call) = (after("a", "t", HOUR), CallContext::with_timeout(PATIENCE));
     assert!(!leader.node().forward_to(&leader.endpoint, &request, call).await.expect("scheduled").replayed);
     assert!(!Arc::ptr_eq(&stream, &leader.stream().await));
+    leader.cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_fills_the_memory_for_bodies_loses_only_its_own_calls() {
+    let leader = Leader::start("limits.message_bytes_max=512KiB limits.body_budget=1MiB").await;
+    leader.node().sharing().set_shared(true);
+    let (stream, call) = (leader.stream().await, CallContext::with_timeout(PATIENCE));
+    send(&stream, call, &after("a", "t", HOUR)).await.expect("started").expect("scheduled");
+
+    // Each of these calls holds its body, which an unknown field makes large, while it waits.
+    let mut body = v1::WaitRequest { id: "a".into(), wait: Some(seconds(60)), ..Default::default() }.encode_to_vec();
+    prost::encoding::bytes::encode(1_000, &vec![0_u8; 15_000], &mut body);
+    let item = call.with_api_key_id("noisy").to_forwarded_call(v1::WaitRequest::CALL.path, body.into());
+    let mut flood: FuturesUnordered<_> = (0..62).map(|_| stream.try_call(item.clone())).collect();
+    let rejected = within(flood.next()).await.expect("a call").expect("the stream stays open");
+    assert!(Reason::Overloaded.matches(&rejected.expect_err("no room")));
+    send(&stream, call.with_api_key_id("quiet"), &get("a")).await.expect("started").expect("found");
+    drop(flood);
     leader.cluster.shutdown().await;
 }
 

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use node::Node;
 use node::call::CallContext;
 use node::error::Error;
 use node::time::clock::Clock;
-use node::{Node, deadline};
+use node::time::deadline;
 use proto::v1;
 use rpc::calls::{AnyNodeHandler, CallHandler, Handler};
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
@@ -22,6 +23,27 @@ async fn schedule(one: &One, thousands: usize, request: impl Fn(usize) -> v1::Sc
         let items = (batch * 1_000..).take(1_000).map(&request).collect();
         within(one.scheduler().batch_schedule(v1::BatchScheduleRequest { items })).await.unwrap();
     }
+}
+
+/// Fails if a cursor stands still in a partition in which its watch sleeps.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_cursor_of_a_watch_moves_past_the_entries_of_other_topics() {
+    let one = One::start().await;
+    let id_in = |partition| (0..).map(|id: u32| id.to_string()).find(|id| one.partition_of(id).number() == partition);
+    let filter = Some(v1::TriggerFilter { topic: "quiet".into(), ..Default::default() });
+    let request = v1::WatchRequest { filter, ..Default::default() };
+    let mut events = within(one.scheduler().watch(request)).await.unwrap().into_inner();
+    assert_eq!(within(events.message()).await.unwrap().unwrap().kind(), v1::WatchEventKind::Synced);
+
+    // The node that serves the watch has a replica of partition 0 only.
+    one.scheduler().schedule(after(&id_in(0).unwrap(), "busy", HOUR)).await.unwrap();
+    let applied = replica(&one.server.node().partitions()[0]).published_state().watch_apply_progress().borrow().index;
+    one.scheduler().schedule(after(&id_in(1).unwrap(), "quiet", HOUR)).await.unwrap();
+    let event = within(events.message()).await.unwrap().unwrap();
+    assert_eq!(event.trigger.unwrap().topic, "quiet");
+    // A cursor begins with the number of partition 0 and its log index, in hexadecimal.
+    assert!(u64::from_str_radix(&event.cursor[8..24], 16).unwrap() >= applied, "{} is before {applied}", event.cursor);
+    one.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

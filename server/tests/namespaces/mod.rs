@@ -1,11 +1,14 @@
 //! Namespace quotas, encrypted (sealed) payloads and reserved topics.
 
 mod calls;
+mod pools;
 mod purchases;
 mod quotas;
 mod reserved;
 mod rotation;
 mod sealed;
+mod turns;
+mod usage;
 
 use proto::v1;
 use proto::v1::namespace_service_client::NamespaceServiceClient;

@@ -76,6 +76,8 @@ counters! {
     lingered: "required",
     /// Successes that waited for the next entry.
     deferred: "ideal",
+    /// Entries with commands that an earlier entry had left in the queue.
+    waited_for_turn: "ideal",
     /// Terms of leadership.
     terms,
     /// Elections while another node still believed that it was the leader.

@@ -44,7 +44,7 @@ impl Lookup {
 }
 
 async fn describe_other_namespaces(client: &Client) -> Option<String> {
-    match client.send(ListNamespacesRequest {}).await {
+    match client.send(ListNamespacesRequest::default()).await {
         Ok(response) => unused_scope::list_used_namespaces(&response.namespaces).map(String::from),
         // A key that is limited to namespaces may not list them, but the rejection names its own.
         Err(Error::Refused(refusal)) if refusal.reason == Reason::PermissionDenied => {

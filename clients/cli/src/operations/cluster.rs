@@ -204,7 +204,7 @@ async fn run_status(context: &mut Context) -> Result<u8, Failure> {
         status.alarms = merge_partition_alarms(&status.alarms);
     }
     // Scripts use the exit code to check the health of the nodes. So it ignores a backlog of triggers, and
-    // `review_alarms`, which are about manual reviews and failing providers.
+    // `review_alarms`, which are about overloads, manual reviews and failing providers.
     let code = if problem_summary(&status).is_empty() { 0 } else { EXIT_PARTIAL_OR_UNHEALTHY };
     // Findings are notes on the work, such as a backlog, some with a command that helps. A node that is not a member
     // has no verdict, and `print_status` then prints no findings, so the error needs no text.

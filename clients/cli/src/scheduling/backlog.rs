@@ -169,7 +169,7 @@ async fn backlog_findings(
     let mut pauses: BTreeMap<String, (Pause, u64)> = BTreeMap::new();
     // `unconfirmed` has the partitions with no leader, or a very new one. Partition 0 stores the namespaces.
     if !backlog.unconfirmed.contains(&0) {
-        let namespaces = client.send(ListNamespacesRequest {}).await.unwrap_or_default().namespaces;
+        let namespaces = client.send(ListNamespacesRequest::default()).await.unwrap_or_default().namespaces;
         pauses.extend(
             namespaces
                 .into_iter()

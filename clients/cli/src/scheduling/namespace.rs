@@ -2,10 +2,12 @@
 
 use clap::Subcommand;
 use proto::v1::{
-    ListNamespacesRequest, Namespace, Pause, PauseNamespaceRequest, ResumeNamespaceRequest, UpdateNamespaceRequest,
+    ListNamespacesRequest, Namespace, Pause, PauseNamespaceRequest, ResourceUsage, ResumeNamespaceRequest,
+    UpdateNamespaceRequest,
 };
 
 use crate::common::Context;
+use crate::common::duration;
 use crate::common::failure::Failure;
 use crate::common::output::print_note;
 use crate::common::table::{Table, escape_controls};
@@ -13,7 +15,7 @@ use crate::scheduling::pause::{self, PauseProgress};
 
 #[derive(Subcommand)]
 pub enum NamespaceSubcommand {
-    /// Lists the namespaces with their quotas and usage.
+    /// Lists the namespaces with their quotas, their usage in the last minute, and their space on all disks.
     List,
     /// Changes the quotas or the payload encryption of a namespace. Omitted settings keep their values.
     Update(UpdateOptions),
@@ -131,18 +133,37 @@ fn print_namespace(context: &mut Context, namespace: &Namespace) -> Result<(), F
 }
 
 async fn list(context: &mut Context) -> Result<(), Failure> {
-    let namespaces = context.client.send(ListNamespacesRequest {}).await?.namespaces;
+    let namespaces = context.client.send(ListNamespacesRequest { with_usage: true }).await?.namespaces;
+    if namespaces.iter().any(|namespace| namespace.usage.is_none_or(|usage| usage.partial)) {
+        let note = "the usage is incomplete, because a node did not respond or runs an earlier release";
+        print_note(context.out.format, note);
+    }
     context.out.print_json_or_table("namespaces", &namespaces, table)
 }
 
 fn table(namespaces: &[Namespace]) -> Table {
-    let mut table = Table::new(&["NAME", "TOPICS", "PENDING", "PER SECOND", "SEALED", "STATE"]);
+    let mut table = Table::new(&[
+        "NAME",
+        "TOPICS",
+        "PENDING",
+        "PER SECOND",
+        "SEALED",
+        "STATE",
+        "CALLS/MIN",
+        "WRITTEN/MIN",
+        "READING/MIN",
+        "WAITING/MIN",
+        "REJECTED/MIN",
+        "STORED",
+        "DEAD LETTERS",
+    ]);
     for namespace in namespaces {
         let rate = match namespace.schedules_per_second {
             0 => "unlimited".to_owned(),
             max => format!("{} of {max}", namespace.schedules_per_second_used),
         };
         let sealed = if namespace.sealed { "yes" } else { "no" }.to_owned();
+        let [calls, written, reading, waiting, rejected, stored, dead_letters] = usage_cells(namespace.usage);
         table.add_row([
             namespace.name.clone(),
             namespace.topics.to_string(),
@@ -150,9 +171,33 @@ fn table(namespaces: &[Namespace]) -> Table {
             rate,
             sealed,
             describe_pause_state(namespace),
+            calls,
+            written,
+            reading,
+            waiting,
+            rejected,
+            stored,
+            dead_letters,
         ]);
     }
     table
+}
+
+/// Marks unknown usage with `?`, and a lower bound with `+`.
+fn usage_cells(usage: Option<ResourceUsage>) -> [String; 7] {
+    let Some(usage) = usage else { return ["?"; 7].map(String::from) };
+    let seconds = |time| format!("{:.1}s", duration::from_proto(time).unwrap_or_default().as_secs_f64());
+    let mebibytes = |bytes: u64| format!("{:.1}MiB", bytes as f64 / f64::from(1 << 20));
+    let cells = [
+        usage.calls.to_string(),
+        mebibytes(usage.written_bytes),
+        seconds(usage.read_time),
+        seconds(usage.wait_time),
+        usage.rejections.to_string(),
+        mebibytes(usage.stored_bytes),
+        mebibytes(usage.dead_letter_bytes),
+    ];
+    cells.map(|cell| if usage.partial { cell + "+" } else { cell })
 }
 
 fn describe_pause_state(namespace: &Namespace) -> String {

@@ -20,14 +20,15 @@ pub(crate) async fn watch(
     caller: Caller,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let permit = api.try_acquire_watch_permit()?;
     let seen_version = headers.get("last-event-id").and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
     let path_for_errors = format!("/v1/namespaces/{namespace}/gifts/{gift_id}/watch");
-    let mut message = v1::WatchGiftRequest { namespace, gift_id, sender_id: query.sender_id.unwrap_or_default() };
+    let sender_id = query.sender_id.unwrap_or_default();
+    let mut message = v1::WatchGiftRequest { namespace: namespace.clone(), gift_id, sender_id };
     // A signed-in user may only watch the gifts that they have sent.
     caller.fill_or_check_user_id(&mut message.sender_id)?;
     let changes =
         api.handler.watch_gift(message).map_err(|error| Problem::from(error).with_renamed_fields(path_field_name))?;
+    let permit = api.try_acquire_watch_permit(&namespace, &caller)?;
     // Wait for the gift's current state before responding, so that an early error becomes an HTTP error.
     let (mut first, rest) = permit.await_first_item(changes).await?;
     let already_seen = first.take_if(|gift| seen_version == Some(gift.version));

@@ -24,9 +24,6 @@ use crate::watch::WatchedRecord;
 const FINAL_EVENT_ID: &str = "last";
 /// The limit for incoming WebSocket messages. Clients do not need to send any.
 const INCOMING_BYTES_MAX: usize = 1_024;
-/// A node limits the number of open watches. Watches of places cannot use this many of them, so that back ends can
-/// still watch while a line is full.
-const WATCHES_RESERVED_FOR_BACK_ENDS: usize = 100;
 
 /// Watches an order.
 pub(crate) async fn watch_order(
@@ -37,8 +34,8 @@ pub(crate) async fn watch_order(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     api.handler.reject_other_users_order(&caller, &sale_id, &order_id).await?;
-    let orders = api.handler.watch_order(v1::WatchOrderRequest { namespace, sale_id, order_id })?;
-    let started = api.try_acquire_watch_permit()?.await_first_item(orders).await?;
+    let orders = api.handler.watch_order(v1::WatchOrderRequest { namespace: namespace.clone(), sale_id, order_id })?;
+    let started = api.try_acquire_watch_permit(&namespace, &caller)?.await_first_item(orders).await?;
     Ok(event_response(&api, "order", &uri, &headers, started))
 }
 
@@ -97,9 +94,8 @@ async fn start_place_watch(
     uri: &Uri,
     headers: &HeaderMap,
 ) -> Result<FirstStateAndChanges<v1::Place>, Problem> {
-    if api.watch_permits.available_permits() <= WATCHES_RESERVED_FOR_BACK_ENDS {
-        return Err(sse::too_many_watches_error());
-    }
+    // Before the place's rate limit is charged, because a rejected user needs that limit to poll.
+    let permit = api.try_acquire_waiting_user_permit(&namespace)?;
     let token = WaitingLineToken::from_header_or_query(headers, uri).0.or(query.token).unwrap_or_default();
     let mut user_id = query.user_id.unwrap_or_default();
     // The last position in the line that the client saw. It keeps the reported position from moving backward.
@@ -107,7 +103,7 @@ async fn start_place_watch(
     caller.fill_or_check_user_id(&mut user_id)?;
     let places =
         api.handler.watch_place(v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen: seen_position })?;
-    api.try_acquire_watch_permit()?.await_first_item(places).await
+    permit.await_first_item(places).await
 }
 
 /// Returns the WebSocket messages for one change. An error is followed by a close frame.

@@ -2,21 +2,26 @@
 //!
 //! Commands accumulate while entries are in flight. Then the partition joins the node's next [round](crate::rounds),
 //! and they form its entry. A full batch waits neither for a round nor for the entry in flight (docs/adr/0030).
+//!
+//! Namespaces take turns in entries, so a backlog delays only its own namespace (docs/adr/0056).
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
+mod contention;
+mod owner;
+mod turns;
+
 use std::time::Duration;
 
-use scheduler::lane::Generation;
+pub use owner::TurnOwner;
+pub use turns::{FULL_BATCH_BYTES, QueuedCommands};
 
 use crate::entry::EncodedCommands;
+use crate::room;
+use contention::Contention;
+use turns::Turns;
 
-/// Number of waiting commands that causes an entry at once, even while other entries are in flight.
-const FULL_BATCH_COMMANDS: usize = 128;
-/// Size of waiting commands that causes an entry at once, even while other entries are in flight.
-pub const FULL_BATCH_BYTES: usize = 32 * 1024;
 /// Minimum time between an entry and an empty entry that follows it.
 const EMPTY_ENTRY_INTERVAL_MIN: Duration = Duration::from_millis(2);
 
@@ -26,29 +31,20 @@ pub struct Limits {
     pub entry_bytes_max: usize,
     /// Maximum number of entries in flight.
     pub entries_in_flight_max: usize,
-    /// Maximum size of all waiting commands.
+    /// Maximum size of all waiting commands. The operators may queue as much again.
     pub queue_bytes_max: usize,
 }
 
-/// A group of waiting commands, and the receiver of their replies.
-#[derive(Debug)]
-pub struct QueuedCommands<R> {
-    /// Commands that go into the same entry.
-    pub commands: EncodedCommands,
-    /// Receives one reply per command.
-    pub reply_to: R,
-}
-
-/// The waiting commands of one partition, in arrival order.
+/// The waiting commands of one partition.
 #[derive(Debug)]
 pub struct Queue<R> {
     limits: Limits,
-    waiting: VecDeque<QueuedCommands<R>>,
-    command_count: usize,
-    bytes: usize,
-    /// Whether a full batch must wake the *proposer*, the task that takes batches from this queue and proposes them.
-    /// Otherwise it is busy, and will check again by itself.
-    batch_wakes_proposer: bool,
+    waiting: Turns<R>,
+    contention: Contention,
+    is_node_shared: bool,
+    /// The number of entries in flight, while the *proposer* waits to be woken. That is the task that takes batches
+    /// from this queue and proposes them. Otherwise it is busy, and will check again by itself.
+    proposer_waits_with_in_flight: Option<usize>,
     round_state: RoundState,
     /// When the latest entry was created.
     last_entry_at: Option<Duration>,
@@ -71,38 +67,70 @@ impl<R> Queue<R> {
     pub fn new(limits: Limits) -> Queue<R> {
         Queue {
             limits,
-            waiting: VecDeque::new(),
-            command_count: 0,
-            bytes: 0,
-            batch_wakes_proposer: false,
+            waiting: Turns::new(),
+            contention: Contention::default(),
+            is_node_shared: false,
+            proposer_waits_with_in_flight: None,
             round_state: RoundState::Busy,
             last_entry_at: None,
         }
     }
 
+    /// Sets whether several namespaces use the node. If not, no namespace is held back or rejected for another's sake.
+    pub fn set_node_shared(&mut self, is_shared: bool) {
+        self.is_node_shared = is_shared;
+    }
+
     /// Returns the size of all waiting commands.
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.waiting.total().bytes
     }
 
     /// Returns whether `more` must be rejected. An empty queue accepts any size, so that no command is rejected
-    /// forever.
-    pub fn lacks_room_for(&self, more: &EncodedCommands) -> bool {
-        self.bytes + more.encoded_len() > self.limits.queue_bytes_max && !self.waiting.is_empty()
+    /// forever. The operators' commands are accepted however much the namespaces have queued.
+    pub fn lacks_room_for(&self, owner: TurnOwner<'_>, more: &EncodedCommands) -> bool {
+        let used = if owner.namespace().is_some() { self.bytes() } else { self.waiting.bytes_of(None) };
+        used > 0 && used + more.encoded_len() > self.limits.queue_bytes_max
+    }
+
+    /// Returns whether `more` would take the room that is [kept for other namespaces](room).
+    pub fn would_take_last_room(&self, owner: TurnOwner<'_>, more: &EncodedCommands) -> bool {
+        if !self.is_node_shared || owner.namespace().is_none() {
+            return false;
+        }
+        let held = self.waiting.bytes_of(owner.namespace());
+        let free = self.limits.queue_bytes_max.saturating_sub(self.bytes());
+        held > 0 && !room::may_take(held as u64, more.encoded_len() as u64, free as u64)
     }
 
     /// Adds commands, and returns whether the caller must wake the proposer.
-    pub fn push(&mut self, commands: EncodedCommands, reply: R) -> bool {
-        self.command_count += commands.count();
-        self.bytes += commands.encoded_len();
-        self.waiting.push_back(QueuedCommands { commands, reply_to: reply });
-        self.has_full_batch() && std::mem::take(&mut self.batch_wakes_proposer)
+    pub fn push(&mut self, now: Duration, owner: TurnOwner<'_>, commands: EncodedCommands, reply: R) -> bool {
+        if let TurnOwner::Namespace(namespace) = owner {
+            self.contention.record_queued(now, namespace);
+        }
+        self.waiting.push(now, owner, commands, reply);
+        let must_wake =
+            self.proposer_waits_with_in_flight.is_some_and(|in_flight| self.is_full_batch_ready(now, in_flight));
+        if must_wake {
+            self.proposer_waits_with_in_flight = None;
+        }
+        must_wake
+    }
+
+    /// Records how long an entry took from its proposal until it was applied.
+    pub fn record_entry_applied(&mut self, now: Duration, took: Duration) {
+        self.contention.record_entry_applied(now, took);
+    }
+
+    /// Returns until when the waiting commands are held back, because all are backlogs that delay other namespaces.
+    pub fn rest_ends_at(&self, now: Duration) -> Option<Duration> {
+        self.contention.rest_ends_at(now).filter(|_| self.is_contended(now) && self.waiting.has_only_backlogs())
     }
 
     /// Returns whether the caller must add this partition to the next round. Call it after [`push`](Self::push), and
     /// after [`take_batch_if_ready`](Self::take_batch_if_ready) returned `None`.
     pub fn try_join_round(&mut self) -> bool {
-        let joins = self.round_state == RoundState::Idle && !self.waiting.is_empty();
+        let joins = self.round_state == RoundState::Idle && !self.is_empty();
         if joins {
             self.round_state = RoundState::Joined;
         }
@@ -116,60 +144,48 @@ impl<R> Queue<R> {
             return 0;
         }
         self.round_state = RoundState::Admitted;
-        self.waiting.len()
+        self.waiting.total().groups
     }
 
     /// Empties the queue after leadership is lost. The caller must reject the returned commands.
-    pub fn take_all_for_rejection(&mut self) -> VecDeque<QueuedCommands<R>> {
-        std::mem::replace(self, Queue::new(self.limits)).waiting
+    pub fn take_all_for_rejection(&mut self) -> Vec<QueuedCommands<R>> {
+        std::mem::replace(self, Queue::new(self.limits)).waiting.into_groups()
     }
 
-    /// Drops commands from the front of the queue as long as their callers have stopped waiting, and returns their
-    /// number. Otherwise an overloaded leader would only process abandoned requests.
+    /// Drops commands from the front of each owner's queue as long as their callers have stopped waiting, and returns
+    /// their number. Otherwise an overloaded leader would only process abandoned requests.
     pub fn drop_abandoned(&mut self, is_abandoned: impl Fn(&R) -> bool) -> usize {
-        let before = self.command_count;
-        while self.waiting.front().is_some_and(|waiting| is_abandoned(&waiting.reply_to)) {
-            self.pop();
-        }
-        before - self.command_count
+        let before = self.waiting.total().commands;
+        self.waiting.drop_abandoned(is_abandoned);
+        before - self.waiting.total().commands
     }
 
     /// Returns the commands of the next entry, if one should be proposed now with `in_flight` entries in flight.
     ///
-    /// After `None`, call it again when [`push`](Self::push) returns true, when an entry is decided, and after
-    /// [`admit_to_round`](Self::admit_to_round).
+    /// After `None`, call it again when [`push`](Self::push) returns true, when an entry is decided, after
+    /// [`admit_to_round`](Self::admit_to_round), and at [`rest_ends_at`](Self::rest_ends_at).
     pub fn take_batch_if_ready(&mut self, now: Duration, in_flight: usize) -> Option<Vec<QueuedCommands<R>>> {
-        self.batch_wakes_proposer = in_flight < self.limits.entries_in_flight_max;
-        if self.batch_wakes_proposer
-            && (self.has_full_batch() || (self.round_state == RoundState::Admitted && !self.waiting.is_empty()))
-        {
+        let is_admitted = self.round_state == RoundState::Admitted && in_flight < self.limits.entries_in_flight_max;
+        if self.is_full_batch_ready(now, in_flight) || (is_admitted && !self.is_empty()) {
             return Some(self.take_batch(now));
         }
-        if in_flight == 0 && self.round_state != RoundState::Joined {
+        self.proposer_waits_with_in_flight = Some(in_flight);
+        if in_flight == 0 && self.round_state != RoundState::Joined && self.rest_ends_at(now).is_none() {
             self.round_state = RoundState::Idle;
         }
         None
     }
 
-    /// Takes as many commands as fit in an entry, even if there are few or none. Use it when the watermark must
-    /// advance: a due trigger never waits for a batch to fill.
+    /// Takes the commands of the next entry, even if there are few or none. Use it when the watermark must advance:
+    /// a due trigger never waits for a batch to fill.
     pub fn take_batch(&mut self, now: Duration) -> Vec<QueuedCommands<R>> {
-        self.batch_wakes_proposer = false;
+        self.proposer_waits_with_in_flight = None;
         self.round_state = RoundState::Busy;
-        self.last_entry_at = Some(now);
-        let mut batch = Vec::with_capacity(self.waiting.len().min(FULL_BATCH_COMMANDS));
-        let mut bytes = 0;
-        let mut generations = 0;
-        while let Some(QueuedCommands { commands, .. }) = self.waiting.front() {
-            bytes += commands.encoded_len();
-            // A generation includes the trigger's place in its entry, and an entry has a limited number of places.
-            generations += commands.reserved_generations();
-            if (bytes > self.limits.entry_bytes_max || generations > Generation::GENERATIONS_PER_ENTRY_MAX)
-                && !batch.is_empty()
-            {
-                break;
-            }
-            batch.extend(self.pop());
+        let previous_entry_at = self.last_entry_at.replace(now).unwrap_or_default();
+        let are_turns_capped = self.is_contended(now);
+        let mut batch = self.waiting.take_entry(self.limits.entry_bytes_max, are_turns_capped);
+        for group in &mut batch {
+            group.turn_wait = previous_entry_at.saturating_sub(group.queued_at);
         }
         batch
     }
@@ -179,14 +195,20 @@ impl<R> Queue<R> {
         self.last_entry_at.map_or(Duration::ZERO, |last_entry_at| last_entry_at + EMPTY_ENTRY_INTERVAL_MIN)
     }
 
-    fn has_full_batch(&self) -> bool {
-        self.command_count >= FULL_BATCH_COMMANDS || self.bytes >= FULL_BATCH_BYTES
+    fn is_empty(&self) -> bool {
+        self.waiting.total().groups == 0
     }
 
-    fn pop(&mut self) -> Option<QueuedCommands<R>> {
-        let waiting = self.waiting.pop_front()?;
-        self.command_count -= waiting.commands.count();
-        self.bytes -= waiting.commands.encoded_len();
-        Some(waiting)
+    fn is_contended(&self, now: Duration) -> bool {
+        self.is_node_shared && self.contention.has_several_namespaces(now)
+    }
+
+    fn is_full_batch_ready(&self, now: Duration, in_flight: usize) -> bool {
+        // In a congested partition, each waiting owner allows one entry in flight. So a backlog keeps little in flight,
+        // and the command of another owner gets an entry at once.
+        let has_used_its_entries =
+            self.contention.is_congested() && self.is_contended(now) && in_flight >= self.waiting.owner_count().max(1);
+        let is_held_back = has_used_its_entries || self.rest_ends_at(now).is_some();
+        self.waiting.total().is_full_batch() && in_flight < self.limits.entries_in_flight_max && !is_held_back
     }
 }

@@ -42,12 +42,12 @@ impl Linker<'_, '_, '_> {
         if !blocked.links.waits_for_dependencies_or_children()
             && self.try_take_concurrency_slot(namespace, &blocked.id, &blocked.links)?
         {
-            return unblock(self.partition, namespace, blocked);
+            return unblock(self.partition, blocked);
         }
         let BlockedTrigger { id, record, trigger, links, .. } = blocked;
         let row = encode_trigger(&id, &Trigger { links: Some(links), ..trigger });
         self.partition.buffered_store.put(&keys::trigger(record.lane, record.position), row);
-        self.partition.notify_watchers(namespace, &id);
+        self.partition.notify_trigger_watchers(record.lane, &id);
         Ok(())
     }
 }
@@ -72,27 +72,18 @@ pub(super) fn load_blocked(
 ///
 /// The trigger keeps its old generation. In the current millisecond, it could therefore sort before the lane's marks or
 /// before rows that have fired, and be missed.
-pub(super) fn unblock(
-    partition: &mut PartitionWriter<'_, '_>,
-    namespace: &str,
-    blocked: BlockedTrigger,
-) -> Result<(), StoreError> {
+pub(super) fn unblock(partition: &mut PartitionWriter<'_, '_>, blocked: BlockedTrigger) -> Result<(), StoreError> {
     let BlockedTrigger { hash, id, record, trigger, links } = blocked;
     let class = links.first_attempt_class()?;
     let original_due = record.position.due;
     let due = original_due.max(partition.now.next_millisecond());
     let trigger = Trigger { links: Some(links), blocked_ms: due.saturating_since(original_due).as_millis(), ..trigger };
     move_row(partition, hash, &id, record, &trigger, class, due);
-    partition.notify_watchers(namespace, &id);
     Ok(())
 }
 
 /// Moves a trigger that has not fired to the blocked lane, at the due time that it had before links delayed it.
-pub(super) fn block(
-    partition: &mut PartitionWriter<'_, '_>,
-    namespace: &str,
-    lookup: IdRecordWithState,
-) -> Result<(), StoreError> {
+pub(super) fn block(partition: &mut PartitionWriter<'_, '_>, lookup: IdRecordWithState) -> Result<(), StoreError> {
     let (id, trigger) = partition.read_id_and_trigger(&lookup.record)?;
     let original_due =
         Timestamp::from_millis(lookup.record.position.due.as_millis().saturating_sub(trigger.blocked_ms));
@@ -105,7 +96,6 @@ pub(super) fn block(
         Class::Blocked,
         original_due,
     );
-    partition.notify_watchers(namespace, &id);
     Ok(())
 }
 
@@ -129,4 +119,5 @@ fn move_row(
     record.position = Position { due, ..old_position };
     partition.insert_trigger_row(record.lane, record.position, id, row);
     partition.put_id_record(hash, &record);
+    partition.notify_trigger_watchers(record.lane, id);
 }

@@ -65,7 +65,7 @@ impl ApplyContext<'_, '_> {
         if let Some(parent) = parent.as_mut().filter(|parent| !parent.counts.closed) {
             parent.counts.closed = true;
             self.linker().store_parent(parent);
-            self.partition.notify_watchers(namespace, id);
+            self.partition.notify_trigger_watchers(lookup.record.lane, id);
         }
         if !request_id.is_empty() {
             // The deduplication window of a request id that contains no time begins at the time in the stored receipt,

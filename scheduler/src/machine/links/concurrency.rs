@@ -193,7 +193,7 @@ impl Linker<'_, '_, '_> {
             work_done.count_move(blocked.row_bytes());
             dequeue(self.partition, &mut key, next.queue_position())?;
             key.add_holder(next);
-            unblock(self.partition, namespace, blocked)?;
+            unblock(self.partition, blocked)?;
         }
         if key.row.queue_length < queued_before {
             self.store_key(key);
@@ -261,7 +261,7 @@ fn revoke_slots(
             .look_up_id(IdHash::of(&key.row.namespace, &holder.id))?
             .ok_or_else(|| corrupt_row_error("key"))?;
         if matches!(lookup.state, TriggerState::Scheduled) {
-            block(partition, &key.row.namespace, lookup)?;
+            block(partition, lookup)?;
             let member = key.row.holders.remove(index);
             enqueue(partition, key, member);
         } else {

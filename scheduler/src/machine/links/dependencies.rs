@@ -46,7 +46,7 @@ impl ApplyContext<'_, '_> {
                 store_result(&mut blocked, index, result);
                 self.linker().store_and_unblock_if_ready(namespace, blocked)?;
             } else if !follow_up.may_be_requeued {
-                self.cancel_dependent(namespace, blocked, &result.id, outcome)?;
+                self.cancel_dependent(blocked, &result.id, outcome)?;
             }
         }
         Ok(())
@@ -54,7 +54,6 @@ impl ApplyContext<'_, '_> {
 
     fn cancel_dependent(
         &mut self,
-        namespace: &str,
         blocked: BlockedTrigger,
         dependency_id: &str,
         dependency_outcome: TriggerStatus,
@@ -72,7 +71,7 @@ impl ApplyContext<'_, '_> {
         let lane = LaneId::new(record.lane.topic(), links.first_attempt_class()?);
         let receipt = cancellation_receipt(self.partition, &record);
         self.end_individually(hash, &id, record, lane, &receipt, details)?;
-        self.partition.notify_watchers(namespace, &id);
+        self.partition.notify_trigger_watchers(lane, &id);
         Ok(())
     }
 }

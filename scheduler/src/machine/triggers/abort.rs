@@ -76,7 +76,7 @@ impl ApplyContext<'_, '_> {
         // The trigger ends outside a run, so a row with its details replaces its row. An abort has no error or output
         // to store there.
         self.end_individually(lookup.id_hash, &id, record, first_lane, &receipt, EndedTriggerDetails::default())?;
-        self.partition.notify_watchers(&namespace, &id);
+        self.partition.notify_trigger_watchers(lane, &id);
         Ok(Reply::OutcomeDecided(receipt))
     }
 }

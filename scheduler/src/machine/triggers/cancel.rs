@@ -43,7 +43,7 @@ impl ApplyContext<'_, '_> {
             &receipt,
             EndedTriggerDetails::default(),
         )?;
-        self.partition.notify_watchers(&namespace, &id);
+        self.partition.notify_trigger_watchers(first_attempt_lane, &id);
         Ok(Reply::Ended(receipt))
     }
 }

@@ -136,7 +136,7 @@ impl ApplyContext<'_, '_> {
         );
         // The request id is empty here, because `create_or_replace` stores it together with the fingerprint.
         self.write_new_generation(hash, &command.id, record, trigger, lane, due, &Bytes::new(), RequestKind::Replace)?;
-        self.partition.notify_watchers(&command.namespace, &command.id);
+        self.partition.notify_trigger_watchers(lane, &command.id);
         Ok(Reply::KeptOrReplaced { receipt, replayed: false, local_time: command.local_time })
     }
 }

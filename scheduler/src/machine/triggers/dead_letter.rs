@@ -71,7 +71,7 @@ impl ApplyContext<'_, '_> {
             &request_id,
             RequestKind::Requeue,
         )?;
-        self.partition.notify_watchers(&namespace, &id);
+        self.partition.notify_trigger_watchers(lane, &id);
         Ok(Reply::Moved(receipt))
     }
 
@@ -95,7 +95,7 @@ impl ApplyContext<'_, '_> {
         // "Individually" means outside a run. The trigger's row is removed, and its receipt is kept without further
         // details.
         self.end_individually(lookup.id_hash, &id, record, lane, &receipt, EndedTriggerDetails::default())?;
-        self.partition.notify_watchers(&namespace, &id);
+        self.partition.notify_trigger_watchers(lane, &id);
         Ok(Reply::Ended(receipt))
     }
 }

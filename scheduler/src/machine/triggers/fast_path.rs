@@ -156,7 +156,7 @@ impl ApplyContext<'_, '_> {
         let mut record = new_id_record(self.partition.now, lane, position, schedule.fingerprint, None);
         record.extras.has_no_labels_or_failures = self.partition.has(ApplyRule::KeepHistory) && !schedule.has_labels;
         self.partition.put_id_record(schedule.id_hash, &record);
-        self.partition.notify_watchers(schedule.namespace, schedule.id);
+        self.partition.notify_trigger_watchers(lane, schedule.id);
         Some(Reply::Scheduled {
             receipt: scheduled_receipt(position, &other_fields),
             replayed: false,

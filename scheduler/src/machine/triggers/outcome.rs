@@ -117,7 +117,7 @@ impl ApplyContext<'_, '_> {
             &receipt,
             EndedTriggerDetails { output, ..EndedTriggerDetails::default() },
         )?;
-        self.partition.notify_watchers(&delivery.namespace, &delivery.id);
+        self.partition.notify_trigger_watchers(first_attempt.lane, &delivery.id);
         Ok(Reply::OutcomeDecided(receipt))
     }
 
@@ -339,7 +339,7 @@ impl ApplyContext<'_, '_> {
         init_released_mark_if_needed(self.partition, record.lane)?;
         self.partition.insert_trigger_row(record.lane, record.position, &id, &trigger);
         self.partition.put_id_record(lookup.id_hash, &record);
-        self.partition.notify_watchers(namespace, &id);
+        self.partition.notify_trigger_watchers(lane, &id);
         Ok(receipt)
     }
 }

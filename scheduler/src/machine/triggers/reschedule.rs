@@ -69,7 +69,7 @@ impl ApplyContext<'_, '_> {
         }
         self.partition.remove_trigger_row(record.lane, position);
         let receipt = self.write_new_generation(lookup.id_hash, &id, record, trigger, lane, due, request_id, kind)?;
-        self.partition.notify_watchers(namespace, &id);
+        self.partition.notify_trigger_watchers(lane, &id);
         Ok(Reply::Moved(receipt))
     }
 

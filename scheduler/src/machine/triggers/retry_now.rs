@@ -42,7 +42,7 @@ impl ApplyContext<'_, '_> {
             self.partition.remove_trigger_row(record.lane, record.position);
             record.position.due = due;
             self.partition.insert_trigger_row(record.lane, record.position, &id, &trigger);
-            self.partition.notify_watchers(&namespace, &id);
+            self.partition.notify_trigger_watchers(record.lane, &id);
         }
         // Store the reply in the id's row, to answer a duplicate of this request.
         self.deduplication_window.store_reply_for_retries(

@@ -96,7 +96,7 @@ impl ApplyContext<'_, '_> {
             CampaignCounterKind::Waiting,
         );
         self.partition.put_id_record(hash, &record);
-        self.partition.notify_watchers(&command.namespace, &command.id);
+        self.partition.notify_trigger_watchers(lane, &command.id);
         let receipt = scheduled_receipt(position, &trigger);
         Ok(Reply::Scheduled { receipt, replayed: false, local_time: record.extras.first_local_time })
     }

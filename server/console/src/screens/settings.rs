@@ -11,7 +11,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let allowed = caller.api_key_scope().map(|scope| scope.namespaces.clone()).filter(|names| !names.is_empty());
     let names = match allowed {
         Some(names) => Ok(names),
-        None => cx.call_cached(ListNamespacesRequest {}).await.map(|list| {
+        None => cx.call_cached(ListNamespacesRequest::default()).await.map(|list| {
             // `*` stands for all namespaces, and cannot be chosen.
             let others = list
                 .namespaces

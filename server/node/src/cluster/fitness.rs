@@ -4,11 +4,15 @@
 //! A node is **unfit** while it has a fault, for example of its disk, clock or network.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 pub use raft::fitness::UnfitCause;
 use raft::fitness::{FitnessMonitor, LocalState};
 use tokio::sync::watch;
+
+/// A burst of due work may use all processors for this long.
+const BURST_DURATION_MAX: Duration = Duration::from_secs(30);
 
 /// This node's view of the fitness of all nodes. Clones share it.
 #[derive(Clone)]
@@ -16,13 +20,19 @@ pub struct Fitness {
     own_id: u64,
     monitor: Arc<Mutex<FitnessMonitor>>,
     own_unfit_cause: watch::Sender<Option<UnfitCause>>,
+    overloaded_since: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Fitness {
     pub(crate) fn new(own_id: u64, timing: &raft::Timing) -> Fitness {
         // The random number distinguishes this process from the node's previous start.
         let monitor = FitnessMonitor::new(own_id, rand::random(), timing);
-        Fitness { own_id, monitor: Arc::new(monitor.into()), own_unfit_cause: watch::Sender::default() }
+        Fitness {
+            own_id,
+            monitor: Arc::new(monitor.into()),
+            own_unfit_cause: watch::Sender::default(),
+            overloaded_since: Arc::default(),
+        }
     }
 
     pub fn is_fit(&self) -> bool {
@@ -65,6 +75,11 @@ impl Fitness {
         self.lock_monitor().is_cluster_overloaded()
     }
 
+    /// Returns whether the cluster has been overloaded for longer than a burst of due work explains.
+    pub fn has_lasting_overload(&self) -> bool {
+        self.overloaded_since.lock().is_some_and(|since| since.elapsed() > BURST_DURATION_MAX)
+    }
+
     pub(crate) fn lock_monitor(&self) -> MutexGuard<'_, FitnessMonitor> {
         self.monitor.lock()
     }
@@ -72,6 +87,8 @@ impl Fitness {
     /// Judges a round of probes, publishes the result, and returns the number of the next round.
     pub(crate) fn end_probe_round(&self, local: &LocalState) -> u64 {
         let round = self.lock_monitor().end_round(local);
+        let since = self.overloaded_since.lock().unwrap_or_else(Instant::now);
+        *self.overloaded_since.lock() = self.is_cluster_overloaded().then_some(since);
         let cause = self.unfit_cause_of(self.own_id);
         if cause != self.own_unfit_cause() {
             self.own_unfit_cause.send_replace(cause);

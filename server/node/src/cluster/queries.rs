@@ -36,7 +36,8 @@
 //!   reachable leader, and then fails with [`Error::NoQuorum`]. It never returns a partial or an empty result instead.
 //! - **Errors** of another node arrive as [`Error::Remote`]. Test for one with `Reason::matches`.
 //! - **Transport.** Queries use a connection of their own to the peer port, which API callers cannot use. A query may
-//!   wait for a change: if its sender stops waiting, it is cancelled, [even within a read](crate::deadline).
+//!   wait for a change: if its sender stops waiting, it is cancelled, [even within a read](crate::time::deadline).
+//! - **Turns.** The query of a call that reads in [turns](crate::sharing::turns) also does so on the other node.
 //! - **Compatibility.** Names and field numbers are a protocol between nodes. A leader whose release lacks a query
 //!   causes [`Error::UpgradeUnfinished`].
 
@@ -50,7 +51,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use prost::Message;
-use tokio::sync::Semaphore;
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tonic_types::pb;
 
@@ -58,6 +59,9 @@ use super::fitness::Fitness;
 use crate::error::Error;
 use crate::partition::{Partition, Replica};
 use crate::replica::machine::PartitionMachine;
+use crate::sharing::turns::Reader;
+use crate::sharing::{Owner, Pool, Sharing};
+use crate::time::deadline;
 use crate::wire::{RetryHorizon, status};
 
 /// The size limit of a response from another node.
@@ -110,6 +114,11 @@ struct QueryRequest {
     /// How long the sender waits. Unset for a [`NodeQuery`].
     #[prost(uint32, optional, tag = "4")]
     timeout_ms: Option<u32>,
+    /// The namespace in whose turns the query reads. Unset for background work, and by releases before 0.7.0.
+    #[prost(string, optional, tag = "5")]
+    namespace: Option<String>,
+    #[prost(bool, tag = "6")]
+    is_operator: bool,
 }
 
 #[derive(Message)]
@@ -124,13 +133,14 @@ struct QueryResponse {
 struct PartitionHandler {
     query_type: TypeId,
     run: fn(Replica, Bytes) -> BoxFuture<'static, Result<Bytes, Error>>,
-    concurrency_permits: Semaphore,
+    running_queries: Pool,
 }
 
 /// Sends the queries of a node, and answers those of the other nodes.
 pub struct QueryRouter {
     raft: raft::Node<PartitionMachine>,
     fitness: Fitness,
+    sharing: Sharing,
     /// How long a query is retried after its first failure.
     retry_for: Duration,
     partition_handlers: Mutex<BTreeMap<&'static str, Arc<PartitionHandler>>>,
@@ -141,11 +151,13 @@ impl QueryRouter {
     pub(crate) fn new(
         raft: raft::Node<PartitionMachine>,
         fitness: Fitness,
+        sharing: Sharing,
         election_timeout_max: Duration,
     ) -> QueryRouter {
         QueryRouter {
             raft,
             fitness,
+            sharing,
             retry_for: election_timeout_max * 2,
             partition_handlers: Mutex::default(),
             node_handlers: Mutex::default(),
@@ -157,7 +169,7 @@ impl QueryRouter {
         let handler = PartitionHandler {
             query_type: TypeId::of::<Q>(),
             run: run_encoded::<Q>,
-            concurrency_permits: Semaphore::new(CONCURRENT_QUERIES_MAX),
+            running_queries: Pool::new(&self.sharing, CONCURRENT_QUERIES_MAX),
         };
         let previous = self.partition_handlers.lock().insert(Q::NAME, Arc::new(handler));
         assert!(
@@ -223,13 +235,27 @@ impl QueryRouter {
             let leader = leader.filter(|leader| *leader != self.raft.id());
             let leader = leader.ok_or_else(|| no_quorum("this node knows no leader of it".into()))?;
             let timeout_ms = deadline.saturating_duration_since(Instant::now()).as_millis().try_into().ok();
-            let request =
-                QueryRequest { name: name.into(), partition: number, query, timeout_ms }.encode_to_vec().into();
+            let reader = Reader::current();
+            let owner = reader.as_deref().map(Reader::owner);
+            let request = QueryRequest {
+                name: name.into(),
+                partition: number,
+                query,
+                timeout_ms,
+                namespace: owner.map(|owner| owner.namespace.to_owned()),
+                is_operator: owner.is_some_and(|owner| owner.is_operator),
+            };
+            // A separate task receives the response. While this one waits for a turn, the response would stay unread,
+            // and block the connection for all namespaces.
+            let raft = self.raft.clone();
+            let answer = deadline::spawn_cancellable(&Handle::current(), async move {
+                Ok(raft.query(leader, request.encode_to_vec().into()).await)
+            });
             let leader_changed =
                 leadership.wait_for(|current| current.leader.as_ref().is_some_and(|current| current.node != leader));
             let answer = tokio::select! {
                 biased;
-                answer = self.raft.query(leader, request) => answer,
+                answer = answer => answer?,
                 () = leader_changed.map(drop) => return Err(no_quorum("its leader has changed".into())),
                 () = tokio::time::sleep_until(deadline) => {
                     return Err(no_quorum(format!("its leader, node {leader}, did not respond in time")));
@@ -273,7 +299,7 @@ impl QueryRouter {
             return handler(partition.clone(), query);
         }
         let partition = partition.number();
-        let request = QueryRequest { name: name.into(), partition, query, timeout_ms: None }.encode_to_vec().into();
+        let request = QueryRequest { name: name.into(), partition, query, ..Default::default() }.encode_to_vec().into();
         let no_quorum =
             move |error| Error::NoQuorum { partition, reason: format!("node {node} cannot be reached: {error}") };
         async move { response_body(name, self.raft.query(node, request).await.map_err(no_quorum)?) }.boxed()
@@ -289,7 +315,7 @@ impl QueryRouter {
     }
 
     async fn run(&self, partitions: &[Partition], request: Bytes) -> Result<Bytes, Error> {
-        let QueryRequest { name, partition, query, timeout_ms } =
+        let QueryRequest { name, partition, query, timeout_ms, namespace, is_operator } =
             QueryRequest::decode(request).map_err(|error| decode_error("?", error))?;
         let target_partition = partitions.get(partition as usize);
         let target_partition = target_partition
@@ -301,13 +327,17 @@ impl QueryRouter {
         let replica = target_partition.replica_if_leader().ok_or_else(|| target_partition.not_leader_error())?;
         let handler =
             self.partition_handlers.lock().get(name.as_str()).cloned().ok_or(Error::UpgradeUnfinished { partition })?;
+        let owner = namespace.as_deref().map(|namespace| Owner { namespace, is_operator });
         let overloaded =
-            |_| Error::Overloaded { what: "the list of queries from other nodes", retry_after: RETRY_EVERY * 8 };
-        let _running = handler.concurrency_permits.try_acquire().map_err(overloaded)?;
-        let answer = (handler.run)(replica, query);
+            Error::Overloaded { what: "the list of queries from other nodes", retry_after: RETRY_EVERY * 8 };
+        let _running = handler.running_queries.try_take(owner.unwrap_or(Owner::SERVER), 1).ok_or(overloaded)?;
+        let mut answer = (handler.run)(replica, query);
+        if let Some(owner) = owner {
+            answer = Reader::new(&self.sharing, owner).run(answer).boxed();
+        }
         match timeout_ms {
             // A list ends its page early, so that the response arrives while the sender still waits.
-            Some(ms) => crate::deadline::with_page_deadline(Duration::from_millis(ms.into()), answer).await,
+            Some(ms) => deadline::with_page_deadline(Duration::from_millis(ms.into()), answer).await,
             None => answer.await,
         }
     }

@@ -239,7 +239,7 @@ pub const OPTIONS: &[OptionDefinition] = &[
     },
     OptionDefinition {
         key: "storage.free_space_min",
-        meaning: "Minimum free disk space. Below it, writes are rejected with DISK_LOW, and reads continue.",
+        meaning: "Minimum free disk space. Below it, new data is rejected with DISK_LOW. Reads and removals continue.",
         kind: ValueKind::Size(0, 1024 * GIB),
         default: "512MiB",
     },

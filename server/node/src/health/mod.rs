@@ -6,6 +6,7 @@
 //! - `forwarding` probes the client ports of the other nodes, and `replica_progress` measures their replicas' lag.
 //! - `missing_keys` finds the gift and payload keys that only other nodes have.
 //! - `open_parents` finds the parent triggers that cannot fire, because their list of children was never closed.
+//! - `overload` names the namespace that overloads the cluster.
 //! - `watch` logs alarms, and notifies the operators of one that lasts. `episodes` finds the start and the end of each
 //!   alarm.
 
@@ -16,6 +17,7 @@ pub mod forwarding;
 pub mod initial_members;
 pub(crate) mod missing_keys;
 pub mod open_parents;
+pub mod overload;
 pub mod placement;
 mod replica_progress;
 pub mod report;

@@ -85,6 +85,7 @@ impl HealthReport {
                 .filter(|group| matches!(group.health, raft::Health::Halted(_)))
                 .map(|group| group.partition)
                 .collect(),
+            overload: Some(super::overload::collect(node)),
         }
     }
 

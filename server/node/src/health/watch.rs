@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::episodes::EpisodeTracker;
-use super::{alarms, placement, report, warnings};
+use super::{alarms, overload, placement, report, warnings};
 use crate::node::Node;
 use crate::time::clock::sleep_until_process_wide_tick;
 
@@ -33,8 +33,12 @@ pub async fn run(node: Node, further_alarms: fn(&report::Survey) -> Vec<String>)
         // The other nodes log their own alarms.
         let others = health_reports_by_node.values_mut().flatten().filter(|report| report.node != node.raft().id());
         others.for_each(|report| report.alarms.clear());
-        let alarms =
-            [alarms::from_survey(&node, &health_reports_by_node), further_alarms(&health_reports_by_node)].concat();
+        let alarms = [
+            alarms::from_survey(&node, &health_reports_by_node),
+            overload::alarms(&health_reports_by_node),
+            further_alarms(&health_reports_by_node),
+        ]
+        .concat();
         period = if alarms.is_empty() { QUIET_CHECK_EVERY } else { CHECK_EVERY };
         let now = Instant::now();
         let changes = logged_alarms.update(&alarms, now);

@@ -19,6 +19,7 @@ use crate::leadership::targets::DefaultTargets;
 
 pub use lifecycle::Lifecycle;
 
+use crate::call::CallContext;
 use crate::cluster::ClusterState;
 use crate::cluster::clocks::ClockComparison;
 use crate::cluster::fitness::Fitness;
@@ -35,6 +36,8 @@ use crate::security::api_keys::ApiKeys;
 use crate::security::gift_vault::GiftVault;
 use crate::security::payload_keys::Keyring;
 use crate::security::tls::Tls;
+use crate::sharing::turns::Reader;
+use crate::sharing::{Owner, Sharing};
 use crate::time::clock::Clock;
 use crate::time::zones::TimeZones;
 
@@ -152,6 +155,20 @@ impl Node {
     /// Returns the monitor of the disk's free space.
     pub fn disk(&self) -> &DiskSpaceMonitor {
         &self.0.resources.disk
+    }
+
+    pub fn sharing(&self) -> &Sharing {
+        &self.0.resources.sharing
+    }
+
+    /// Returns the owner of a call in a namespace.
+    pub fn owner<'a>(&self, namespace: &'a str, call: CallContext) -> Owner<'a> {
+        Owner { namespace, is_operator: self.api_keys().is_operator(call.api_key_id()) }
+    }
+
+    /// Returns the reader of a call that may read much.
+    pub fn reader(&self, namespace: &str, call: CallContext) -> Reader {
+        Reader::new(self.sharing(), self.owner(namespace, call))
     }
 
     /// Returns the recent late triggers of the partitions that this node has led.

@@ -10,9 +10,9 @@ use scheduler::read;
 use scheduler::time::{Delay, Timestamp};
 
 use super::Partition;
-use crate::deadline::run_blocking;
 use crate::leadership::canary;
 use crate::leadership::dispatch::{DispatchEvent, DispatchStatus};
+use crate::time::deadline::run_blocking;
 
 /// How long a caller waits for the dispatcher's status before it continues without it.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);

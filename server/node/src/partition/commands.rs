@@ -2,12 +2,14 @@
 
 use bytes::Bytes;
 use domain::{Business, BusinessCommand, CommandOutcome, Refusal};
+use leader::entry::EncodedCommands;
 use prost::Message;
 use scheduler::command::{Business as BusinessEnvelope, CommandKind as SchedulerCommand};
 use scheduler::reply::{Refusal as SchedulerRefusal, Reply as SchedulerReply};
 
 use super::Partition;
 use crate::error::Error;
+use crate::leadership::proposer::TurnOwner;
 use crate::validate::Violations;
 
 impl Partition {
@@ -25,10 +27,7 @@ impl Partition {
         body: Bytes,
         extra_triggers: usize,
     ) -> Result<Bytes, Error> {
-        Violations::run_checks(|v| v.reject_reserved_namespace("namespace", namespace))?;
-        let command = SchedulerCommand::Business(BusinessEnvelope { namespace: namespace.to_owned(), body });
-        let answer = self.proposer().propose_with_extra_triggers(command, extra_triggers)?.wait().await?;
-        encoded_business_reply(answer.into_result(self.number()))
+        self.commit_client_command(namespace, body, |command| command.with_reserved_generations(extra_triggers)).await
     }
 
     /// Like [`Self::commit_encoded_command`], with the command and answer types of the business.
@@ -39,13 +38,40 @@ impl Partition {
     ) -> Result<CommandOutcome<B::Answer>, Error> {
         require_feature_level(self, B::FEATURE_LEVEL)?;
         let body = encode_business_command::<B>(&command);
-        decode_outcome(self.commit_encoded_command(namespace, body, B::extra_triggers_max(&command)).await?)
+        let (extra_triggers, adds_data) = (B::extra_triggers_max(&command), B::adds_data(&command));
+        let describe =
+            |encoded: EncodedCommands| encoded.with_reserved_generations(extra_triggers).with_adds_data(adds_data);
+        decode_outcome(self.commit_client_command(namespace, body, describe).await?)
+    }
+
+    /// Commits a client's business command. `describe` adds what the proposer cannot read from its body.
+    async fn commit_client_command(
+        &self,
+        namespace: &str,
+        body: Bytes,
+        describe: impl FnOnce(EncodedCommands) -> EncodedCommands,
+    ) -> Result<Bytes, Error> {
+        Violations::run_checks(|v| v.reject_reserved_namespace("namespace", namespace))?;
+        let command = SchedulerCommand::Business(BusinessEnvelope { namespace: namespace.to_owned(), body });
+        let command = describe(EncodedCommands::from_command(command));
+        let answer = self.proposer().propose_encoded(TurnOwner::Namespace(namespace), command)?.wait().await?;
+        encoded_business_reply(answer.into_result(self.number()))
     }
 
     /// Like [`Self::commit_business_command`], for small commands that must succeed while the disk is nearly full, such
-    /// as an audit entry or a sign-out.
+    /// as a sign-out.
     pub async fn commit_even_if_disk_low<B: Business>(
         &self,
+        namespace: &str,
+        command: B::Command,
+    ) -> Result<CommandOutcome<B::Answer>, Error> {
+        self.commit_internal_as::<B>(TurnOwner::Namespace(namespace), namespace, command).await
+    }
+
+    /// Like [`Self::commit_even_if_disk_low`], with the owner whose turn the command waits for.
+    pub async fn commit_internal_as<B: Business>(
+        &self,
+        owner: TurnOwner<'_>,
         namespace: &str,
         command: B::Command,
     ) -> Result<CommandOutcome<B::Answer>, Error> {
@@ -53,7 +79,7 @@ impl Partition {
         let wrapped = wrap_business_command::<B>(namespace, &command);
         let extra_triggers = B::extra_triggers_max(&command);
         // An internal proposal skips the check for free disk space.
-        let answer = self.proposer().propose_internal_with_extra_triggers(wrapped, extra_triggers)?.wait().await?;
+        let answer = self.proposer().propose_internal_as(owner, &wrapped, extra_triggers)?.wait().await?;
         decode_outcome(encoded_business_reply(answer.into_result(self.number()))?)
     }
 }

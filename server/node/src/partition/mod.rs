@@ -42,6 +42,7 @@ use crate::replica::feed::PublishedState;
 use crate::replica::machine::PartitionMachine;
 use crate::replica::record_watchers::RecordWatchers;
 use crate::security::payload_keys::Keyring;
+use crate::sharing::Sharing;
 use crate::time::clock::Clock;
 use crate::time::zones::TimeZones;
 
@@ -93,6 +94,7 @@ pub(crate) struct SharedNodeResources {
     pub node_id: u64,
     /// Rejects writes while the disk is nearly full.
     pub disk: DiskSpaceMonitor,
+    pub sharing: Sharing,
     pub rounds: Arc<SharedProposalRounds>,
     pub late_triggers: LateTriggers,
     pub activity_history: ActivityHistory,
@@ -113,6 +115,7 @@ impl Partition {
         let SharedNodeResources {
             node_id,
             disk,
+            sharing,
             rounds,
             late_triggers,
             activity_history: activity,
@@ -125,7 +128,7 @@ impl Partition {
         Partition(Arc::new(Shared {
             node_id,
             number,
-            proposer: Proposer::new(number, config.proposer, disk, rounds),
+            proposer: Proposer::new(number, config.proposer, disk, sharing, rounds),
             canary_age: CanaryAge::new(config.canary_interval, clock.clone()),
             partition_count: config.partition_count,
             lateness_threshold: config.late_bound,

@@ -10,9 +10,10 @@ use scheduler::store::{Read, StoreError};
 use scheduler::wheel::forecast::{ForecastGrid, PartitionForecast};
 
 use super::{Partition, Replica};
-use crate::deadline::{InterruptibleRows, run_blocking};
 use crate::error::Error;
 use crate::replica::machine::StoreReadAdapter;
+use crate::sharing::turns;
+use crate::time::deadline::{InterruptibleRows, run_blocking};
 
 impl Partition {
     /// Reads rows linearizably: the read sees every acknowledged write. Fails if this node does not lead, cannot reach
@@ -42,7 +43,9 @@ impl Partition {
 
 impl Replica {
     /// Reads a snapshot of this replica's rows. Fails if the partition is not open on this node, or when the caller has
-    /// [stopped waiting](crate::deadline). Unreadable rows halt the replica.
+    /// [stopped waiting](crate::time::deadline). Unreadable rows halt the replica.
+    ///
+    /// The read may wait for its [turn](turns), so hold no lock that others need.
     pub fn read_local<T>(&self, read: impl FnOnce(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
         self.read_snapshot(&self.snapshot()?, read)
     }
@@ -55,8 +58,8 @@ impl Replica {
         read: impl FnOnce(&dyn Read) -> Result<T, StoreError>,
     ) -> Result<T, Error> {
         let rows = StoreReadAdapter(snapshot);
-        let rows = InterruptibleRows::new(&rows);
-        run_blocking(|| read(&rows)).map_err(|error| match rows.is_interrupted() {
+        let rows = InterruptibleRows::new(&rows, turns::wait_if_due);
+        run_blocking(|| turns::as_read(|| read(&rows))).map_err(|error| match rows.is_interrupted() {
             true => Error::OutcomeUnknown { reason: error.0 },
             false => self.halt_after_read_error(&error),
         })

@@ -100,7 +100,7 @@ impl raft::CallHandler for PeerRequestHandler {
 
     fn query(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
         let node = self.node.upgrade();
-        let answer = crate::deadline::spawn_cancellable(&self.runtime, async move {
+        let answer = crate::time::deadline::spawn_cancellable(&self.runtime, async move {
             let node = node.ok_or(crate::error::Error::ShuttingDown)?;
             Ok(node.queries().answer(node.partitions(), request).await)
         });

@@ -17,10 +17,10 @@
 //!
 //! A connection is *anonymous* until a request with an API key makes it *protected* from being closed when the port is
 //! full. An anonymous caller on an anonymous connection uses `limits.anonymous_budget` instead.
+//!
+//! On a shared node, the bodies of one [`BodyOwner`] must also leave room for others below the ceilings of an API key.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -30,41 +30,50 @@ use tonic::Status;
 use super::connections::{Connection, MemoryCharge};
 use super::{CallerTrust, PortLimit};
 use crate::error::Error;
+use crate::sharing::{Permit, Pool, Sharing};
 
 /// Bodies up to this size may use a part of the budget that larger ones may not.
 const SMALL_BODY_BYTES_MAX: usize = 128 << 10;
 /// The most memory of a body that counts as small, with its decoded form. A report of 1,000 outcomes fits.
 const SMALL_DECODED_BYTES_MAX: usize = 1 << 20;
 
+/// The sender of request bodies. It is an API key, because a body's namespace is not known before it has been read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct BodyOwner {
+    pub api_key_id: &'static str,
+    /// The executors of a key count separately, so that they can report while its other calls are rejected.
+    pub is_executor: bool,
+}
+
 /// The memory budget that `limits.body_budget` sets.
 pub(super) struct BodyBudget {
-    total_bytes: usize,
-    used_bytes: AtomicUsize,
+    bytes: Pool<BodyOwner>,
 }
 
 impl BodyBudget {
-    pub fn new(total_bytes: usize) -> BodyBudget {
-        BodyBudget { total_bytes, used_bytes: AtomicUsize::new(0) }
+    pub fn new(sharing: &Sharing, total_bytes: usize) -> BodyBudget {
+        BodyBudget { bytes: Pool::new(sharing, total_bytes) }
     }
 
     pub fn used_bytes(&self) -> usize {
-        self.used_bytes.load(Relaxed)
+        self.bytes.used()
     }
 
     /// Returns the cap on the memory that decoding charges to one request, including its body. One such request fits
     /// into the budget beside small ones, but two do not.
     fn request_bytes_max(&self) -> usize {
-        self.total_bytes / 16 * 10
+        self.bytes.size() / 16 * 10
     }
 
     /// Returns the memory of unanswered messages at which a stream stops reading. It shrinks when the budget is half
     /// full, so that streams slow down instead of filling it.
     fn unanswered_stream_bytes_max(&self) -> usize {
-        if self.used_bytes() < self.total_bytes / 2 { self.total_bytes / 24 } else { self.total_bytes / 1_024 }
+        let total_bytes = self.bytes.size();
+        if self.used_bytes() < total_bytes / 2 { total_bytes / 24 } else { total_bytes / 1_024 }
     }
 
-    /// Reserves `bytes` for a body. Returns false if that would exceed the ceiling for this kind of body.
-    fn try_reserve(&self, bytes: usize, is_small: bool, trust: CallerTrust) -> bool {
+    /// Returns the bytes up to which this kind of body may fill the budget.
+    fn ceiling(&self, trust: CallerTrust, is_small: bool) -> usize {
         let sixteenths = match (trust, is_small) {
             (CallerTrust::Anonymous, _) => 8,
             (CallerTrust::ApiKey, false) => 12,
@@ -72,10 +81,7 @@ impl BodyBudget {
             (CallerTrust::ApiKey, true) => 15,
             (CallerTrust::Essential, true) => 16,
         };
-        let ceiling = self.total_bytes / 16 * sixteenths;
-        self.used_bytes
-            .fetch_update(Relaxed, Relaxed, |used| Some(used + bytes).filter(|used| *used <= ceiling))
-            .is_ok()
+        self.bytes.size() / 16 * sixteenths
     }
 }
 
@@ -101,7 +107,7 @@ struct MeterState {
     /// The size of the body, or of the current message of a stream.
     body_bytes: usize,
     /// The bytes of the [`BodyBudget`] that the body and its decoded form hold.
-    budgeted_bytes: usize,
+    budgeted_bytes: Permit<BodyOwner>,
     /// The charge against `limits.anonymous_budget`, which an anonymous caller on an anonymous connection uses instead.
     anonymous_charge: Option<MemoryCharge>,
     /// The memory of a stream's earlier messages, each of which a [`MessageBudgetCharge`] keeps counted.
@@ -111,23 +117,29 @@ struct MeterState {
     rejection: Option<BodyRejection>,
 }
 
-/// A message of a stream that counts against the budget until this is dropped.
-pub struct MessageBudgetCharge {
-    meter: BodyMemoryMeter,
-    bytes: usize,
-}
-
-impl BodyMemoryMeter {
-    pub fn new(connection: Arc<Connection>) -> BodyMemoryMeter {
-        let state = MeterState {
-            trust: CallerTrust::Anonymous,
+impl MeterState {
+    fn new(trust: CallerTrust, budgeted_bytes: Permit<BodyOwner>) -> MeterState {
+        MeterState {
+            trust,
             body_bytes: 0,
-            budgeted_bytes: 0,
+            budgeted_bytes,
             anonymous_charge: None,
             retained_bytes: 0,
             reader_waker: None,
             rejection: None,
-        };
+        }
+    }
+}
+
+/// A message of a stream that counts against the budget until this is dropped.
+pub struct MessageBudgetCharge {
+    meter: BodyMemoryMeter,
+    bytes: Permit<BodyOwner>,
+}
+
+impl BodyMemoryMeter {
+    pub fn new(connection: Arc<Connection>) -> BodyMemoryMeter {
+        let state = MeterState::new(CallerTrust::Anonymous, connection.port.body_budget.bytes.empty_permit(None));
         BodyMemoryMeter(Arc::new(SharedMeter { connection, state: Mutex::new(state) }))
     }
 
@@ -135,6 +147,15 @@ impl BodyMemoryMeter {
     pub fn set_trust(&self, trust: CallerTrust) {
         self.0.state.lock().trust = trust;
         self.0.connection.try_protect_from_eviction(trust);
+    }
+
+    /// Counts the body against its sender's share of the budget. Fails if the bytes that it already has exceed that.
+    pub fn set_owner(&self, owner: BodyOwner) -> Result<(), BodyRejection> {
+        let mut state = self.0.state.lock();
+        state.budgeted_bytes.set_owner(owner);
+        let has_bytes = state.budgeted_bytes.units() > 0;
+        drop(state);
+        if has_bytes { self.charge_body_bytes(0) } else { Ok(()) }
     }
 
     /// Counts more bytes of the body: received, announced or decompressed.
@@ -149,7 +170,7 @@ impl BodyMemoryMeter {
             return Ok(());
         }
         let mut state = self.0.state.lock();
-        let room = self.0.body_budget().request_bytes_max().saturating_sub(state.budgeted_bytes);
+        let room = self.0.body_budget().request_bytes_max().saturating_sub(state.budgeted_bytes.units());
         // 0 of these bytes belong to the body itself.
         let charged = self.0.charge(&mut state, bytes.min(room), 0);
         drop(state);
@@ -159,8 +180,8 @@ impl BodyMemoryMeter {
     /// Keeps the newest message of a stream counted while its handler reads further ones.
     pub fn keep_newest_message_counted(&self) -> MessageBudgetCharge {
         let mut state = self.0.state.lock();
-        let bytes = std::mem::take(&mut state.budgeted_bytes);
-        state.retained_bytes += bytes;
+        let bytes = state.budgeted_bytes.take_units();
+        state.retained_bytes += bytes.units();
         MessageBudgetCharge { meter: self.clone(), bytes }
     }
 
@@ -168,10 +189,12 @@ impl BodyMemoryMeter {
     /// [retained](Self::keep_newest_message_counted) message, it does not hold up the stream.
     pub fn move_message_to_own_meter(&self, decoded_bytes: usize) -> Result<BodyMemoryMeter, BodyRejection> {
         self.charge_decoded_bytes(decoded_bytes)?;
-        let bytes: usize = std::mem::take(&mut self.0.state.lock().budgeted_bytes);
-        let detached: BodyMemoryMeter = BodyMemoryMeter::new(self.0.connection.clone());
-        detached.0.state.lock().budgeted_bytes = bytes;
-        Ok(detached)
+        let mut stream = self.0.state.lock();
+        let state = MeterState {
+            body_bytes: stream.body_bytes,
+            ..MeterState::new(stream.trust, stream.budgeted_bytes.take_units())
+        };
+        Ok(BodyMemoryMeter(Arc::new(SharedMeter { connection: self.0.connection.clone(), state: Mutex::new(state) })))
     }
 
     /// Returns the reason if a limit ended the body.
@@ -195,7 +218,7 @@ impl BodyMemoryMeter {
         let budget = self.0.body_budget();
         let mut state = self.0.state.lock();
         if state.trust != CallerTrust::Anonymous {
-            budget.used_bytes.fetch_sub(std::mem::take(&mut state.budgeted_bytes), Relaxed);
+            drop(state.budgeted_bytes.take_units());
             state.body_bytes = 0;
         }
         if state.retained_bytes < budget.unanswered_stream_bytes_max() {
@@ -230,12 +253,13 @@ impl SharedMeter {
         if is_anonymous && body_bytes > bytes_max {
             return Err(BodyRejection::TooLarge { bytes_max });
         }
-        let is_small = body_bytes <= SMALL_BODY_BYTES_MAX && state.budgeted_bytes + bytes <= SMALL_DECODED_BYTES_MAX;
+        let is_small =
+            body_bytes <= SMALL_BODY_BYTES_MAX && state.budgeted_bytes.units() + bytes <= SMALL_DECODED_BYTES_MAX;
+        let ceiling = self.body_budget().ceiling(state.trust, is_small);
+        let api_key_ceiling = self.body_budget().ceiling(CallerTrust::ApiKey, is_small);
         if is_anonymous && !connection.is_protected_from_eviction() {
             state.anonymous_charge.get_or_insert_with(|| connection.charge_memory(0)).grow(bytes);
-        } else if self.body_budget().try_reserve(bytes, is_small, state.trust) {
-            state.budgeted_bytes += bytes;
-        } else {
+        } else if !state.budgeted_bytes.try_grow(bytes, ceiling, api_key_ceiling) {
             return Err(BodyRejection::BodyMemoryFull);
         }
         state.body_bytes = body_bytes;
@@ -245,20 +269,11 @@ impl SharedMeter {
 
 impl Drop for MessageBudgetCharge {
     fn drop(&mut self) {
-        let budget = self.meter.0.body_budget();
         let mut state = self.meter.0.state.lock();
-        budget.used_bytes.fetch_sub(self.bytes, Relaxed);
-        state.retained_bytes -= self.bytes;
+        state.retained_bytes -= self.bytes.take_units().units();
         if let Some(reader) = state.reader_waker.take() {
             reader.wake();
         }
-    }
-}
-
-impl Drop for SharedMeter {
-    fn drop(&mut self) {
-        let state = self.state.get_mut();
-        self.connection.port.body_budget.used_bytes.fetch_sub(state.budgeted_bytes, Relaxed);
     }
 }
 
@@ -285,7 +300,7 @@ impl From<BodyRejection> for Status {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ports::connections::tests::port;
+    use crate::ports::connections::tests::{port, port_of_node};
 
     #[tokio::test]
     async fn large_bodies_leave_room_for_small_ones_and_keys_for_executors() {
@@ -309,5 +324,38 @@ mod tests {
         }
         drop(meters);
         assert_eq!((port.body_budget.used_bytes(), port.limit_hits(PortLimit::BodyBudget)), (0, 4));
+    }
+
+    /// The budget has 1,024 KiB, and small bodies with an API key may fill 960.
+    #[tokio::test]
+    async fn a_flood_of_one_key_leaves_room_for_other_keys_and_its_own_executors() {
+        let noisy = BodyOwner { api_key_id: "noisy", is_executor: false };
+        for (is_shared, is_forwarded, flood_kib) in [(false, false, 960), (true, false, 900), (true, true, 900)] {
+            let sharing = Sharing::default();
+            sharing.set_shared(is_shared);
+            let port = port_of_node(&sharing, 16, 16);
+            let slot = port.acquire_connection_slot().await;
+            let send_kib = |owner, is_forwarded| {
+                let mut meter = BodyMemoryMeter::new(slot.connection.clone());
+                if is_forwarded {
+                    meter.set_trust(CallerTrust::Essential);
+                    meter.charge_body_bytes(1_024).ok()?;
+                    meter = meter.move_message_to_own_meter(0).ok()?;
+                    meter.set_owner(owner).ok()?;
+                } else {
+                    meter.set_trust(CallerTrust::ApiKey);
+                    meter.set_owner(owner).ok()?;
+                    meter.charge_body_bytes(1_024).ok()?;
+                }
+                Some(meter)
+            };
+            let flood: Vec<_> = std::iter::from_fn(|| send_kib(noisy, is_forwarded)).collect();
+            assert_eq!(flood.len(), flood_kib);
+            for other in [BodyOwner { api_key_id: "quiet", ..noisy }, BodyOwner { is_executor: true, ..noisy }] {
+                assert_eq!(send_kib(other, false).is_some(), is_shared);
+            }
+            drop(flood);
+            assert_eq!(port.body_budget.used_bytes(), 0);
+        }
     }
 }

@@ -27,7 +27,7 @@ use std::sync::Arc;
 pub use connections::ConnectionSlot;
 pub(crate) use connections::Port;
 pub use messages::{FORWARD_PATH, GRPC_PREFIX_BYTES, check_repeated_field_limits, list_limit_error};
-pub use meter::{BodyMemoryMeter, MessageBudgetCharge};
+pub use meter::{BodyMemoryMeter, BodyOwner, MessageBudgetCharge};
 pub(crate) use peers::PeerTransport;
 pub use request::MeteredBody;
 pub use stream::GuardedStream;
@@ -35,6 +35,7 @@ pub use stream::GuardedStream;
 use crate::config::{self, Config};
 use crate::metrics;
 use crate::metrics::gauges::MetricsPage;
+use crate::sharing::Sharing;
 use meter::BodyBudget;
 
 /// The automatic limit of the client port, if the limit of open files allows it.
@@ -99,7 +100,7 @@ pub struct Ports {
 
 impl Ports {
     /// Divides the process's open files among the ports. Fails if `limits.connections_max` does not fit.
-    pub fn new(config: &Config) -> Result<Ports, config::Error> {
+    pub fn new(config: &Config, sharing: &Sharing) -> Result<Ports, config::Error> {
         let limits = config.port_limits;
         let open_files = open_files_max();
         // The stores are not open yet. `reserve_descriptors_for_stores` accounts for their files later.
@@ -112,7 +113,7 @@ impl Ports {
                 quotas.client
             )));
         }
-        let body_budget = Arc::new(BodyBudget::new(limits.body_budget_bytes));
+        let body_budget = Arc::new(BodyBudget::new(sharing, limits.body_budget_bytes));
         let port = |maximum, anonymous_max| Port::new(maximum, anonymous_max, limits, body_budget.clone());
         Ok(Ports {
             client: port(client, limits.anonymous_connections_max),
@@ -230,7 +231,7 @@ mod tests {
     fn a_connection_limit_above_the_file_limit_is_rejected() {
         let mut config = Config::for_tests("data".into());
         config.port_limits.connections_max = Some(open_files_max());
-        let error = Ports::new(&config).err().expect("rejected").to_string();
+        let error = Ports::new(&config, &Sharing::default()).err().expect("rejected").to_string();
         assert!(error.contains("limits.connections_max") && error.contains("LimitNOFILE"), "{error}");
     }
 }

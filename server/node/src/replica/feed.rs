@@ -20,6 +20,7 @@ use tokio::sync::watch;
 
 use super::canary_topic;
 use super::change_buffer::{BufferedChange, ChangeBuffer, ChangeKind, ChangePin};
+use super::change_waiters::{ChangeWaiter, ChangeWaiters, Scope, Wakeup};
 use super::dispatcher_queue;
 use super::machine::StoreReadAdapter;
 use super::namespaces::NamespaceView;
@@ -37,6 +38,14 @@ pub struct ApplyProgress {
     pub feature_level: u32,
 }
 
+/// The changes in a [`Scope`] after a log index.
+pub struct ChangesInScope {
+    /// The topics in which triggers may have changed or fired.
+    pub topics: Vec<TopicId>,
+    /// The buffered changes of those topics, in order.
+    pub changes: Vec<BufferedChange>,
+}
+
 /// The published state of one replica.
 pub struct PublishedState {
     partition: u32,
@@ -46,6 +55,7 @@ pub struct PublishedState {
     topics_changed: watch::Sender<()>,
     business_record_watchers: RecordWatchers,
     trigger_watchers: RecordWatchers,
+    change_waiters: ChangeWaiters,
     namespaces: NamespaceView,
     recounter: Recounter,
     /// The number of state machines that publish here. While a replica is rebuilt there may be two.
@@ -77,6 +87,7 @@ impl PublishedState {
             topics_changed: watch::Sender::default(),
             business_record_watchers: RecordWatchers::default(),
             trigger_watchers: RecordWatchers::default(),
+            change_waiters: ChangeWaiters::default(),
             namespaces: NamespaceView::default(),
             recounter,
             machine_count: watch::Sender::default(),
@@ -126,8 +137,8 @@ impl PublishedState {
         };
         let progress =
             ApplyProgress { index: last.index, watermark: last.watermark, feature_level: last.feature_level };
-        let ApplyProgress { watermark: previous_watermark, feature_level: previous_level, .. } =
-            *self.progress.borrow();
+        let previous = *self.progress.borrow();
+        let ApplyProgress { watermark: previous_watermark, feature_level: previous_level, .. } = previous;
         if previous_level != 0 && last.feature_level > previous_level {
             tracing::info!(
                 partition = self.partition,
@@ -158,13 +169,14 @@ impl PublishedState {
             }
         }
         self.namespaces.apply_entries(applied);
-        self.notify_watchers(applied);
+        self.notify_watchers(applied, &state.topics);
         let entries: Vec<AppliedEntry> = applied.drain(..).map(|entry| state.record_entry(entry)).collect();
         for (lane, after) in released_lanes {
             state
                 .changes
                 .push(BufferedChange { index: progress.index, kind: ChangeKind::OverdueTriggersFired { lane, after } });
         }
+        self.wake_concerned_waiters(&mut state, previous, progress.watermark);
         state.changes.drop_oldest_unneeded();
         self.begin_splits(&mut state, store);
         // A change of the topics or the feature level always wakes the dispatcher. `send` returns false if it has
@@ -178,20 +190,45 @@ impl PublishedState {
         self.progress.send_replace(progress);
     }
 
-    /// Wakes the watchers of the changed records and triggers. Only the id of a business record contains a space.
-    fn notify_watchers(&self, applied: &[ApplyOutput]) {
+    /// Wakes the watchers of the changed records and triggers.
+    fn notify_watchers(&self, applied: &[ApplyOutput], topics: &[Topic]) {
         // A watcher that starts after this check reads rows that already include these entries.
         let has_trigger_watchers = !self.trigger_watchers.is_empty();
         for entry in applied.iter() {
             for effect in &entry.effects {
-                let Effect::NotifyWatchers { namespace, id } = effect else { continue };
-                if id.contains(' ') {
-                    self.business_record_watchers.notify(namespace, id, entry.index);
-                } else if has_trigger_watchers {
-                    self.trigger_watchers.notify(namespace, id, entry.index);
+                match effect {
+                    Effect::NotifyWatchers { namespace, id } => {
+                        self.business_record_watchers.notify(namespace, id, entry.index);
+                    }
+                    Effect::TriggerChanged { topic, id } if has_trigger_watchers => {
+                        self.trigger_watchers.notify(&topics[topic.0 as usize].namespace, id, entry.index);
+                    }
+                    _ => {}
                 }
             }
         }
+    }
+
+    /// Wakes the waiters that the entries after `previous` concern. `watermark` is that of the last entry.
+    fn wake_concerned_waiters(&self, state: &mut LockedState, previous: ApplyProgress, watermark: Timestamp) {
+        if self.change_waiters.is_empty() {
+            return;
+        }
+        let wakeup = state.wakeup_after(previous);
+        let topic_ids: Vec<TopicId> = state.changes.topics_changed_after(previous.index).collect();
+        let changes = state.changes.changes_after(previous.index, &topic_ids).into_iter().flatten();
+        let triggers = changes.filter_map(|change| match &change.kind {
+            ChangeKind::TriggerChanged { topic, id } => Some((state.topic(*topic), id)),
+            ChangeKind::OverdueTriggersFired { .. } => None,
+        });
+        self.change_waiters.wake(watermark, topic_ids.iter().map(|id| state.topic(*id)), triggers, &wakeup);
+    }
+
+    /// Empties the change buffer up to `index`, and wakes all its waiters.
+    fn reset_changes_at(&self, state: &mut LockedState, index: u64) {
+        let previous = *self.progress.borrow();
+        self.change_waiters.wake_all(&state.wakeup_after(previous));
+        state.changes.reset_at(index);
     }
 
     /// Reloads the published state after the store was replaced.
@@ -211,7 +248,7 @@ impl PublishedState {
         state.is_applying = false;
         // Readers of the previous store cannot continue: the dispatcher ends with its term, and watches restart.
         state.dispatcher = None;
-        state.changes.reset_at(progress.index);
+        self.reset_changes_at(&mut state, progress.index);
         state.topics = topics;
         self.topics_changed.send_replace(());
         self.begin_splits(&mut state, store);
@@ -243,7 +280,7 @@ impl PublishedState {
                 let mut state = self.lock();
                 state.due_tracker.clear();
                 // Marks every change as dropped, so that no watch can continue.
-                state.changes.reset_at(u64::MAX);
+                self.reset_changes_at(&mut state, u64::MAX);
                 state.is_applying = false;
                 state.dispatcher = None;
                 state.topics = Arc::default();
@@ -309,13 +346,32 @@ impl PublishedState {
 
     /// Returns whether all changes after `index` are still buffered.
     pub fn buffers_all_changes_after(&self, index: u64) -> bool {
-        self.lock().changes.changes_after(index).is_some()
+        self.lock().changes.has_all_changes_after(index)
     }
 
-    /// Returns the wanted changes after `index` in order, or `None` if some changes were dropped.
-    pub fn changes_after(&self, index: u64, is_wanted: impl Fn(&ChangeKind) -> bool) -> Option<Vec<BufferedChange>> {
+    /// Returns the changes after `index` in the topics that `scope` covers, or `None` if some of them were dropped.
+    pub fn changes_after(&self, index: u64, scope: &Scope) -> Option<ChangesInScope> {
         let state = self.lock();
-        Some(state.changes.changes_after(index)?.filter(|change| is_wanted(&change.kind)).cloned().collect())
+        let topics = state.topics_changed_after(index, scope);
+        let changes = state.changes.changes_after(index, &topics)?.cloned().collect();
+        Some(ChangesInScope { topics, changes })
+    }
+
+    /// Returns whether an entry after `index` may have changed something in `scope`. It reads no rows.
+    pub fn may_have_changed_after(&self, index: u64, scope: &Scope) -> bool {
+        let state = self.lock();
+        state.may_have_changed_after(index, scope, *self.progress.borrow())
+    }
+
+    /// Returns a waiter for the first change in `scope` after `index`, which may have happened already.
+    pub fn wait_for_change_after(&self, index: u64, scope: Scope) -> ChangeWaiter {
+        // The lock keeps entries from being published between the check and the registration.
+        let mut state = self.lock();
+        let progress = *self.progress.borrow();
+        let missed_wakeup = state
+            .may_have_changed_after(index, &scope, progress)
+            .then(|| Wakeup { unchanged_until: ApplyProgress::default(), _pin: state.changes.pin_after(index) });
+        self.change_waiters.add(scope, self.progress.subscribe(), missed_wakeup)
     }
 
     /// Keeps the changes after `index` for a watch.
@@ -364,15 +420,43 @@ impl LockedState {
         self.topics.iter().find(|topic| canary_topic::is_canary_topic(topic)).map(|topic| topic.id)
     }
 
+    fn topic(&self, id: TopicId) -> &Topic {
+        &self.topics[id.0 as usize]
+    }
+
     fn record_entry(&mut self, applied: ApplyOutput) -> AppliedEntry {
         let index = applied.index;
-        // The closure is called for each changed trigger or record whose watchers must be notified.
-        self.due_tracker.handle_entry(applied, |namespace, id| {
-            // Ids with a space belong to business records, which have their own watchers.
-            if !id.contains(' ') {
-                self.changes.push(BufferedChange { index, kind: ChangeKind::TriggerChanged { namespace, id } });
+        let entry = self.due_tracker.handle_entry(applied, |topic, id| {
+            self.changes.push(BufferedChange { index, kind: ChangeKind::TriggerChanged { topic, id } });
+        });
+        // A retry that becomes due is no change for a watch.
+        for lane in entry.newly_due_lanes.iter().filter(|lane| lane.class().is_first_attempt()) {
+            self.changes.mark_changed(lane.topic(), index);
+        }
+        entry
+    }
+
+    fn wakeup_after(&mut self, unchanged_until: ApplyProgress) -> Wakeup {
+        Wakeup { unchanged_until, _pin: self.changes.pin_after(unchanged_until.index) }
+    }
+
+    fn topics_changed_after(&self, index: u64, scope: &Scope) -> Vec<TopicId> {
+        self.changes.topics_changed_after(index).filter(|id| scope.covers(self.topic(*id))).collect()
+    }
+
+    fn may_have_changed_after(&self, index: u64, scope: &Scope, progress: ApplyProgress) -> bool {
+        if progress.index <= index {
+            return false;
+        }
+        let topics = self.topics_changed_after(index, scope);
+        let Some(mut changes) = self.changes.changes_after(index, &topics) else { return true };
+        match scope {
+            Scope::Time(time) => progress.watermark >= *time,
+            Scope::Topics { .. } => !topics.is_empty(),
+            Scope::Trigger { id: wanted, .. } => {
+                changes.any(|change| matches!(&change.kind, ChangeKind::TriggerChanged { id, .. } if id == wanted))
             }
-        })
+        }
     }
 }
 

@@ -1,6 +1,7 @@
-//! The clock of the node, and the time zone data that resolves local times.
+//! The clock of the node, the deadlines of reads, and the time zone data that resolves local times.
 
 pub mod clock;
+pub mod deadline;
 pub mod zones;
 
 pub fn format_rfc3339(unix_ms: u64) -> String {

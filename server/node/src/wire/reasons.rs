@@ -42,7 +42,7 @@ reasons! {
     NoQuorum = "NO_QUORUM", Unavailable;
     /// A queue is full; retry after the delay in RetryInfo.
     Overloaded = "OVERLOADED", ResourceExhausted;
-    /// The disk is nearly full; writes are rejected until space is freed.
+    /// The disk is nearly full, or the namespace has used its share of it; new data is rejected until space is freed.
     DiskLow = "DISK_LOW", ResourceExhausted;
     /// The request may or may not have taken effect; retry it with the same ids.
     OutcomeUnknown = "OUTCOME_UNKNOWN", Unavailable;

@@ -41,7 +41,7 @@ impl Error {
             }
             // `ClockHeld`: the leader's clock has jumped, and no majority confirms it.
             Error::ClockHeld { .. } | Error::MembershipBusy { .. } => (RetryHorizon::Indefinitely, ms(1_000)),
-            Error::DiskLow { .. } => (RetryHorizon::Indefinitely, ms(5_000)),
+            Error::DiskLow { .. } | Error::DiskShareUsed { .. } => (RetryHorizon::Indefinitely, ms(5_000)),
             Error::BusinessRefused { refusal, .. } => match refusal.reason() {
                 // The command's triggers did not fit into its log entry or the partition.
                 domain::Reason::NoRoomForTriggers => (RetryHorizon::ForSeconds, ms(50)),

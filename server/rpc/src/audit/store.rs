@@ -5,6 +5,7 @@
 
 use domain::audit::{self, AuditBusiness, Entry};
 use node::error::Error;
+use node::leadership::proposer::TurnOwner;
 use node::validate::Violations;
 use node::wire::{timestamp_from_proto, timestamp_to_proto};
 use proto::admin::v1;
@@ -37,7 +38,11 @@ impl LeaderHandler<v1::WriteAuditRequest> for AuditLog {
             outcome,
         })?;
         let command = audit::WriteEntry { entry, retention_ms: self.audit_retention_ms() };
-        let written = context.replica.commit_even_if_disk_low::<AuditBusiness>(context.namespace, command).await?;
+        // An audited call waits for its entry, so a pause is only as fast as this command.
+        let written = context
+            .replica
+            .commit_internal_as::<AuditBusiness>(TurnOwner::Operators, context.namespace, command)
+            .await?;
         Ok(v1::WriteAuditResponse { entry: Some(entry_to_proto(written.answer)) })
     }
 }

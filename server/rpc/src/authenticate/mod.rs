@@ -17,9 +17,10 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::Route;
 use futures::FutureExt;
+use node::Node;
 use node::cluster::forward;
 use node::error::Error;
-use node::ports::{BodyMemoryMeter, CallerTrust};
+use node::ports::{BodyMemoryMeter, BodyOwner, CallerTrust};
 use node::security::api_keys::{CallerIdentity, Role, intern_key_id, roles};
 use tonic::Status;
 use tower::Service;
@@ -150,6 +151,10 @@ impl Authenticator {
         };
         if let Some(meter) = request.extensions().get::<BodyMemoryMeter>() {
             meter.set_trust(trust);
+            if let Some(owner) = body_owner(node, caller, path) {
+                // This cannot fail, because nothing of the body has been read.
+                let _ = meter.set_owner(owner);
+            }
         }
     }
 
@@ -244,6 +249,17 @@ impl Authenticator {
         }
         check_path_namespace(Caller::Public(self.public_namespaces.clone()), head.uri.path())
     }
+}
+
+/// Returns the owner of a request's body, also after forwarding. The bodies of operators and of callers without a key
+/// have none.
+pub(crate) fn body_owner(node: &Node, caller: &Caller, path: &str) -> Option<BodyOwner> {
+    let api_key_id = caller.key_id();
+    let is_exempt = match caller {
+        Caller::Node(_) => api_key_id.is_empty() || node.api_keys().is_operator(api_key_id),
+        _ => api_key_id.is_empty() || caller.is_operator(),
+    };
+    (!is_exempt).then(|| BodyOwner { api_key_id, is_executor: is_for_executors_or_operators(path) })
 }
 
 /// Returns whether only a member of the cluster can answer a method. Any other node would answer from outdated data.

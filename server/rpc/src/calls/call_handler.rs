@@ -5,10 +5,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use node::Node;
 use node::call::CallContext;
 use node::error::Error;
+use node::sharing::turns::Reader;
 use prost::Message;
-use proto::calls::Request;
+use proto::calls::{Call, Request};
+use scheduler::record::EVERY_NAMESPACE;
 
 use super::{AnyNodeHandler, Handler, LeaderHandler, decode_request, validated_namespace};
 
@@ -54,6 +57,8 @@ pub struct CallHandler {
     /// Whether the call may read many rows, and so runs in a task of its own. A write to one partition is spared the
     /// cost of that task. If it does scan rows, its handler starts the task itself.
     has_own_task: bool,
+    reads_in_turns: bool,
+    node: Node,
     decode_namespace: fn(Bytes) -> Result<Option<String>, Error>,
 }
 
@@ -103,6 +108,8 @@ impl CallHandler {
             declaration: R::CALL,
             handler: Arc::new((handler.clone(), answer)),
             has_own_task,
+            reads_in_turns: has_own_task && reads_in_turns(R::CALL),
+            node: handler.node().clone(),
             decode_namespace,
         })
     }
@@ -119,11 +126,34 @@ impl CallHandler {
             return self.handler.answer(message, call);
         }
         let handler = self.handler.clone();
-        Box::pin(call.spawn_with_deadline(async move { handler.answer(message, call).await }))
+        let reader = self.reads_in_turns.then(|| self.reader(&message, call));
+        Box::pin(call.spawn_with_deadline(async move {
+            let answer = handler.answer(message, call);
+            match reader {
+                Some(reader) => reader.run(answer).await,
+                None => answer.await,
+            }
+        }))
+    }
+
+    /// Returns the reader of a request. Requests about all namespaces share their turns with invalid ones, which the
+    /// handler rejects.
+    fn reader(&self, message: &Bytes, call: CallContext) -> Reader {
+        let given = self.namespace_of_request(message).ok().flatten();
+        let namespace = given.and_then(|mut given| validated_namespace(self.declaration, Some(&mut given)).ok());
+        self.node.reader(namespace.as_deref().unwrap_or(EVERY_NAMESPACE), call)
     }
 
     /// Returns the field `namespace` of a request, if it has one.
     pub fn namespace_of_request(&self, message: &Bytes) -> Result<Option<String>, Error> {
         (self.decode_namespace)(message.clone())
     }
+}
+
+/// Returns whether a call reads in [turns](node::sharing::turns). Changes, such as a pause, must not wait behind the
+/// searches of their namespace, and the status of the cluster must not wait at all.
+fn reads_in_turns(declaration: &Call) -> bool {
+    // These calls scan rows too, but may have a request body or a handwritten route.
+    let is_search = ["List", "Find", "Preview", "ApplyBulk"].iter().any(|start| declaration.name.starts_with(start));
+    (declaration.verb == "GET" || is_search) && !declaration.service.starts_with("bosingak.admin.")
 }

@@ -3,6 +3,7 @@
 //! This applies to *declared* calls: those in `proto::calls::CALLS`, the table that is generated from the `.proto`
 //! files.
 
+mod accounting;
 mod hooks;
 
 use std::net::IpAddr;
@@ -64,8 +65,18 @@ impl Gateway {
     ) -> Result<Bytes, Error> {
         self.check_request(caller, handler, &message)?;
         let checked = CheckedCall { gateway: self, handler, caller, call, address };
+        // The handler checks the token of a waiting line, so only a response proves this caller's right.
+        let unproven =
+            (handler.declaration.line_token && matches!(caller, Caller::NoKeyRequired)).then(|| message.clone());
+        if unproven.is_none() {
+            checked.count(&message);
+        }
         let answer = self.hooks.intercept(checked, &message).unwrap_or_else(|| checked.audit_and_run(message));
-        self.restrict_response(caller, handler, answer.await?)
+        let response = answer.await?;
+        if let Some(message) = unproven {
+            checked.count(&message);
+        }
+        self.restrict_response(caller, handler, response)
     }
 
     /// Returns the handler of a call that one of this node's web pages, such as the console, makes for `caller`, if the
@@ -94,8 +105,9 @@ impl Gateway {
         message: Bytes,
         call: CallContext,
     ) -> Result<Bytes, Error> {
-        let answer = CheckedCall { gateway: self, handler, caller, call, address: None }.run_handler(message).await?;
-        self.restrict_response(caller, handler, answer)
+        let checked = CheckedCall { gateway: self, handler, caller, call, address: None };
+        checked.count(&message);
+        self.restrict_response(caller, handler, checked.run_handler(message).await?)
     }
 
     /// Runs an action that is not one call, such as an import, under one audit entry. The entry's method, subject and

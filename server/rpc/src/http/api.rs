@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use node::call::CallContext;
 use node::error::Error;
-use tokio::sync::Semaphore;
+use node::sharing::Pool;
 use tokio_util::task::TaskTracker;
 
 use super::Problem;
@@ -22,14 +22,15 @@ pub struct HttpState<H = ()> {
     /// Checks, limits and audits calls before their handlers get them, and gives access to the node.
     pub gateway: Arc<Gateway>,
     /// One permit for each of the [`WATCHES_MAX`] watches.
-    pub watch_permits: Arc<Semaphore>,
+    pub(super) watch_permits: Pool,
     pub websocket_tasks: TaskTracker,
 }
 
 impl HttpState {
     /// Returns the shared state, without a handler.
     pub fn new(gateway: Arc<Gateway>, websocket_tasks: TaskTracker) -> HttpState {
-        HttpState { handler: (), gateway, watch_permits: Arc::new(Semaphore::new(WATCHES_MAX)), websocket_tasks }
+        let watch_permits = Pool::new(gateway.node.sharing(), WATCHES_MAX);
+        HttpState { handler: (), gateway, watch_permits, websocket_tasks }
     }
 
     /// Returns the state for the routes of a handler.

@@ -8,15 +8,19 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::stream::{self, BoxStream, Stream, StreamExt};
 use node::error::Error;
-use tokio::sync::OwnedSemaphorePermit;
+use node::sharing::{Owner, Permit};
 
 use super::{HttpState, Problem, WATCHES_MAX};
+use crate::auth::caller::Caller;
+
+/// The watches that waiting users cannot take, so that back ends can still watch while a line is full.
+const WATCHES_RESERVED_FOR_BACK_ENDS: usize = 100;
 
 /// The first state of a record, and its later changes.
 pub type FirstStateAndChanges<T> = (Option<T>, BoxStream<'static, Result<T, Error>>);
 
 /// The right to keep one of the node's [`WATCHES_MAX`] watches open.
-pub struct WatchPermit(OwnedSemaphorePermit);
+pub struct WatchPermit(Permit);
 
 impl WatchPermit {
     /// Returns the same items, as a stream that holds the permit until it is dropped.
@@ -38,13 +42,17 @@ impl WatchPermit {
 }
 
 impl<H> HttpState<H> {
-    /// Takes a permit, or rejects the watch with OVERLOADED.
-    pub fn try_acquire_watch_permit(&self) -> Result<WatchPermit, Problem> {
-        self.watch_permits.clone().try_acquire_owned().map(WatchPermit).map_err(|_| {
-            // Only at debug level: thousands of users in a waiting line are rejected, and they poll instead.
-            tracing::debug!(max = WATCHES_MAX, "rejected a watch over HTTP: too many are open");
-            too_many_watches_error()
-        })
+    /// Takes a permit for a watch in a valid namespace, or rejects the watch with OVERLOADED.
+    pub fn try_acquire_watch_permit(&self, namespace: &str, caller: &Caller) -> Result<WatchPermit, Problem> {
+        let owner = Owner { namespace, is_operator: caller.is_operator() };
+        self.watch_permits.try_take(owner, 1).map(WatchPermit).ok_or_else(too_many_watches_error)
+    }
+
+    /// The same for a user in a waiting line. A rejection is no sign of overload: thousands of users poll instead.
+    pub fn try_acquire_waiting_user_permit(&self, namespace: &str) -> Result<WatchPermit, Problem> {
+        let owner = Owner { namespace, is_operator: false };
+        let permit = self.watch_permits.try_take_up_to(WATCHES_MAX - WATCHES_RESERVED_FOR_BACK_ENDS, owner, 1);
+        permit.map(WatchPermit).ok_or_else(too_many_watches_error)
     }
 
     /// Responds with an event for `first` and for each item of `rest`. An error becomes a `problem` event about `path`.
@@ -67,7 +75,8 @@ impl<H> HttpState<H> {
 }
 
 /// Returns the error for a watch that gets no permit.
-pub fn too_many_watches_error() -> Problem {
+fn too_many_watches_error() -> Problem {
+    tracing::debug!(max = WATCHES_MAX, "rejected a watch over HTTP: too many are open");
     Error::Overloaded { what: "the number of watches over HTTP", retry_after: Duration::from_secs(1) }.into()
 }
 

@@ -92,7 +92,7 @@ impl BulkHandler {
             return Ok(response);
         }
         let partition = &partition.require_local_replica()?;
-        let _permit = self.try_acquire_page_permit()?;
+        let _permit = self.try_acquire_page_permit(plan, call)?;
         if message.page_token.is_empty() {
             // If the change is a shift of due times, record its start (`false`).
             shifts::record_start_or_end(partition, plan, message, false).await?;
@@ -261,7 +261,7 @@ async fn propose(
         // was changed first.
         let mut commands = EncodedCommands::default();
         views.into_iter().for_each(|view| commands.append(EncodedCommands::from_command(plan.command_for(view))));
-        return partition.proposer().propose_in_one_entry(commands)?.wait().await;
+        return partition.proposer().propose_in_one_entry(&plan.trigger_filter.namespace, commands)?.wait().await;
     }
     // Queue all commands before awaiting any, so that they share log entries and keep their order.
     let proposed: Result<Vec<_>, _> =

@@ -24,12 +24,12 @@ mod shifts;
 mod token;
 mod total;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use node::Node;
+use node::call::CallContext;
 use node::error::Error;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use node::sharing::{Permit, Pool};
 
 pub(crate) use passes::has_blocked_trigger_in_topics;
 
@@ -38,7 +38,7 @@ pub(crate) use passes::has_blocked_trigger_in_topics;
 pub(crate) struct BulkHandler {
     pub(crate) node: Node,
     /// Bounds the work that bulk calls put on a node.
-    page_permits: Arc<Semaphore>,
+    page_permits: Pool,
 }
 
 rpc::handler!(BulkHandler: BulkService);
@@ -49,12 +49,11 @@ const CONCURRENT_PAGES_MAX: usize = 4;
 impl BulkHandler {
     pub(crate) fn new(node: Node) -> BulkHandler {
         node.queries().register::<shifts::RecentShiftsQuery>();
-        BulkHandler { node, page_permits: Arc::new(Semaphore::new(CONCURRENT_PAGES_MAX)) }
+        BulkHandler { page_permits: Pool::new(node.sharing(), CONCURRENT_PAGES_MAX), node }
     }
 
-    fn try_acquire_page_permit(&self) -> Result<SemaphorePermit<'_>, Error> {
-        let overloaded =
-            |_| Error::Overloaded { what: "the list of bulk calls", retry_after: Duration::from_millis(200) };
-        self.page_permits.try_acquire().map_err(overloaded)
+    fn try_acquire_page_permit(&self, plan: &plan::BulkPlan, call: CallContext) -> Result<Permit, Error> {
+        let overloaded = Error::Overloaded { what: "the list of bulk calls", retry_after: Duration::from_millis(200) };
+        self.page_permits.try_take(self.node.owner(&plan.trigger_filter.namespace, call), 1).ok_or(overloaded)
     }
 }

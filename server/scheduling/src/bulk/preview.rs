@@ -68,7 +68,7 @@ impl BulkHandler {
             return Ok(response);
         }
         let partition = &partition.require_local_replica()?;
-        let _permit = self.try_acquire_page_permit()?;
+        let _permit = self.try_acquire_page_permit(plan, call)?;
         let query = ListQuery { states: plan.previewed_states(), ..plan.trigger_filter.clone() };
         let (meta, page) = partition
             .read_linearizable(|rows| Ok((read::meta(rows)?, read::list(rows, &query, progress.cursor())?)))

@@ -47,6 +47,7 @@ impl ExecutorHandler {
         let mut by_partition: BTreeMap<u32, Vec<(usize, v1::DeliveryOutcome)>> = BTreeMap::new();
         for (index, outcome) in message.outcomes.into_iter().enumerate() {
             if results[index].is_none() {
+                self.node.sharing().count_call(&outcome.namespace, call.forwarded);
                 // `outcome.partition` is ignored, because a caller may leave it out.
                 let partition = self.node.partition_of(namespace_or_default(&outcome.namespace), &outcome.id);
                 by_partition.entry(partition.number()).or_default().push((index, outcome));

@@ -35,6 +35,7 @@ impl ExecutorHandler {
         call: CallContext,
     ) -> Result<v1::ExtendLeasesResponse, Error> {
         caller.check_namespace_access(&message.namespace)?;
+        self.node.sharing().count_call(&message.namespace, call.forwarded);
         let mut violations = Violations::new();
         violations.check_executor_name("executor", &message.executor);
         let namespace = violations.check_namespace_or_default("namespace", message.namespace);

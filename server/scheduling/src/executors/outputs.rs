@@ -10,9 +10,9 @@ use bytes::Bytes;
 use node::Node;
 use node::admission::NamespaceAdmission;
 use node::error::Error;
+use node::sharing::{Owner, Permit, Pool};
 use proto::v1;
 use scheduler::dispatcher::{ExecutorLeaseRef, ReportedOutcome, WorkResult};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::ExecutorHandler;
 use crate::convert;
@@ -22,19 +22,20 @@ const BUDGET_BYTES_MIN: usize = 128 << 10;
 
 /// For each partition, the bytes of further outputs that may wait for the log. Clones share them.
 #[derive(Clone)]
-pub(super) struct OutputBudgets(Arc<[Arc<Semaphore>]>);
+pub(super) struct OutputBudgets(Arc<[Pool]>);
 
 impl OutputBudgets {
     /// Gives each partition half the size of its proposer's queue, so that other commands still fit.
     pub fn new(node: &Node) -> OutputBudgets {
         let bytes = (node.config().proposer.queue_bytes_max / 2).max(BUDGET_BYTES_MIN);
-        OutputBudgets(node.partitions().iter().map(|_| Arc::new(Semaphore::new(bytes))).collect())
+        OutputBudgets(node.partitions().iter().map(|_| Pool::new(node.sharing(), bytes)).collect())
     }
 
     /// Returns a copy of an output that counts against the budget until its last clone is dropped. The original may
     /// keep its whole request in memory.
-    fn charged_copy(&self, partition: u32, output: &[u8]) -> Result<Bytes, Error> {
-        let permit = self.0[partition as usize].clone().try_acquire_many_owned(output.len() as u32).map_err(|_| {
+    fn charged_copy(&self, partition: u32, namespace: &str, output: &[u8]) -> Result<Bytes, Error> {
+        let owner = Owner { namespace, is_operator: false };
+        let permit = self.0[partition as usize].try_take(owner, output.len()).ok_or_else(|| {
             node::metrics::increment(node::metrics::OVERLOADED);
             Error::Overloaded { what: "the queue of outputs", retry_after: Duration::from_millis(100) }
         })?;
@@ -44,7 +45,7 @@ impl OutputBudgets {
 
 struct BudgetedOutput {
     output: Vec<u8>,
-    _permit: OwnedSemaphorePermit,
+    _permit: Permit,
 }
 
 impl AsRef<[u8]> for BudgetedOutput {
@@ -88,7 +89,7 @@ impl ExecutorHandler {
         // The namespace's settings decide whether outputs are encrypted, like payloads.
         let admission = NamespaceAdmission::for_namespace(&self.node, &replica, &lease.namespace).await?;
         admission.encrypt_payload_if_configured(&lease.id, output)?;
-        *output = self.output_budgets.charged_copy(partition, output)?;
+        *output = self.output_budgets.charged_copy(partition, &lease.namespace, output)?;
         Ok(())
     }
 }

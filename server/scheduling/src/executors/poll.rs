@@ -47,6 +47,7 @@ const IDLE_WANTED_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl ExecutorHandler {
     pub(crate) async fn long_poll(&self, message: v1::PollRequest) -> Result<v1::PollResponse, Error> {
+        self.node.sharing().count_direct_call(&message.namespace);
         let mut violations = Violations::new();
         violations.check_executor_name("executor", &message.executor);
         let namespace: Arc<str> = violations.check_namespace_or_default("namespace", message.namespace).into();

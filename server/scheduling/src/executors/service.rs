@@ -114,8 +114,7 @@ impl ExecutorHandler {
         self,
         request: Request<MessageStream<v1::WorkRequest>>,
     ) -> Result<MessageStream<Bytes>, Status> {
-        // A stream is forwarded at most once.
-        let may_forward = !forward::is_forwarded(request.metadata());
+        let is_forwarded = forward::is_forwarded(request.metadata());
         let caller = Caller::from_extensions(request.extensions());
         let mut inbound = request.into_inner();
         use v1::work_request::Message;
@@ -124,13 +123,15 @@ impl ExecutorHandler {
             Some(Err(status)) => return Err(status),
             _ => return Err(Error::invalid("message", "expected hello as the first message").into()),
         };
-        // A `direct` executor connects to leaders itself, so it gets the leader's address instead.
-        let may_forward = may_forward && !hello.direct;
+        caller.check_subscription_access(&hello.namespace, &hello.topics)?;
+        self.node.sharing().count_call(&hello.namespace, is_forwarded || hello.polled.is_some());
+        // A stream is forwarded at most once. A `direct` executor connects to leaders itself, so it gets the leader's
+        // address instead.
+        let may_forward = !is_forwarded && !hello.direct;
         // A caller that is not restricted to certain namespaces or topics needs no filter.
         if caller.api_key_scope().is_none() {
             return self.open_session(hello, inbound, may_forward).await;
         }
-        caller.check_subscription_access(&hello.namespace, &hello.topics)?;
         caller.check_subscription_access(&hello.namespace, &hello.run_alone_exempt_topics)?;
         self.remove_forbidden_leases(&caller, &mut hello.held).await;
         let (inbound, refusals) = self.filter_stream_by_scope(caller, inbound);

@@ -130,7 +130,7 @@ impl LeaderHandler<v1::DeleteSeriesRequest> for SeriesHandler {
         // `replayed` means that there was nothing to delete. Abort the work even then, so that a retry finishes an
         // interrupted call.
         let aborted = if message.abort_pending {
-            Some(work::abort_unfinished_triggers(leader, &message.id).await?)
+            Some(work::abort_unfinished_triggers(&self.node, leader, &message.id).await?)
         } else {
             None
         };

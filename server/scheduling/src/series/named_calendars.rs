@@ -223,7 +223,8 @@ impl SeriesHandler {
         let query = SeriesUsingCalendarQuery { namespace: leader.namespace.to_owned(), id: id.to_owned() };
         let node = self.node.clone();
         let call = leader.call;
-        let parts = call.spawn_with_deadline(async move { node.query_all_partitions(&query, call).await }).await?;
+        let search = async move { node.query_all_partitions(&query, call).await };
+        let parts = call.spawn_with_deadline(self.node.reader(leader.namespace, call).run(search)).await?;
         Ok(parts.into_iter().flat_map(|dependents| dependents.series).take(LISTED_DEPENDENT_SERIES_MAX).collect())
     }
 }

@@ -1,8 +1,9 @@
 //! PreviewSeries: returns the next dates of a rule or of a stored series. It changes nothing.
 
 use node::call::CallContext;
-use node::deadline;
 use node::error::Error;
+use node::sharing::turns;
+use node::time::deadline;
 use proto::series::v1;
 use rpc::calls::{AnyNodeHandler, LeaderHandler};
 
@@ -57,14 +58,16 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
         // A rule may move a date from a day off to an earlier day, but a new series runs nothing in the past. The
         // preview of a new rule from now must match that, so it shows such a date as a day off.
         let is_series_start = !is_stored && message.from_time.is_empty();
-        let occurrences: Vec<_> = deadline::run_blocking(|| {
+        let walk = || {
             let dates = calendar.walk_dates(after, plan::date_search_horizon(after), is_series_start).take(count);
+            let dates = dates.inspect(|_| turns::wait_if_due());
             let explained = dates.take_while(|_| !deadline::is_caller_gone()).map(|occurrence| {
                 let reason = plan::skip_reason(stored_status.excluded.iter(), &calendar, &occurrence.date);
                 status::occurrence_proto_with_note(&calendar, occurrence, reason)
             });
             explained.collect()
-        });
+        };
+        let occurrences: Vec<_> = deadline::run_blocking(|| turns::as_read(walk));
         if occurrences.is_empty() && !is_stored {
             let field = format!("series.{}", rule.schedule_field_name());
             return Err(Error::invalid(field, "expected a rule with a date in the next ten years"));

@@ -2,6 +2,7 @@
 //! abort cancels a trigger even if it has fired.
 
 use domain::series::{self, Command, CommandKind, ManualRunResult, RunNow, SeriesBusiness};
+use node::Node;
 use node::admission::NamespaceAdmission;
 use node::concurrent::join_all;
 use node::error::{Error, invalid_field_from_refusal};
@@ -57,14 +58,14 @@ impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
 }
 
 /// Aborts the unfinished triggers of a series, and returns the number that it stopped.
-pub(super) async fn abort_unfinished_triggers(leader: LeaderContext<'_>, id: &str) -> Result<u32, Error> {
+pub(super) async fn abort_unfinished_triggers(node: &Node, leader: LeaderContext<'_>, id: &str) -> Result<u32, Error> {
     let prefix = format!("{}{{{id}}}.", series::WORK_ID_PREFIX);
     let replica = leader.replica.clone();
     let namespace = leader.namespace.to_owned();
     let search = async move {
         replica.read_linearizable(|rows| read::due_or_retrying_by_id_prefix(rows, &namespace, &prefix)).await
     };
-    let pending = leader.call.spawn_with_deadline(search).await?;
+    let pending = leader.call.spawn_with_deadline(node.reader(leader.namespace, leader.call).run(search)).await?;
     let mut aborted = 0;
     for chunk in pending.chunks(ABORTS_IN_FLIGHT) {
         let aborts = chunk.iter().map(|(id, generation)| {

@@ -13,7 +13,7 @@ use node::partition::{Partition, Replica};
 use scheduler::record::Topic;
 
 use super::counts::{self, TriggerCounts};
-use super::pause;
+use super::{pause, usage_metrics};
 
 /// Topics that are reported by name. The rest are added up as `other`.
 const NAMED_TOPICS_MAX: usize = 200;
@@ -74,6 +74,7 @@ pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
 
     write_pause_ages(page, node, &counted_topics, topic_labels);
     write_blocked(page, &counted_topics, topic_labels);
+    usage_metrics::write_metrics(page, node);
 }
 
 fn reported_name<'a>(named: &BTreeSet<TopicName<'a>>, topic: &'a Topic) -> TopicName<'a> {

@@ -2,7 +2,8 @@
 //!
 //! `activity` has a topic's recent completions, failures and backlog, `counts` its numbers of triggers, and `delivery`
 //! the state of delivery as a leader knows it. `warnings` reports limits that are half used, and triggers that have
-//! long been `blocked`. `payload_keys` selects the key of a sealed namespace.
+//! long been `blocked`. `payload_keys` selects the key of a sealed namespace. `usage` adds up what each namespace uses
+//! of the nodes.
 
 pub(crate) mod activity;
 pub(crate) mod backlog;
@@ -16,6 +17,8 @@ mod namespaces;
 pub(crate) mod pause;
 mod payload_keys;
 mod settings;
+mod usage;
+mod usage_metrics;
 pub(crate) mod warnings;
 
 use std::collections::BTreeSet;
@@ -37,6 +40,8 @@ pub(crate) fn register_queries(node: &Node) {
     node.queries().register::<warnings::TopicsPerNamespaceQuery>();
     node.queries().register::<namespaces::NamespaceUsageQuery>();
     node.queries().register_node_query::<payload_keys::KeyHashesQuery>(());
+    let usage_sources = (node.sharing().clone(), node.disk().clone());
+    node.queries().register_node_query::<usage::ResourceUsageQuery>(usage_sources);
     node.queries().register::<settings::TopicCountsQuery>();
 }
 

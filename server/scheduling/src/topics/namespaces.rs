@@ -17,6 +17,7 @@ use scheduler::command::NamespaceSettings;
 use scheduler::read;
 use scheduler::record::{EVERY_NAMESPACE, Namespace};
 
+use super::usage::ClusterUsage;
 use super::{TopicHandler, pause, payload_keys};
 
 const SCHEDULES_PER_SECOND_MAX: u32 = 1_000_000;
@@ -65,7 +66,7 @@ impl LeaderHandler<v1::ListNamespacesRequest> for TopicHandler {
     async fn handle_on_leader(
         &self,
         leader: LeaderContext<'_>,
-        _: v1::ListNamespacesRequest,
+        message: v1::ListNamespacesRequest,
     ) -> Result<v1::ListNamespacesResponse, Error> {
         let stored = leader.replica.read_linearizable(read::namespaces).await?;
         let usage = sum_usage(
@@ -73,9 +74,17 @@ impl LeaderHandler<v1::ListNamespacesRequest> for TopicHandler {
         );
         let configured =
             stored.iter().filter(|row| row.pause.is_some() || row.settings.is_some()).map(|row| &row.namespace);
-        let names: BTreeSet<_> = usage.keys().chain(configured).collect();
-        let namespaces = names.into_iter().map(|name| self.namespace_to_proto(name, &usage));
-        Ok(v1::ListNamespacesResponse { namespaces: namespaces.collect::<Result<_, _>>()? })
+        let resources = match message.with_usage {
+            true => Some(ClusterUsage::query(&self.node, leader.call).await),
+            false => None,
+        };
+        let called = resources.iter().flat_map(ClusterUsage::namespaces_with_calls);
+        let names: BTreeSet<_> = usage.keys().chain(configured).chain(called).collect();
+        let namespaces = names.into_iter().map(|name| {
+            let namespace = self.namespace_to_proto(name, &usage)?;
+            Ok(v1::Namespace { usage: resources.as_ref().map(|resources| resources.to_proto(name)), ..namespace })
+        });
+        Ok(v1::ListNamespacesResponse { namespaces: namespaces.collect::<Result<_, Error>>()? })
     }
 }
 
@@ -228,6 +237,7 @@ impl TopicHandler {
             schedules_per_second: settings.schedules_per_second,
             schedules_per_second_used: self.node.cluster().quotas.measured_schedules_per_second(name),
             sealed: !settings.encryption_key_hash.is_empty(),
+            usage: None,
             unconfirmed: Vec::new(),
         })
     }

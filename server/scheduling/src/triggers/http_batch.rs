@@ -38,12 +38,13 @@ pub(crate) async fn schedule(
     // The audit entry also counts the invalid items, which are missing from `message`.
     audit.write_batch_entry(&message, problems.iter().flatten().count()).await;
     message.items.iter().try_for_each(|item| caller.check_may_schedule(item))?;
+    message.items.iter().for_each(|item| api.handler.node.sharing().count_direct_call(&item.namespace));
     let mut results = Vec::new();
     if !message.items.is_empty() {
         let key_id = caller.key_id();
         let trace = TraceParent::from_headers(&headers);
         let handle = async |message, call: CallContext| {
-            api.handler.schedule_batch(message, call.with_api_key_id(key_id).with_trace(trace)).await
+            api.handler.schedule_batch_in_turns(message, call.with_api_key_id(key_id).with_trace(trace)).await
         };
         results = api.answer_within_deadline("BatchSchedule", timeout, message, handle).await?.results;
     }
@@ -70,6 +71,7 @@ pub(crate) async fn cancel(
     let (items, problems) = check_items(parsed_items, &caller, namespace, |item| &mut item.namespace)?;
     let message = v1::BatchCancelRequest { items };
     audit.write_batch_entry(&message, problems.iter().flatten().count()).await;
+    message.items.iter().for_each(|item| api.handler.node.sharing().count_direct_call(&item.namespace));
     let mut results = Vec::new();
     if !message.items.is_empty() {
         let handle = async |message, call: CallContext| {

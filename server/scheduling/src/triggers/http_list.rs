@@ -6,6 +6,7 @@ use input::time::restore_offset_plus;
 use node::call::CallContext;
 use node::validate::Violations;
 use proto::v1;
+use rpc::auth::caller::Caller;
 use rpc::calls::AnyNodeHandler;
 use rpc::http::exchange::RequestTimeout;
 use rpc::http::json::{JsonResponse, Path, Query};
@@ -79,10 +80,12 @@ pub(super) fn query_parameter_for_field(field: &str) -> String {
 /// Lists triggers.
 pub(crate) async fn list(
     State(api): State<HttpState<TriggerHandler>>,
+    caller: Caller,
     request_timeout: RequestTimeout,
     Path(namespace): Path<String>,
     Query(query): Query<ListTriggersQuery>,
 ) -> Result<JsonResponse, Problem> {
+    api.handler.node.sharing().count_direct_call(&namespace);
     let filter = parse_filter(query.topic, query.state, (query.due_from, query.due_to), query.label)?;
     let namespace = Violations::run_checks(|v| v.check_namespace_or_default("namespace", namespace))?;
     let dead_letters =
@@ -102,7 +105,10 @@ pub(crate) async fn list(
     };
     let handler = api.handler.clone();
     let handle = move |message: v1::ListRequest, call: CallContext| {
-        call.spawn_with_deadline(async move { handler.handle_on_any_node(&namespace, message, call).await })
+        let call = call.with_api_key_id(caller.key_id());
+        let reader = handler.node.reader(&namespace, call);
+        let list = Box::pin(async move { handler.handle_on_any_node(&namespace, message, call).await });
+        call.spawn_with_deadline(reader.run(list))
     };
     // The metrics count this call under the name of the gRPC method, "List".
     let page = api

@@ -5,6 +5,7 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::response::sse::Event;
 use proto::v1;
+use rpc::auth::caller::Caller;
 use rpc::http::json::{Path, Query};
 use rpc::http::{HttpState, Problem, sse};
 use rpc::routes::queries::WatchTriggersQuery;
@@ -17,8 +18,10 @@ pub(crate) async fn watch(
     State(api): State<HttpState<TriggerHandler>>,
     Path(namespace): Path<String>,
     Query(query): Query<WatchTriggersQuery>,
+    caller: Caller,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
+    api.handler.node.sharing().count_direct_call(&namespace);
     let last_event_id =
         headers.get("last-event-id").map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
     let filter = parse_filter(query.topic, query.state, (query.due_from, query.due_to), query.label)?;
@@ -34,11 +37,11 @@ pub(crate) async fn watch(
         }),
         cursor: last_event_id.filter(|id| !id.is_empty()).or(query.cursor).unwrap_or_default(),
     };
-    let permit = api.try_acquire_watch_permit()?;
     let prepared = api
         .handler
         .prepare_watch(message)
         .map_err(|error| Problem::from(error).with_renamed_fields(query_parameter_for_field))?;
+    let permit = api.try_acquire_watch_permit(prepared.namespace(), &caller)?;
     // An old cursor makes the watch list the triggers again. It must not be rejected: an EventSource never reconnects
     // after a status other than 200.
     let prepared = prepared.without_stale_cursor().await;

@@ -27,10 +27,8 @@ mod wait;
 pub mod watch;
 mod watch_reads;
 
-use std::sync::Arc;
-
 use node::Node;
-use tokio::sync::Semaphore;
+use node::sharing::Pool;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
@@ -51,7 +49,7 @@ pub(crate) fn register_queries(node: &Node) {
 pub(crate) struct TriggerHandler {
     pub node: Node,
     /// A permit for each further Wait call that may be open.
-    pub wait_permits: Arc<Semaphore>,
+    pub wait_permits: Pool,
 }
 
 rpc::handler!(TriggerHandler: SchedulerService, DeadLetterService);

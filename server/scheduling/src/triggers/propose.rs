@@ -9,7 +9,7 @@ use node::leadership::proposer::PendingReplies;
 use node::partition::Replica;
 use node::wire;
 use proto::v1;
-use scheduler::command::{Command, CommandKind};
+use scheduler::command::CommandKind;
 use scheduler::read;
 use scheduler::reply::{Refusal, Reply};
 
@@ -79,13 +79,20 @@ impl PendingSchedule {
     }
 }
 
-/// The requests of one call or stream. The requests for one partition share an item of the proposer's queue, and keep
-/// their order. `T` identifies where a result goes, such as an index in a batch.
+/// The requests of one call or stream. The requests for one partition and namespace share an item of the proposer's
+/// queue, and keep their order. `T` identifies where a result goes, such as an index in a batch.
 pub(super) struct BulkProposal<T>(Vec<(EncodedCommands, PartitionRequests<T>)>);
 
 struct PartitionRequests<T> {
     replica: Replica,
     requests: Vec<(T, PendingSchedule)>,
+}
+
+impl<T> PartitionRequests<T> {
+    /// Returns the namespace, which all requests have in common.
+    fn namespace(&self) -> &str {
+        self.requests.first().map_or("", |(_, request)| &request.namespace)
+    }
 }
 
 /// Requests of a [`BulkProposal`] that go into one entry.
@@ -110,19 +117,19 @@ impl<T> BulkProposal<T> {
         reply_to: T,
     ) {
         original.adopt_rounded_fingerprint(replica, &mut command);
-        let command = Command { kind: Some(CommandKind::Schedule(command)) };
         let bytes_max = replica.proposer().command_group_bytes_max();
-        // Append to the partition's last group. If that is full or missing, start a new one.
-        let last_group = self.0.iter().rposition(|(_, group)| group.replica.number() == replica.number());
+        // Append to the last group of the partition and namespace. If that is full or missing, start a new one.
+        let last_group = self.0.iter().rposition(|(_, group)| {
+            group.replica.number() == replica.number() && group.namespace() == command.namespace
+        });
+        let command = CommandKind::Schedule(command);
         let group_index =
             last_group.filter(|index| self.0[*index].0.try_push(&command, bytes_max)).unwrap_or_else(|| {
-                let mut commands = EncodedCommands::default();
-                // The first command always fits.
-                commands.try_push(&command, bytes_max);
+                let commands = EncodedCommands::from_borrowed(&command);
                 self.0.push((commands, PartitionRequests { replica: replica.clone(), requests: Vec::new() }));
                 self.0.len() - 1
             });
-        let Some(CommandKind::Schedule(command)) = command.kind else { unreachable!("it was made above") };
+        let CommandKind::Schedule(command) = command else { unreachable!("it was made above") };
         let (_, group) = &mut self.0[group_index];
         group.requests.push((
             reply_to,
@@ -133,7 +140,7 @@ impl<T> BulkProposal<T> {
     /// Queues all requests, so that they share log entries.
     pub(super) fn propose(self) -> Vec<QueuedSchedules<T>> {
         let propose = |(commands, group): (EncodedCommands, PartitionRequests<T>)| QueuedSchedules {
-            proposal: group.replica.proposer().propose_in_one_entry(commands),
+            proposal: group.replica.proposer().propose_in_one_entry(group.namespace(), commands),
             group,
         };
         self.0.into_iter().map(propose).collect()
@@ -141,7 +148,7 @@ impl<T> BulkProposal<T> {
 }
 
 impl<T> QueuedSchedules<T> {
-    /// Queues requests as one group, whatever their size.
+    /// Queues requests of one namespace as one group, whatever their size.
     pub(super) fn propose_in_one_entry(
         replica: &Replica,
         requests: impl Iterator<Item = (T, ValidatedSchedule)>,
@@ -160,7 +167,7 @@ impl<T> QueuedSchedules<T> {
             ));
             commands.append(EncodedCommands::from_command(CommandKind::Schedule(command)));
         }
-        QueuedSchedules { proposal: replica.proposer().propose_in_one_entry(commands), group }
+        QueuedSchedules { proposal: replica.proposer().propose_in_one_entry(group.namespace(), commands), group }
     }
 
     /// Waits for the log entry, or fails when `give_up` resolves. Calls `respond` with the result of each request.

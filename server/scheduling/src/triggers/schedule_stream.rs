@@ -180,6 +180,7 @@ impl TriggerHandler {
         if let Err(error) = caller.check_namespace_access(&message.namespace) {
             return slot.send(Err(error));
         }
+        self.node.sharing().count_call(&message.namespace, call.forwarded);
         if message.has_links() || !arrivals.ordered.is_empty() {
             // Validate the item here, with an empty prefix for its fields, because BatchSchedule would report a field
             // as `items[3].topic` instead of `item.topic`.

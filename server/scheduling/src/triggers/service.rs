@@ -32,7 +32,8 @@ impl SchedulerService for TriggerHandler {
         request.get_ref().items.iter().try_for_each(|item| caller.check_namespace_access(&item.namespace))?;
         request.get_ref().items.iter().try_for_each(|item| caller.check_may_schedule(item))?;
         calls::answer_unary_grpc(&self.node, "BatchSchedule", request, async |message, call| {
-            self.schedule_batch(message, call.with_api_key_id(caller.key_id())).await
+            message.items.iter().for_each(|item| self.node.sharing().count_call(&item.namespace, call.forwarded));
+            self.schedule_batch_in_turns(message, call.with_api_key_id(caller.key_id())).await
         })
         .await
     }
@@ -44,6 +45,7 @@ impl SchedulerService for TriggerHandler {
         let caller = Caller::from_extensions(request.extensions());
         request.get_ref().items.iter().try_for_each(|item| caller.check_namespace_access(&item.namespace))?;
         calls::answer_unary_grpc(&self.node, "BatchCancel", request, async |message, call| {
+            message.items.iter().for_each(|item| self.node.sharing().count_call(&item.namespace, call.forwarded));
             self.cancel_batch(message, call).await
         })
         .await
@@ -54,6 +56,7 @@ impl SchedulerService for TriggerHandler {
         request: Request<v1::WatchRequest>,
     ) -> Result<Response<MessageStream<v1::WatchResponse>>, Status> {
         Caller::from_extensions(request.extensions()).check_namespace_access(&request.get_ref().namespace)?;
+        self.node.sharing().count_direct_call(&request.get_ref().namespace);
         Ok(Response::new(self.prepare_watch(request.into_inner())?.start_stream()))
     }
 }

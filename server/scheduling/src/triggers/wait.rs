@@ -26,8 +26,8 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
     ) -> Result<v1::WaitResponse, Error> {
         let namespace =
             Violations::run_checks(|v| v.check_namespace_or_default("namespace", message.namespace.clone()))?;
-        let overloaded = |_| Error::Overloaded { what: "the list of open waits", retry_after: Duration::from_secs(1) };
-        let _permit = self.wait_permits.try_acquire().map_err(overloaded)?;
+        let overloaded = Error::Overloaded { what: "the list of open waits", retry_after: Duration::from_secs(1) };
+        let _permit = self.wait_permits.try_take(self.node.owner(&namespace, call), 1).ok_or(overloaded)?;
         let partition = self.node.partition_of(&namespace, &message.id);
         let response = async {
             if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {

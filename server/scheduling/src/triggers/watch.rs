@@ -16,7 +16,9 @@ use node::cluster::queries::Query;
 use node::concurrent::{join_all, spawn, try_join_all};
 use node::error::Error;
 use node::partition::Partition;
-use node::replica::change_buffer::ChangePin;
+use node::replica::change_waiters::ChangeWaiter;
+use node::sharing::Owner;
+use node::sharing::turns::Reader;
 use node::validate::Violations;
 use parking_lot::Mutex;
 use proto::v1;
@@ -126,7 +128,7 @@ impl PreparedWatch {
     pub fn start_stream(self) -> MessageStream<v1::WatchResponse> {
         let PreparedWatch { node, selection, partitions, positions, is_resumed } = self;
         let (events, stream) = mpsc::channel(EVENT_BUFFER);
-        let progress = Mutex::new(WatchProgress { positions, retention_guards: BTreeMap::new() });
+        let progress = Mutex::new(WatchProgress { positions, waiters: BTreeMap::new() });
         let watch = RunningWatch { node, selection, partitions, progress, events };
         spawn(async move {
             let result = tokio::select! {
@@ -135,7 +137,7 @@ impl PreparedWatch {
                 () = watch.events.closed() => Ok(()),
                 () = watch.node.lifecycle().wait_until_stopping() => Err(Error::ShuttingDown),
             };
-            watch.progress.lock().retention_guards.clear();
+            watch.progress.lock().waiters.clear();
             if let Err(error) = result {
                 // The client may have disconnected already.
                 let _ = watch.events.send(Err(error.into())).await;
@@ -157,8 +159,22 @@ struct RunningWatch {
 /// The positions of a watch, by partition.
 struct WatchProgress {
     positions: BTreeMap<u32, WatchPosition>,
-    /// Guards that keep the unsent changes in the buffers of the replicas on this node.
-    retention_guards: BTreeMap<u32, ChangePin>,
+    /// For a watch of many triggers, a waiter in each replica on this node. It follows the entries that do not concern
+    /// the watch, and keeps the unsent changes in the buffer, however slow the client is.
+    waiters: BTreeMap<u32, ChangeWaiter>,
+}
+
+impl WatchProgress {
+    /// Returns a position that is at least `position`, and up to which a partition has nothing more to send.
+    fn latest_position(&self, partition: u32, position: WatchPosition) -> WatchPosition {
+        self.waiters.get(&partition).map_or(position, |waiter| position.past_unrelated_entries(waiter))
+    }
+
+    fn cursor(&self) -> String {
+        let latest =
+            |(partition, position): (&u32, &WatchPosition)| (*partition, self.latest_position(*partition, *position));
+        encode_cursor(&self.positions.iter().map(latest).collect())
+    }
 }
 
 impl RunningWatch {
@@ -167,8 +183,9 @@ impl RunningWatch {
         let started: Vec<_> = self.partitions.iter().map(|partition| self.init_position(partition)).collect();
         let positions = try_join_all(started).await?;
         if !is_resumed {
+            let owner = Owner { namespace: &self.selection.namespace, is_operator: false };
             for partition in &self.partitions {
-                self.send_current_matches(partition).await?;
+                Reader::new(self.node.sharing(), owner).run(self.send_current_matches(partition)).await?;
             }
             // `Synced` marks the end of the listing, and carries no trigger.
             self.send(v1::WatchEventKind::Synced, None).await;
@@ -186,8 +203,8 @@ impl RunningWatch {
             for ids in changes.ids.chunks(IDS_PER_READ) {
                 self.send_matching(&partition, ids.to_vec(), v1::WatchEventKind::Changed).await?;
             }
-            self.advance_to(&partition, changes.position);
-            change_queries.spawn(next_changes(self.node.clone(), partition, self.selection.clone(), changes.position));
+            let position = self.advance_to(&partition, changes.position);
+            change_queries.spawn(next_changes(self.node.clone(), partition, self.selection.clone(), position));
         }
         Ok(())
     }
@@ -205,8 +222,7 @@ impl RunningWatch {
                 self.node.query_partition(partition, &query, CallContext::with_timeout(READ_TIMEOUT)).await?.position
             }
         };
-        self.advance_to(partition, position);
-        Ok(position)
+        Ok(self.advance_to(partition, position))
     }
 
     /// Sends the current matches of a partition.
@@ -241,20 +257,19 @@ impl RunningWatch {
         Ok(())
     }
 
-    /// Records that everything up to `position` has been sent, or is about to be listed. For a watch of many triggers,
-    /// also keeps later changes in the buffer of a replica on this node, however slow the client is.
-    fn advance_to(&self, partition: &Partition, position: WatchPosition) {
+    /// Records that everything up to `position` has been sent, or is about to be listed. Returns the position from
+    /// which the watch continues.
+    fn advance_to(&self, partition: &Partition, position: WatchPosition) -> WatchPosition {
         let mut progress = self.progress.lock();
+        let position = progress.latest_position(partition.number(), position);
         progress.positions.insert(partition.number(), position);
         if let Some(replica) = partition.local_replica().filter(|_| self.selection.id.is_none()) {
-            let retention_guard = progress
-                .retention_guards
-                .entry(partition.number())
-                .or_insert_with(|| replica.published_state().pin_changes_after(position.index));
-            retention_guard.advance(position.index);
+            let waiter = replica.published_state().wait_for_change_after(position.index, self.selection.scope());
+            progress.waiters.insert(partition.number(), waiter);
         } else {
-            progress.retention_guards.remove(&partition.number());
+            progress.waiters.remove(&partition.number());
         }
+        position
     }
 
     /// Makes the leaders on other nodes keep the changes that the watch has not sent yet, until dropped.
@@ -280,11 +295,7 @@ impl RunningWatch {
 
     async fn send(&self, kind: v1::WatchEventKind, trigger: Option<v1::Trigger>) {
         // A listing cannot be resumed: the next watch lists again.
-        let cursor = if kind == v1::WatchEventKind::Listed {
-            String::new()
-        } else {
-            encode_cursor(&self.progress.lock().positions)
-        };
+        let cursor = if kind == v1::WatchEventKind::Listed { String::new() } else { self.progress.lock().cursor() };
         // Releases before 0.4.0 ignore the filter `dead_letters`, so the response confirms that it was applied.
         let options_applied = self.selection.filter.dead_letters.is_some();
         // If the client has disconnected, the task ends through `events.closed()`.

@@ -8,8 +8,8 @@ use node::call::CallContext;
 use node::cluster::fitness::UnfitCause;
 use node::concurrent::join_all;
 use node::error::Error;
-use node::health::alarms;
 use node::health::report::{self, Survey};
+use node::health::{alarms, overload};
 use node::leadership::dispatch::DispatchStatus;
 use node::metrics::lateness;
 use node::partition::backlog::{self, Backlog};
@@ -107,8 +107,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             ]
             .concat(),
             alarms: alarms::from_survey(&self.node, &survey),
-            // Gifts and orders that need manual review.
-            review_alarms: manual_review::alarms(&survey),
+            review_alarms: [overload::alarms(&survey), manual_review::alarms(&survey)].concat(),
             executors,
             remote_executors,
             executor_partitions: executor_list.complete_partitions,
@@ -155,9 +154,12 @@ impl AdminHandler {
 
     /// Returns the status of the partitions with what the other nodes know, and the survey.
     async fn status_with_survey(&self, call: CallContext) -> (Vec<v1::PartitionStatus>, Survey) {
+        // A node that misses the survey counts as unreachable, which one that is merely busy must not.
+        let is_busy = overload::is_cluster_busy(&self.node);
+        let timeout = if is_busy { report::LONG_SURVEY_TIMEOUT } else { report::SHORT_SURVEY_TIMEOUT };
         let (mut partitions, survey, remote) = tokio::join!(
             self.local_status(),
-            report::survey_all_nodes(&self.node, report::SHORT_SURVEY_TIMEOUT),
+            report::survey_all_nodes(&self.node, timeout),
             remote_status::fetch_from_leaders(&self.node, call)
         );
         remote_status::fill_remote_partitions(&self.node, &mut partitions, &remote, &survey);

@@ -466,10 +466,11 @@ impl World {
                     CommandKind::Release(_) => self.coverage.releases += 1,
                     _ => {}
                 }
+                let owner = desk.driver.owner_of(&command);
                 if std::mem::take(&mut desk.may_defer) && matches!(command, CommandKind::CompleteRun(_)) {
-                    self.propose_deferred(number, command, proposal);
+                    self.propose_deferred(number, owner, &command, proposal);
                 } else {
-                    self.propose_internal(number, command, proposal);
+                    self.propose_internal(number, owner, &command, proposal);
                 }
             }
             Action::SendVerdicts { to: OutcomeReporterId::Session(session), results } => {

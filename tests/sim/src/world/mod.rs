@@ -220,6 +220,7 @@ impl World {
         }
         world.plan_settings();
         world.plan_gifts();
+        world.plan_neighbour_burst();
         world.plan_fault();
         world.plan_trouble();
         world.plan_single_troubles();

@@ -18,6 +18,8 @@ pub enum Relief {
     SleepUntil(u64),
     /// Let the leader prepare and settle gifts.
     TendGifts,
+    /// Let the second namespace queue a burst of commands.
+    NeighbourBurst,
 }
 
 impl World {
@@ -187,6 +189,7 @@ impl World {
             Relief::NewBuild(node) => self.exchange(node),
             Relief::SleepUntil(moment) => self.sleep_until(moment),
             Relief::TendGifts => self.tend_gifts(),
+            Relief::NeighbourBurst => self.queue_neighbour_burst(),
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use leader::driver::DispatcherProposal;
 use leader::due_times::NextEntry;
 use leader::entry::{self, EncodedCommands};
-use leader::queue::{Limits, QueuedCommands};
+use leader::queue::{Limits, QueuedCommands, TurnOwner};
 use leader::time_rules::{ClockReading, TimeRules};
 use scheduler::command::CommandKind;
 use scheduler::injected_bugs::{self, Bug};
@@ -19,8 +19,8 @@ use crate::events::{MS, Micros};
 use crate::swarm::NODES;
 use crate::world::dispatch::Desk;
 use crate::world::log::ELECTION_MAX;
-use crate::world::workloads::gifts;
 use crate::world::workloads::gifts::callers::is_support;
+use crate::world::workloads::{gifts, neighbour};
 use crate::world::{Call, NodeEvent, Response, Rpc, World, wire};
 
 /// The server's defaults.
@@ -189,6 +189,7 @@ impl World {
         }
         let left = |until: Duration| until.saturating_sub(now).as_micros() as Micros;
         let (lingers, pause) = (node.rounds.no_round_before(now).map(left), left(node.queue.earliest_empty_entry_at()));
+        let rest = node.queue.rest_ends_at(now).map(left);
         let bare = match node.dues.next_entry_needed() {
             NextEntry::Never => None,
             NextEntry::SoonForInternalWork => Some(pause),
@@ -205,7 +206,7 @@ impl World {
             if !self.submit(number, batch) {
                 self.propose_in(number, 5 * MS);
             }
-        } else if let Some(wait) = bare.into_iter().chain(lingers).min() {
+        } else if let Some(wait) = bare.into_iter().chain(lingers).chain(rest).min() {
             // Add a microsecond, so that a clock with millisecond resolution has reached the time.
             self.propose_in(number, wait + 1);
         }
@@ -257,10 +258,20 @@ impl World {
         })
     }
 
+    /// Adds a command to the queue, and returns whether a full batch is ready.
+    fn push(&mut self, number: usize, owner: TurnOwner<'_>, kind: &CommandKind, to: ReplyTo) -> bool {
+        let (now, is_shared) = (self.elapsed(), neighbour::has_neighbour(self.seed));
+        // Settings overtake only in the runs with a neighbour, so that the injected bugs keep their seeds.
+        let owner = if is_shared { owner } else { TurnOwner::Namespace(gifts::NAMESPACE) };
+        let node = &mut self.nodes[number];
+        node.queue.set_node_shared(is_shared);
+        node.queue.push(now, owner, EncodedCommands::from_borrowed(kind), to)
+    }
+
     /// Queues a call, and returns whether the proposer must wake.
-    fn enqueue(&mut self, number: usize, commands: EncodedCommands, to: ReplyTo) -> bool {
+    fn enqueue(&mut self, number: usize, owner: TurnOwner<'_>, kind: &CommandKind, to: ReplyTo) -> bool {
+        let is_full = self.push(number, owner, kind, to);
         let (now, node) = (self.elapsed(), &mut self.nodes[number]);
-        let is_full = node.queue.push(commands, to);
         node.rounds.record_call_queued(now);
         if node.queue.try_join_round() {
             node.rounds.join(());
@@ -271,6 +282,7 @@ impl World {
     /// Proposes an entry. If the log does not accept it, rejects its commands and returns false.
     fn submit(&mut self, number: usize, batch: Vec<QueuedCommands<ReplyTo>>) -> bool {
         let time = self.stamp(number);
+        self.coverage.waited_for_turn += u64::from(batch.iter().any(|waiting| !waiting.turn_wait.is_zero()));
         let (mut commands, to): (Vec<EncodedCommands>, Vec<ReplyTo>) =
             batch.into_iter().map(|waiting| (waiting.commands, waiting.reply_to)).unzip();
         let (level, added) = self.write_at_level(number);
@@ -301,6 +313,7 @@ impl World {
         // If another leader's entry replaced this node's at that index, the term has ended and `submitted` was cleared.
         let Some(submitted) = self.nodes[number].submitted.remove(&index) else { return };
         let now = self.elapsed();
+        self.nodes[number].queue.record_entry_applied(now, now - submitted.began);
         self.nodes[number].rounds.record_entry_decided(now, submitted.began);
         self.answer_all(number, index, time, submitted.to, replies);
     }
@@ -366,15 +379,27 @@ impl World {
     }
 
     /// Queues a command of the dispatcher.
-    pub fn propose_internal(&mut self, number: usize, kind: CommandKind, proposal: DispatcherProposal) {
-        self.enqueue(number, EncodedCommands::from_command(kind), ReplyTo::Dispatcher(proposal));
+    pub fn propose_internal(
+        &mut self,
+        number: usize,
+        owner: TurnOwner<'_>,
+        kind: &CommandKind,
+        proposal: DispatcherProposal,
+    ) {
+        self.enqueue(number, owner, kind, ReplyTo::Dispatcher(proposal));
     }
 
     /// Queues a command of the dispatcher that starts no round.
-    pub fn propose_deferred(&mut self, number: usize, kind: CommandKind, proposal: DispatcherProposal) {
+    pub fn propose_deferred(
+        &mut self,
+        number: usize,
+        owner: TurnOwner<'_>,
+        kind: &CommandKind,
+        proposal: DispatcherProposal,
+    ) {
+        self.push(number, owner, kind, ReplyTo::Dispatcher(proposal));
         let now = self.elapsed();
         let node = &mut self.nodes[number];
-        node.queue.push(EncodedCommands::from_command(kind), ReplyTo::Dispatcher(proposal));
         if node.queue.try_join_round() {
             node.rounds.join_deferred(now, ());
             self.coverage.deferred += 1;
@@ -391,7 +416,7 @@ impl World {
 
     /// Proposes a command whose reply nobody waits for.
     pub fn propose_unawaited(&mut self, number: usize, kind: CommandKind) {
-        self.enqueue(number, EncodedCommands::from_command(kind), ReplyTo::Nobody);
+        self.enqueue(number, TurnOwner::of_command(&kind), &kind, ReplyTo::Nobody);
         self.propose_soon(number);
     }
 
@@ -433,14 +458,13 @@ impl World {
                     self.answer_before_commit(number, &call, kind.clone());
                 }
                 let held = self.nodes[number].office.as_ref().is_some_and(|office| office.hold);
-                let commands = EncodedCommands::from_command(kind);
-                if held && commands.has_relative_due_time() {
+                if held && EncodedCommands::from_borrowed(&kind).has_relative_due_time() {
                     let error = wire::clock_held();
                     return self.answer_caller(number, call.caller, call.number, call.attempt, Err(error));
                 }
                 let Call { caller, number: of, attempt, until, .. } = call;
                 let to = ReplyTo::Caller { caller, number: of, attempt, until };
-                if self.enqueue(number, commands, to) {
+                if self.enqueue(number, TurnOwner::of_command(&kind), &kind, to) {
                     self.propose_soon(number);
                 }
             }

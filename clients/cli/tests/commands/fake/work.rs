@@ -36,7 +36,23 @@ impl namespace_service_server::NamespaceService for Fake {
             let message = "the key team is limited to these namespaces: mall, unused";
             return Err(Status::with_error_details(Code::PermissionDenied, message, details));
         }
-        ok(ListNamespacesResponse { namespaces: vec![shop()] })
+        if !request.get_ref().with_usage {
+            return ok(ListNamespacesResponse { namespaces: vec![shop()] });
+        }
+        let usage = ResourceUsage {
+            calls: 1,
+            written_bytes: 2 << 20,
+            read_time: Some(prost_types::Duration { seconds: 3, nanos: 0 }),
+            wait_time: Some(prost_types::Duration { seconds: 4, nanos: 500_000_000 }),
+            rejections: 5,
+            stored_bytes: 7 << 20,
+            dead_letter_bytes: 6 << 20,
+            partial: false,
+        };
+        let named = |name: &str, usage| Namespace { name: name.into(), usage, ..Namespace::default() };
+        let partial = named("partial", Some(ResourceUsage { partial: true, ..Default::default() }));
+        let namespaces = vec![Namespace { usage: Some(usage), ..shop() }, partial, named("unknown", None)];
+        ok(ListNamespacesResponse { namespaces })
     }
 
     /// For all namespaces, it responds like a release without a verdict.

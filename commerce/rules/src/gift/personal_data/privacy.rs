@@ -51,6 +51,10 @@ impl Business for GiftPrivacyBusiness {
         is_complete.map(CommandOutcome::applied)
     }
 
+    fn adds_data(_: &PrivacyCommand) -> bool {
+        false
+    }
+
     fn extra_triggers_max(command: &PrivacyCommand) -> usize {
         match &command.kind {
             // Erasing from a prepared gift first *settles* it: its second row is merged into the gift's row, which may

@@ -223,13 +223,17 @@ impl PageState {
     }
 
     /// Makes the same call that gRPC and HTTP/JSON serve, with the usual timeout.
-    async fn call<R: ApiRequest>(&self, message: R) -> Result<R::Response, Problem>
+    async fn call<R: ApiRequest>(&self, mut message: R) -> Result<R::Response, Problem>
     where
         GiftHandler: LeaderHandler<R>,
     {
         let call = CallContext::with_timeout(self.gifts.node.config().call_timeout);
+        let namespace = message.namespace().cloned().unwrap_or_default();
         let ask = async |message, call| self.gifts.handle_or_forward_to_leader(message, call).await;
-        rpc::calls::answer_within_deadline(R::CALL.name, message, call, ask).await.map_err(Problem::from)
+        let response = rpc::calls::answer_within_deadline(R::CALL.name, message, call, ask).await?;
+        // Anyone can send a link. Only the response proves that it belongs to the namespace.
+        self.gifts.node.sharing().count_direct_call(&namespace);
+        Ok(response)
     }
 
     /// Reads the gift behind the link. Despite its name, the call changes nothing.

@@ -50,8 +50,7 @@ impl LeaderHandler<v1::SetGiftRetentionRequest> for GiftHandler {
         message: v1::SetGiftRetentionRequest,
     ) -> Result<v1::SetGiftRetentionResponse, Error> {
         let command = PrivacyCommand { kind: Some(PrivacyAction::SetRetention(message.keep_days)) };
-        // An operator must be able to stop deletions while a disk is full.
-        leader.replica.commit_even_if_disk_low::<GiftPrivacyBusiness>(leader.namespace, command).await?;
+        leader.replica.commit_business_command::<GiftPrivacyBusiness>(leader.namespace, command).await?;
         Ok(v1::SetGiftRetentionResponse { keep_days: message.keep_days })
     }
 }

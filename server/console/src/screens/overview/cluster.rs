@@ -13,7 +13,7 @@ const AUDIT_PAGE_SIZE: u32 = 200;
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let status = cx.call_cached(StatusRequest {}).await?;
-    // `review_alarms` are about manual reviews and failing providers.
+    // `review_alarms` are about overloads, manual reviews and failing providers.
     let alarms = [&status.alarms[..], &status.review_alarms].concat();
     let mut notices = vec![match alarms.len() as u64 {
         0 => Notice::new(Tone::Good, cx.t("경보가 없습니다", "There is no alarm"), Vec::<String>::new()),

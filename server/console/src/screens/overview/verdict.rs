@@ -7,6 +7,7 @@
 
 use input::number::format_with_commas;
 use node::error::Error;
+use node::health::overload::OVERLOAD_ALARM_PREFIX;
 use proto::admin::v1::StatusResponse;
 use proto::v1::{Finding, FindingKind, GetVerdictResponse, Peak};
 
@@ -24,7 +25,10 @@ pub fn verdict_and_peak_sections(
     verdict: Result<GetVerdictResponse, Error>,
     status: Option<&Result<StatusResponse, Error>>,
 ) -> [Section; 2] {
-    let alarms = status.into_iter().flatten().flat_map(|status| &status.alarms);
+    let alarms = status.into_iter().flatten().flat_map(|status| {
+        let overloads = status.review_alarms.iter().filter(|alarm| alarm.starts_with(OVERLOAD_ALARM_PREFIX));
+        status.alarms.iter().chain(overloads)
+    });
     let mut problems: Vec<NoticeLine> = alarms.map(|alarm| NoticeLine::new(alarm.clone(), cluster_link(cx))).collect();
     let failed_check = |error: &Error| {
         let why = cx.error_notice(error).title;

@@ -9,6 +9,8 @@ use prost::Message;
 use scheduler::shares;
 use scheduler::time::Timestamp;
 
+use crate::sharing::UsageSummary;
+
 /// The encoding of a body.
 pub trait WireFormat: Sized {
     fn to_bytes(&self) -> Vec<u8>;
@@ -76,6 +78,25 @@ pub struct HealthReport {
     /// The errors about templates. They have their own list, because older nodes would raise alarms for them.
     #[prost(message, repeated, tag = "95")]
     pub template_errors: Vec<ProviderError>,
+    /// Absent before release 0.7.0.
+    #[prost(message, optional, tag = "100")]
+    pub overload: Option<OverloadReport>,
+}
+
+/// The signs of an overload on the reporting node, and its largest users.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct OverloadReport {
+    /// The last seconds of a few namespaces. The longest wait and the rejections are 0 unless they show an overload.
+    #[prost(btree_map = "string, message", tag = "1")]
+    pub usage_by_namespace: BTreeMap<String, UsageSummary>,
+    /// Most nodes have lacked processor time for longer than a burst takes.
+    #[prost(bool, tag = "2")]
+    pub lacks_processor_time: bool,
+    /// The namespace that stores the most, if the disk rejects its writes. Otherwise empty.
+    #[prost(string, tag = "3")]
+    pub full_disk_namespace: String,
+    #[prost(uint64, tag = "4")]
+    pub full_disk_stored_bytes: u64,
 }
 
 /// An error that an executor got from a *provider*, the outside service that its jobs call.

@@ -58,11 +58,12 @@ impl DispatchLoop {
                     self.pollers.record_unsuccessful_job(&report.namespace, &report.executor);
                 }
                 let proposal = DispatcherProposal::new(ticket, &command);
+                let owner = self.driver.owner_of(&command);
                 let proposed =
                     if std::mem::take(&mut self.may_defer_commit) && matches!(command, CommandKind::CompleteRun(_)) {
-                        self.context.proposer.propose_deferred(command)
+                        self.context.proposer.propose_deferred(owner, &command)
                     } else {
-                        self.context.proposer.propose_internal(command)
+                        self.context.proposer.propose_internal_as(owner, &command, 0)
                     };
                 pending_proposals.push(Box::pin(async move {
                     DecidedProposal { proposal, decision: await_decision(proposed).await }

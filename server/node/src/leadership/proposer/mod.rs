@@ -26,6 +26,7 @@ use scheduler::time::Timestamp;
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
+pub use leader::queue::TurnOwner;
 pub use reply::{AppliedCommand, PendingReplies, PendingReply, convert_propose_error, refusal_of};
 pub use rounds::SharedProposalRounds;
 
@@ -36,6 +37,8 @@ use crate::error::Error;
 use crate::replica::disk::DiskSpaceMonitor;
 use crate::replica::feed::PublishedState;
 use crate::replica::machine::PartitionMachine;
+use crate::sharing::{Sharing, Usage};
+use crate::validate::SERVER_INTERNAL_NAMESPACE;
 use reply::ReplyTo;
 
 /// The command queue of one partition. Clones share it.
@@ -46,6 +49,7 @@ struct Shared {
     partition: u32,
     config: ProposerConfig,
     disk: DiskSpaceMonitor,
+    sharing: Sharing,
     rounds: Arc<SharedProposalRounds>,
     state: Mutex<ProposerState>,
     wake: Notify,
@@ -108,6 +112,7 @@ impl Proposer {
         partition: u32,
         config: ProposerConfig,
         disk: DiskSpaceMonitor,
+        sharing: Sharing,
         rounds: Arc<SharedProposalRounds>,
     ) -> Proposer {
         let ProposerConfig { entry_bytes_max, entries_in_flight_max: in_flight_max, queue_bytes_max } = config;
@@ -118,35 +123,29 @@ impl Proposer {
             clock_hold_reason: None,
             last_timestamp: Timestamp::MIN,
         });
-        Proposer(Arc::new(Shared { partition, config, disk, rounds, state, wake: Notify::new() }))
+        Proposer(Arc::new(Shared { partition, config, disk, sharing, rounds, state, wake: Notify::new() }))
     }
 
     /// Queues a client's command.
     ///
-    /// Fails without any effect if this node does not lead, if the queue or the disk is full, or if the command has a
-    /// relative due time while the leader's clock is held.
+    /// Fails without any effect if this node does not lead, if the queue has no room for the command's namespace, if
+    /// the command adds data and the disk has no room for it, or if it has a relative due time while the leader's clock
+    /// is held.
     pub fn propose(&self, kind: CommandKind) -> Result<PendingReply, Error> {
-        self.propose_with_extra_triggers(kind, 0)
+        self.propose_encoded(TurnOwner::of_command(&kind), EncodedCommands::from_borrowed(&kind))
     }
 
-    /// Like [`propose`](Self::propose), for a business command that may schedule this many further triggers.
-    pub fn propose_with_extra_triggers(
-        &self,
-        kind: CommandKind,
-        extra_triggers_max: usize,
-    ) -> Result<PendingReply, Error> {
-        self.0.disk.require_free_space()?;
+    /// Like [`propose`](Self::propose), for one command that the caller has encoded.
+    pub fn propose_encoded(&self, owner: TurnOwner<'_>, command: EncodedCommands) -> Result<PendingReply, Error> {
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Client);
-        self.enqueue(EncodedCommands::from_command(kind).with_reserved_generations(extra_triggers_max), reply)
-            .map(|()| pending)
+        self.propose_for_client(owner, command, reply).map(|()| pending)
     }
 
-    /// Like [`propose`](Self::propose), for several commands of one client that go into one entry. They may have at
-    /// most [`command_group_bytes_max`](Self::command_group_bytes_max) bytes.
-    pub fn propose_in_one_entry(&self, commands: EncodedCommands) -> Result<PendingReplies, Error> {
-        self.0.disk.require_free_space()?;
+    /// Like [`propose`](Self::propose), for several commands of one client and namespace that go into one entry. They
+    /// may have at most [`command_group_bytes_max`](Self::command_group_bytes_max) bytes.
+    pub fn propose_in_one_entry(&self, namespace: &str, commands: EncodedCommands) -> Result<PendingReplies, Error> {
         let (reply, pending) = ReplyTo::for_bulk();
-        self.enqueue(commands, reply).map(|()| pending)
+        self.propose_for_client(TurnOwner::Namespace(namespace), commands, reply).map(|()| pending)
     }
 
     /// Returns the size limit of commands that are queued together.
@@ -155,27 +154,29 @@ impl Proposer {
     }
 
     /// Like [`propose`](Self::propose), for the node's own commands. These tend to free space, so they are accepted
-    /// even if the disk is full.
+    /// even if the disk is full, and may take the last room in the queue.
     pub fn propose_internal(&self, kind: CommandKind) -> Result<PendingReply, Error> {
-        self.propose_internal_with_extra_triggers(kind, 0)
+        self.propose_internal_as(TurnOwner::of_command(&kind), &kind, 0)
     }
 
-    /// Like [`Self::propose_with_extra_triggers`], for the node's own commands.
-    pub fn propose_internal_with_extra_triggers(
+    /// Like [`propose_internal`](Self::propose_internal), with the owner whose turn the command waits for, and the
+    /// number of further triggers that it may schedule.
+    pub fn propose_internal_as(
         &self,
-        kind: CommandKind,
+        owner: TurnOwner<'_>,
+        kind: &CommandKind,
         extra_triggers_max: usize,
     ) -> Result<PendingReply, Error> {
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Node);
-        self.enqueue(EncodedCommands::from_command(kind).with_reserved_generations(extra_triggers_max), reply)
-            .map(|()| pending)
+        let commands = EncodedCommands::from_borrowed(kind).with_reserved_generations(extra_triggers_max);
+        self.enqueue(owner, commands, reply).map(|()| pending)
     }
 
     /// Like [`propose_internal`](Self::propose_internal), for a command that may wait for a later entry instead of
     /// starting a [round](leader::rounds) of its own, such as a report of successful jobs.
-    pub fn propose_deferred(&self, kind: CommandKind) -> Result<PendingReply, Error> {
+    pub fn propose_deferred(&self, owner: TurnOwner<'_>, kind: &CommandKind) -> Result<PendingReply, Error> {
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Node);
-        if self.push(EncodedCommands::from_command(kind), reply)? {
+        if self.push(owner, EncodedCommands::from_borrowed(kind), reply)? {
             self.0.rounds.defer_successes(self);
         }
         Ok(pending)
@@ -186,14 +187,25 @@ impl Proposer {
         &self.0.rounds
     }
 
-    fn enqueue(&self, commands: EncodedCommands, reply: ReplyTo) -> Result<(), Error> {
-        let joins_round = self.push(commands, reply)?;
+    fn propose_for_client(&self, owner: TurnOwner<'_>, commands: EncodedCommands, reply: ReplyTo) -> Result<(), Error> {
+        if commands.adds_data() {
+            let namespace = owner.namespace().unwrap_or(SERVER_INTERNAL_NAMESPACE);
+            self.0.disk.admit(&self.0.sharing, namespace, commands.encoded_len())?;
+        }
+        self.enqueue(owner, commands, reply)
+    }
+
+    fn enqueue(&self, owner: TurnOwner<'_>, commands: EncodedCommands, reply: ReplyTo) -> Result<(), Error> {
+        let joins_round = self.push(owner, commands, reply)?;
         self.0.rounds.record_call_queued(joins_round.then_some(self));
         Ok(())
     }
 
     /// Queues commands, and returns whether the caller must add this partition to the next round.
-    fn push(&self, commands: EncodedCommands, reply: ReplyTo) -> Result<bool, Error> {
+    fn push(&self, owner: TurnOwner<'_>, commands: EncodedCommands, reply: ReplyTo) -> Result<bool, Error> {
+        let is_canary = reply.is_internal() && owner.namespace() == Some(SERVER_INTERNAL_NAMESPACE);
+        let owner = if is_canary { TurnOwner::Operators } else { owner };
+        let now = self.0.rounds.now();
         let (must_wake_proposer, joins_round) = {
             let mut state = self.0.state.lock();
             match &state.role {
@@ -206,14 +218,20 @@ impl Proposer {
             if commands.has_relative_due_time() {
                 state.check_clock_not_held()?;
             }
-            if state.queue.lacks_room_for(&commands) {
+            state.queue.set_node_shared(self.0.sharing.is_shared());
+            if state.queue.lacks_room_for(owner, &commands)
+                || (!reply.is_internal() && state.queue.would_take_last_room(owner, &commands))
+            {
+                if let Some(namespace) = owner.namespace() {
+                    self.0.sharing.account(namespace).add(Usage::Rejections, commands.count() as u64);
+                }
                 crate::metrics::increment(crate::metrics::OVERLOADED);
                 return Err(Error::Overloaded {
                     what: "the queue of the proposer",
                     retry_after: Duration::from_millis(100),
                 });
             }
-            (state.queue.push(commands, reply), state.queue.try_join_round())
+            (state.queue.push(now, owner, commands, reply), state.queue.try_join_round())
         };
         if must_wake_proposer {
             self.0.wake.notify_one();
@@ -280,12 +298,14 @@ impl Proposer {
             // Commands wait in the queue, where they keep their order and can still be sent to another leader.
             term.group.wait_for_late_quorum().await;
             let in_flight = in_flight_count.load(Ordering::Acquire);
-            if let Some(batch) = self.next_batch(in_flight) {
+            let now = self.0.rounds.now();
+            if let Some(batch) = self.next_batch(now, in_flight) {
                 self.submit(&term, batch, &in_flight_count).await;
                 continue;
             }
             let rounds = &self.0.rounds;
             let earliest_empty_entry_at = self.0.state.lock().queue.earliest_empty_entry_at();
+            let rest_ends_at = self.0.state.lock().queue.rest_ends_at(now);
             let time_needs_entry = async {
                 if in_flight > 0 {
                     // The entry in flight wakes this loop when it is decided.
@@ -315,6 +335,7 @@ impl Proposer {
                     self.submit(&term, batch, &in_flight_count).await;
                 }
                 () = self.0.wake.notified() => {}
+                () = rounds.sleep_until(rest_ends_at) => {}
                 _ = progress.changed(), if in_flight == 0 => {}
             }
         }
@@ -322,12 +343,12 @@ impl Proposer {
 
     /// Drops the commands that their clients no longer wait for, then calls [`Queue::take_batch_if_ready`]. Joins the
     /// next round if the remaining commands must wait for it.
-    fn next_batch(&self, in_flight: usize) -> Option<Vec<QueuedCommands<ReplyTo>>> {
+    fn next_batch(&self, now: Duration, in_flight: usize) -> Option<Vec<QueuedCommands<ReplyTo>>> {
         let mut state = self.0.state.lock();
         for _ in 0..state.queue.drop_abandoned(ReplyTo::has_client_stopped_waiting) {
             crate::metrics::increment(crate::metrics::ABANDONED_COMMANDS);
         }
-        let batch = state.queue.take_batch_if_ready(self.0.rounds.now(), in_flight);
+        let batch = state.queue.take_batch_if_ready(now, in_flight);
         let joins_round = state.queue.try_join_round();
         drop(state);
         if joins_round {
@@ -341,6 +362,19 @@ impl Proposer {
         let calls = self.0.state.lock().queue.admit_to_round();
         self.0.wake.notify_one();
         calls
+    }
+
+    /// Adds the turns of an entry to the accounts of their namespaces.
+    fn record_usage(&self, batch: &[QueuedCommands<ReplyTo>]) {
+        for turn in batch.chunk_by(|one, next| one.namespace == next.namespace) {
+            let Some(namespace) = &turn[0].namespace else { continue };
+            let account = self.0.sharing.account(namespace);
+            account.add(Usage::Commands, turn.iter().map(|group| group.commands.count() as u64).sum());
+            account.add(Usage::WrittenBytes, turn.iter().map(|group| group.commands.encoded_len() as u64).sum());
+            if self.0.sharing.is_shared() {
+                account.add_time(Usage::WaitTime, turn[0].turn_wait);
+            }
+        }
     }
 
     fn next_timestamp(&self, term: &TermContext<'_>) -> Timestamp {
@@ -385,6 +419,7 @@ impl Proposer {
         let payload = entry::encode(time, batch.iter().map(|waiting| &waiting.commands), level);
         let commands = batch.iter().map(|waiting| waiting.commands.count()).sum();
         crate::metrics::record_proposal(commands, payload.len());
+        self.record_usage(&batch);
         let rounds = self.0.rounds.clone();
         let proposed_at = self.0.rounds.now();
         let in_flight_entry = InFlightEntry::new(self, in_flight_count);
@@ -395,9 +430,13 @@ impl Proposer {
                 self.0.state.lock().last_timestamp = time;
                 spawn(async move {
                     let outcome = pending.outcome().await;
+                    let took = rounds.now() - proposed_at;
+                    if outcome.is_ok() {
+                        in_flight_entry.record_applied(took);
+                    }
                     rounds.record_entry_decided(proposed_at);
                     drop(in_flight_entry);
-                    crate::metrics::record_proposal_result(rounds.now() - proposed_at, outcome.is_ok());
+                    crate::metrics::record_proposal_result(took, outcome.is_ok());
                     reply::send_replies(partition, batch, outcome);
                 });
             }
@@ -425,6 +464,11 @@ impl InFlightEntry {
     fn new(proposer: &Proposer, in_flight_count: &Arc<AtomicUsize>) -> InFlightEntry {
         in_flight_count.fetch_add(1, Ordering::AcqRel);
         InFlightEntry(proposer.clone(), in_flight_count.clone())
+    }
+
+    fn record_applied(&self, took: Duration) {
+        let InFlightEntry(proposer, _) = self;
+        proposer.0.state.lock().queue.record_entry_applied(proposer.0.rounds.now(), took);
     }
 }
 

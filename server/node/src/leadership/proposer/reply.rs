@@ -78,6 +78,11 @@ impl ReplyTo {
         (ReplyTo::Bulk(sender), PendingReplies(receiver))
     }
 
+    /// Returns whether the commands are the node's own.
+    pub(super) fn is_internal(&self) -> bool {
+        matches!(self, ReplyTo::Node(_))
+    }
+
     /// Returns whether the commands can be dropped because their client has stopped waiting.
     pub(super) fn has_client_stopped_waiting(&self) -> bool {
         match self {
@@ -110,7 +115,7 @@ pub(super) fn send_replies(
         }
     };
     let mut replies = replies.into_iter();
-    for QueuedCommands { commands, reply_to: reply } in batch {
+    for QueuedCommands { commands, reply_to: reply, .. } in batch {
         // If replies are missing, the senders are dropped, and the callers see an unknown outcome.
         if replies.len() < commands.count() {
             return;

@@ -1,6 +1,6 @@
 //! Tests of how the proposer rejects, drops and answers commands.
 
-use scheduler::command::{Cancel, Command, Schedule, When};
+use scheduler::command::{Cancel, Schedule, SetNamespace, SetPause, SetTopic, When};
 use scheduler::reply::Reply;
 
 use super::*;
@@ -12,14 +12,29 @@ fn cancel(id: &str) -> CommandKind {
 
 fn proposer(queue_bytes_max: usize) -> Proposer {
     let config = ProposerConfig { entry_bytes_max: 1_024, entries_in_flight_max: 3, queue_bytes_max };
-    Proposer::new(7, config, DiskSpaceMonitor::new(0), SharedProposalRounds::start(&tokio::runtime::Handle::current()))
+    let rounds = SharedProposalRounds::start(&tokio::runtime::Handle::current());
+    Proposer::new(7, config, DiskSpaceMonitor::new(0), Sharing::default(), rounds)
+}
+
+/// Returns a command of about 400 bytes.
+fn schedule_in(namespace: &str) -> CommandKind {
+    CommandKind::Schedule(Schedule { namespace: namespace.into(), payload: vec![0; 380].into(), ..Default::default() })
+}
+
+/// Proposes commands of a namespace until one is rejected.
+fn flood(proposer: &Proposer, namespace: &str) -> Vec<PendingReply> {
+    std::iter::from_fn(|| proposer.propose(schedule_in(namespace)).ok()).collect()
+}
+
+fn namespaces_of(batch: &[QueuedCommands<ReplyTo>]) -> Vec<Option<&str>> {
+    batch.iter().map(|group| group.namespace.as_deref()).collect()
 }
 
 /// Returns the next entry, as if a round began at once.
 fn next(proposer: &Proposer) -> Option<Vec<QueuedCommands<ReplyTo>>> {
-    proposer.next_batch(0).or_else(|| {
+    proposer.next_batch(proposer.0.rounds.now(), 0).or_else(|| {
         proposer.admit_to_round();
-        proposer.next_batch(0)
+        proposer.next_batch(proposer.0.rounds.now(), 0)
     })
 }
 
@@ -27,14 +42,17 @@ fn next(proposer: &Proposer) -> Option<Vec<QueuedCommands<ReplyTo>>> {
 #[tokio::test(start_paused = true)]
 async fn a_stuck_partition_delays_another_by_one_short_hold() {
     let stuck = proposer(1 << 20);
-    let other = Proposer::new(8, stuck.0.config, DiskSpaceMonitor::new(0), stuck.0.rounds.clone());
+    let other = Proposer::new(8, stuck.0.config, DiskSpaceMonitor::new(0), Sharing::default(), stuck.0.rounds.clone());
     for (proposer, proposed_at_ms) in [(&stuck, 0), (&other, 1)] {
         proposer.start_leading();
-        assert!(proposer.next_batch(0).is_none());
+        assert!(proposer.next_batch(proposer.0.rounds.now(), 0).is_none());
         let _awaited = proposer.propose(cancel("a")).expect("queued");
         proposer.0.wake.notified().await;
         assert_eq!(
-            (proposer.next_batch(0).expect("a batch").len(), proposer.0.rounds.now().as_millis()),
+            (
+                proposer.next_batch(proposer.0.rounds.now(), 0).expect("a batch").len(),
+                proposer.0.rounds.now().as_millis()
+            ),
             (1, proposed_at_ms)
         );
     }
@@ -45,13 +63,13 @@ async fn a_deferred_command_waits_until_the_deferral_is_ended_or_expires() {
     for (is_ended, proposed_at_ms) in [(true, 0), (false, 50)] {
         let proposer = proposer(1 << 20);
         proposer.start_leading();
-        assert!(proposer.next_batch(0).is_none());
-        let _awaited = proposer.propose_deferred(cancel("a")).expect("queued");
+        assert!(proposer.next_batch(proposer.0.rounds.now(), 0).is_none());
+        let _awaited = proposer.propose_deferred(TurnOwner::Namespace("a"), &cancel("a")).expect("queued");
         if is_ended {
             proposer.rounds().release_deferred_successes();
         }
         proposer.0.wake.notified().await;
-        assert_eq!(proposer.next_batch(0).expect("a batch").len(), 1);
+        assert_eq!(proposer.next_batch(proposer.0.rounds.now(), 0).expect("a batch").len(), 1);
         assert_eq!(proposer.rounds().now().as_millis(), proposed_at_ms);
     }
 }
@@ -96,6 +114,61 @@ async fn the_queue_is_bounded_by_bytes() {
 }
 
 #[tokio::test]
+async fn only_on_a_shared_node_does_a_flood_leave_room_in_the_queue() {
+    let bytes = EncodedCommands::from_command(schedule_in("noisy")).encoded_len();
+    for (is_shared, flood_len) in [(false, 160), (true, 150)] {
+        let proposer = proposer(160 * bytes);
+        proposer.0.sharing.set_shared(is_shared);
+        proposer.start_leading();
+        assert_eq!(flood(&proposer, "noisy").len(), flood_len);
+        assert_eq!(proposer.0.sharing.account("noisy").total(Usage::Rejections), 1);
+        assert_eq!(proposer.propose(schedule_in("quiet")).is_ok(), is_shared);
+        assert_eq!(proposer.propose_internal(schedule_in("noisy")).is_ok(), is_shared);
+    }
+}
+
+#[tokio::test]
+async fn a_pause_and_another_namespace_overtake_a_flood() {
+    let config = ProposerConfig { entry_bytes_max: 256 << 10, entries_in_flight_max: 3, queue_bytes_max: 1 << 20 };
+    let rounds = SharedProposalRounds::start(&tokio::runtime::Handle::current());
+    let proposer = Proposer::new(7, config, DiskSpaceMonitor::new(0), Sharing::default(), rounds);
+    proposer.0.sharing.set_shared(true);
+    proposer.start_leading();
+    let _flood = flood(&proposer, "noisy");
+    let _quiet = proposer.propose(schedule_in("quiet")).expect("queued");
+    let pause = CommandKind::SetPause(SetPause { namespace: "noisy".into(), ..Default::default() });
+    let _pause = proposer.propose_internal(pause).expect("queued");
+
+    let batch = next(&proposer).expect("a batch");
+    let bytes = batch[1].commands.encoded_len();
+    let turn = FULL_BATCH_BYTES.div_ceil(bytes);
+    assert_eq!(namespaces_of(&batch), [vec![None], vec![Some("noisy"); turn], vec![Some("quiet")]].concat());
+    proposer.record_usage(&batch);
+    for (namespace, commands) in [("noisy", turn), ("quiet", 1)] {
+        let account = proposer.0.sharing.account(namespace);
+        let used = [Usage::Commands, Usage::WrittenBytes].map(|usage| account.total(usage) as usize);
+        assert_eq!(used, [commands, commands * bytes], "{namespace}");
+    }
+}
+
+#[tokio::test]
+async fn a_full_queue_accepts_settings_and_canaries_and_proposes_them_first() {
+    let bytes = EncodedCommands::from_command(schedule_in("noisy")).encoded_len();
+    for command in [
+        CommandKind::SetPause(SetPause { namespace: "noisy".into(), ..Default::default() }),
+        CommandKind::SetNamespace(SetNamespace { namespace: "noisy".into(), ..Default::default() }),
+        CommandKind::SetTopic(SetTopic { namespace: "noisy".into(), ..Default::default() }),
+        schedule_in(SERVER_INTERNAL_NAMESPACE),
+    ] {
+        let proposer = proposer(10 * bytes);
+        proposer.start_leading();
+        let _flood = flood(&proposer, "noisy");
+        assert!(proposer.propose_internal(command).is_ok());
+        assert_eq!(namespaces_of(&next(&proposer).expect("a batch"))[..2], [None, Some("noisy")]);
+    }
+}
+
+#[tokio::test]
 async fn abandoned_commands_are_dropped_unless_they_are_internal() {
     let proposer = proposer(1 << 20);
     proposer.start_leading();
@@ -112,9 +185,9 @@ async fn commands_in_bulk_get_their_own_replies() {
     let proposer = proposer(1 << 20);
     proposer.start_leading();
     let mut two = EncodedCommands::from_command(cancel("b"));
-    assert!(two.try_push(&Command { kind: Some(cancel("c")) }, proposer.command_group_bytes_max()));
+    assert!(two.try_push(&cancel("c"), proposer.command_group_bytes_max()));
     let first = proposer.propose(cancel("a")).expect("queued");
-    let bulk = proposer.propose_in_one_entry(two).expect("queued");
+    let bulk = proposer.propose_in_one_entry("", two).expect("queued");
     let last = proposer.propose(cancel("d")).expect("queued");
     let replies = ["a", "b", "c", "d"].map(|id| Reply::Business(id.into()));
     let answers = EntryReplies { time: Timestamp::MIN, replies: replies.to_vec() };

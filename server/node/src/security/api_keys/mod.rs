@@ -166,6 +166,12 @@ impl ApiKeys {
         self.0.is_some()
     }
 
+    /// Returns whether the key with this id is an operator's.
+    pub fn is_operator(&self, key_id: &str) -> bool {
+        let Some(watched) = &self.0 else { return false };
+        watched.current.read().keys.get(key_id).is_some_and(|key| key.role == Role::Operator)
+    }
+
     /// Returns the hash by which nodes compare the keys that they have loaded. It is empty without a keys file.
     pub(crate) fn comparison_hash(&self) -> Bytes {
         self.loaded_keys_file().map(|file| file.comparison_hash.clone()).unwrap_or_default()

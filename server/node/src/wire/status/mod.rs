@@ -106,7 +106,7 @@ pub fn to_status_proto(error: Error) -> pb::Status {
         Error::NotMember | Error::LeaderUnreachable { .. } => Reason::NotLeader,
         Error::NoQuorum { .. } => Reason::NoQuorum,
         Error::Overloaded { .. } => Reason::Overloaded,
-        Error::DiskLow { free_bytes, min_bytes } => {
+        Error::DiskLow { free_bytes, min_bytes } | Error::DiskShareUsed { free_bytes, min_bytes, .. } => {
             details.add_metadata("free_bytes", free_bytes);
             details.add_metadata("min_bytes", min_bytes);
             Reason::DiskLow

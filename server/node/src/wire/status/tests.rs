@@ -141,6 +141,11 @@ fn each_error_has_its_code_reason_and_details() {
             "OVERLOADED",
         ),
         (Error::DiskLow { free_bytes: 1, min_bytes: 2 }, Code::ResourceExhausted, "DISK_LOW"),
+        (
+            Error::DiskShareUsed { namespace: "shop".into(), free_bytes: 3, min_bytes: 2 },
+            Code::ResourceExhausted,
+            "DISK_LOW",
+        ),
         (Error::OutcomeUnknown { reason: "x".into() }, Code::Unavailable, "OUTCOME_UNKNOWN"),
         (Error::StaleCursor, Code::OutOfRange, "STALE_CURSOR"),
         (Error::ClockNotVirtual, Code::FailedPrecondition, "CLOCK_NOT_VIRTUAL"),

@@ -149,7 +149,11 @@ fn add_executor(executors: &mut BTreeMap<String, v1::TopicExecutor>, part: v1::T
 }
 
 /// Returns the responses of all nodes, and whether one is missing.
-async fn query_all_nodes<Q: NodeQuery + Clone>(node: &Node, query: Q, call: CallContext) -> (Vec<Q::Response>, bool) {
+pub(super) async fn query_all_nodes<Q: NodeQuery + Clone>(
+    node: &Node,
+    query: Q,
+    call: CallContext,
+) -> (Vec<Q::Response>, bool) {
     let members = node.raft().members();
     let unreachable = node.unreachable_members();
     let mut queries = Vec::new();

@@ -3,6 +3,7 @@
 pub mod caller;
 pub mod gifts;
 pub mod links;
+pub mod neighbour;
 pub mod sales;
 pub mod topics;
 pub mod worker;

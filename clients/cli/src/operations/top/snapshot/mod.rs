@@ -314,7 +314,7 @@ impl PollRound {
 
     fn alarms(&self) -> Vec<String> {
         let mut alarms: Vec<String> = Vec::new();
-        // `review_alarms` are about manual reviews and failing providers.
+        // `review_alarms` are about overloads, manual reviews and failing providers.
         for alarm in self.statuses().flat_map(|status| status.alarms.iter().chain(&status.review_alarms)) {
             if !alarms.contains(alarm) {
                 alarms.push(alarm.clone());

@@ -12,6 +12,10 @@
 
 use std::cell::Cell;
 use std::ops::ControlFlow;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -66,6 +70,39 @@ pub fn is_out_of_time() -> bool {
     PAGE_DEADLINE.try_with(|end| Instant::now() >= *end).unwrap_or(false) || is_caller_gone()
 }
 
+/// Waits for a future. Returns `None` if the page deadline comes first.
+pub(crate) async fn await_until_page_deadline<F: Future>(future: F) -> Option<F::Output> {
+    match PAGE_DEADLINE.try_with(|end| *end) {
+        Ok(end) => tokio::time::timeout_at(end.into(), future).await.ok(),
+        Err(_) => Some(future.await),
+    }
+}
+
+/// Blocks this thread on a future that needs no runtime. Returns `None` if the call [runs out of time](is_out_of_time)
+/// first. It uses no timer of the runtime, because those panic when the runtime shuts down.
+pub(crate) fn block_until_out_of_time<F: Future>(future: F) -> Option<F::Output> {
+    struct Unpark(Thread);
+    impl Wake for Unpark {
+        fn wake(self: Arc<Self>) {
+            self.0.unpark();
+        }
+    }
+
+    let caller_gone = CALLER_GONE.try_with(Clone::clone).unwrap_or_default();
+    let mut future = pin!(tokio::task::unconstrained(caller_gone.run_until_cancelled(future)));
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+    while !is_out_of_time() {
+        if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            return output;
+        }
+        match PAGE_DEADLINE.try_with(|end| end.saturating_duration_since(Instant::now())) {
+            Ok(time_left) => thread::park_timeout(time_left),
+            Err(_) => thread::park(),
+        }
+    }
+    None
+}
+
 /// Runs work that computes for long or waits for the disk, while another thread takes over this thread's tasks. On a
 /// single-threaded runtime, as in tests, it blocks all tasks.
 pub fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
@@ -85,17 +122,25 @@ pub fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
 /// A view of the rows that observes the current task's page deadline and cancellation.
 pub(crate) struct InterruptibleRows<'a> {
     rows: &'a dyn Read,
+    /// Called before each read and every few rows of a scan. It may block.
+    wait_for_turn: fn(),
     is_interrupted: Cell<bool>,
 }
 
 impl<'a> InterruptibleRows<'a> {
-    pub fn new(rows: &'a dyn Read) -> InterruptibleRows<'a> {
-        InterruptibleRows { rows, is_interrupted: Cell::new(false) }
+    pub fn new(rows: &'a dyn Read, wait_for_turn: fn()) -> InterruptibleRows<'a> {
+        InterruptibleRows { rows, wait_for_turn, is_interrupted: Cell::new(false) }
     }
 
     /// Returns whether a read has failed because of its caller, and not because of the rows.
     pub fn is_interrupted(&self) -> bool {
         self.is_interrupted.get()
+    }
+
+    /// Waits for a turn if necessary. Fails if the caller has stopped waiting.
+    fn wait_to_continue(&self) -> Result<(), StoreError> {
+        (self.wait_for_turn)();
+        self.fail_if_caller_gone()
     }
 
     fn fail_if_caller_gone(&self) -> Result<(), StoreError> {
@@ -106,12 +151,12 @@ impl<'a> InterruptibleRows<'a> {
 
 impl Read for InterruptibleRows<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.fail_if_caller_gone()?;
+        self.wait_to_continue()?;
         self.rows.get(key)
     }
 
     fn get_batch_if_cheaper(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, StoreError> {
-        self.fail_if_caller_gone()?;
+        self.wait_to_continue()?;
         self.rows.get_batch_if_cheaper(keys)
     }
 
@@ -121,11 +166,11 @@ impl Read for InterruptibleRows<'_> {
         to: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
-        self.fail_if_caller_gone()?;
+        self.wait_to_continue()?;
         let mut visited = 0;
         self.rows.scan(from, to, &mut |key, value| {
             visited = (visited + 1) % CHECK_EVERY_ROWS;
-            if visited == 0 && is_caller_gone() { ControlFlow::Break(()) } else { visit(key, value) }
+            if visited == 0 && self.wait_to_continue().is_err() { ControlFlow::Break(()) } else { visit(key, value) }
         })?;
         // A scan that was cut short must not look complete.
         self.fail_if_caller_gone()
@@ -138,7 +183,7 @@ impl Read for InterruptibleRows<'_> {
         to: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
-        self.fail_if_caller_gone()?;
+        self.wait_to_continue()?;
         self.rows.scan_descending(from, to, visit)
     }
 
@@ -168,7 +213,7 @@ mod tests {
         let answer = spawn_cancellable(&Handle::current(), async move {
             let _ = begin.send(());
             run_blocking(move || {
-                let rows = InterruptibleRows::new(&store);
+                let rows = InterruptibleRows::new(&store, || ());
                 let mut visited = 0;
                 let scan = rows.scan(&[0], &[1], &mut |_, _| {
                     visited += 1;
@@ -190,7 +235,8 @@ mod tests {
     #[tokio::test]
     async fn only_a_call_runs_out_of_time_and_its_rows_stay_readable() {
         let store = MemoryStore::default();
-        let look = async || (InterruptibleRows::new(&store).is_out_of_time(), InterruptibleRows::new(&store).get(&[0]));
+        let rows = InterruptibleRows::new(&store, || ());
+        let look = async || (rows.is_out_of_time(), rows.get(&[0]));
         assert_eq!(look().await, (false, Ok(None)));
         assert_eq!(with_page_deadline(Duration::from_secs(3_600), look()).await, (false, Ok(None)));
         assert_eq!(with_page_deadline(Duration::ZERO, look()).await, (true, Ok(None)));

@@ -1,8 +1,13 @@
 //! Tests of batching, of waking the proposer, and of joining rounds.
 
+mod turns;
+
 use scheduler::command::{Business, Cancel, CommandKind};
+use scheduler::lane::Generation;
 
 use super::*;
+
+const TEAM: TurnOwner<'static> = TurnOwner::Namespace("team");
 
 const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
@@ -16,7 +21,7 @@ fn queue(entry_bytes_max: usize) -> Queue<usize> {
 fn push(queue: &mut Queue<usize>, count: usize) -> Vec<usize> {
     let cancel =
         || EncodedCommands::from_command(CommandKind::Cancel(Cancel { id: "abcdef".into(), ..Default::default() }));
-    (1..=count).filter(|number| queue.push(cancel(), *number)).collect()
+    (1..=count).filter(|number| queue.push(ms(0), TEAM, cancel(), *number)).collect()
 }
 
 /// Returns the next entry on a node whose rounds begin at once.
@@ -62,7 +67,7 @@ fn entries_are_bounded_by_bytes_and_keep_the_order() {
 fn an_entry_has_room_for_the_triggers_of_its_commands() {
     let mut queue = queue(1 << 20);
     for number in 0..Generation::GENERATIONS_PER_ENTRY_MAX {
-        queue.push(EncodedCommands::from_command(CommandKind::Business(Business::default())), number);
+        queue.push(ms(0), TEAM, EncodedCommands::from_command(CommandKind::Business(Business::default())), number);
     }
     assert_eq!(next(&mut queue, 0), Some(Generation::GENERATIONS_PER_ENTRY_MAX / 8));
 }
