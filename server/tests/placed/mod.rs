@@ -2,6 +2,7 @@
 
 pub(crate) mod backup;
 mod campaigns;
+mod flood;
 mod links;
 mod restore;
 mod stories;
@@ -73,7 +74,7 @@ async fn plan(key: &Path, settings: &[&str]) -> Vec<Planned> {
     nodes
 }
 
-/// A cluster on a virtual clock.
+/// A cluster whose nodes share a clock.
 struct Placed {
     /// The node with the fewest replicas. `client` calls only this node.
     world: World,
