@@ -12,6 +12,7 @@ use crate::plan;
 /// Exit code 0 (verdict: good): no trigger was lost, completed twice, fired early, or both cancelled and fired. Unless
 /// the scenario kills nodes, at least 99 % of the requests succeeded. Gift scenarios also require 99.9 %, no gift sent
 /// twice or with two codes, and matching ledgers. Sale scenarios also require that all units were sold, and none twice.
+/// All calls and jobs of a quiet team must succeed, but those of its neighbour may be rejected.
 ///
 /// Exit code 1 (verdict: BAD): one of these checks failed.
 ///
@@ -100,6 +101,12 @@ pub struct Arguments {
     /// valentine: start from the reserved gifts in this folder. If it does not exist, the run fills it first.
     #[arg(long, value_name = "DIR")]
     pub saved_night: Option<PathBuf>,
+    /// quiet-team: the load of the other team.
+    #[arg(long, value_enum, required_if_eq("scenario", "quiet-team"))]
+    pub neighbour: Option<Neighbour>,
+    /// valentine: also measure a quiet team in another namespace, until the last gift is sent.
+    #[arg(long)]
+    pub quiet_team: bool,
     /// gift-midnight, gift-restore: rotate the gift key after a quarter of the reservations, and again in the burst.
     /// Each recorded code must then be valid exactly once.
     #[arg(long)]
@@ -169,6 +176,9 @@ pub enum Scenario {
     /// Schedules, cancels, reschedules and completes at a steady rate; compares the first third of the run with the
     /// last.
     Soak,
+    /// Measures the calls and the lateness of a team with 20 jobs a second, while a --neighbour overloads the cluster.
+    /// Each team has its own namespace and API key. Needs the program bosingak.
+    QuietTeam,
     /// Pays for and sends gifts that are all due at one midnight; checks that each is sent once and the ledgers match.
     GiftMidnight,
     /// Kills a leader during a midnight of gifts. Each must be sent once, and up to 20,000 within a minute.
@@ -192,6 +202,21 @@ pub enum Scenario {
     SaleFailover,
 }
 
+/// The load beside a quiet team.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Neighbour {
+    /// 300 callers schedule batches of ten 64 KiB payloads, for --seconds or up to --count (default: 30,000).
+    Payloads,
+    /// 64 callers schedule batches of 1,000 small jobs, for --seconds or up to --count (default: 2,000,000).
+    SmallJobs,
+    /// 64 callers search --count triggers (default: 320,000) for a label, for --seconds.
+    Searches,
+    /// --count jobs (default: 50,000) fail, and are retried after 100 ms, for --seconds.
+    RetryStorm,
+    /// --count jobs (default: 500,000) are due at one millisecond, and run to completion.
+    Burst,
+}
+
 impl Scenario {
     /// Returns the name on the command line.
     #[must_use]
@@ -213,6 +238,7 @@ impl Scenario {
             Self::Churn => "churn",
             Self::Mixed => "mixed",
             Self::Soak => "soak",
+            Self::QuietTeam => "quiet-team",
             Self::GiftMidnight => "gift-midnight",
             Self::GiftFailover => "gift-failover",
             Self::GiftRestore => "gift-restore",
@@ -232,7 +258,7 @@ impl Scenario {
     /// Returns whether the scenario must start its own nodes, because it kills, measures or configures them.
     fn needs_own_nodes(self) -> bool {
         match self {
-            Self::Demo | Self::Failover | Self::Growth | Self::ScaleOut => true,
+            Self::Demo | Self::Failover | Self::Growth | Self::ScaleOut | Self::QuietTeam => true,
             Self::Echo | Self::Etcd | Self::EtcdBatch => true,
             // On a shared cluster, its series would keep running every day.
             Self::Series => true,
@@ -286,6 +312,12 @@ impl Arguments {
         }
         if self.saved_night.is_some() && self.scenario != Scenario::Valentine {
             return Err("--saved-night: allowed only with valentine".into());
+        }
+        if self.neighbour.is_some() && self.scenario != Scenario::QuietTeam {
+            return Err("--neighbour: allowed only with quiet-team".into());
+        }
+        if self.quiet_team && self.scenario != Scenario::Valentine {
+            return Err("--quiet-team: allowed only with valentine".into());
         }
         if self.rotate_key && !matches!(self.scenario, Scenario::GiftMidnight | Scenario::GiftRestore) {
             return Err("--rotate-key: allowed only with gift-midnight or gift-restore".into());
@@ -415,6 +447,11 @@ mod tests {
             "gift-failover --spawn 1",
             "burst --ceiling",
             "burst --saved-night night",
+            "quiet-team",
+            "quiet-team --neighbour nobody",
+            "quiet-team --neighbour burst --endpoint http://127.0.0.1:1",
+            "burst --neighbour payloads",
+            "burst --quiet-team",
             "valentine --factor 0",
             "valentine --seconds 3601",
             "valentine --factor 50 --seconds 1800",

@@ -13,11 +13,12 @@
 //!
 //! - `arguments`: the command line.
 //! - `scenario`: one module per scenario. Start with `burst`.
-//! - `target`, `router`, `http`: the cluster under load, calls to its leaders, and plain HTTP.
+//! - `target`, `keys`, `router`, `http`: the cluster under load, its API keys, calls to its leaders, and plain HTTP.
 //! - `load`, `plan`, `generate`: which triggers to schedule, when, and with which calls.
 //! - `executors`, `events`: the executor processes and their output.
 //! - `oracle`: tracks every trigger, and finds lost, duplicate and early ones.
 //! - `gifts`: the shop and the oracle of the gift scenarios.
+//! - `quiet_team`: a light load in a second namespace, which shows how a scenario's load affects other teams.
 //! - `measure`: rates, percentiles and long-term trends.
 //! - `progress`, `report`: the output.
 //! - `baseline`: an echo server and etcd, for comparison.
@@ -29,11 +30,13 @@ mod executors;
 mod generate;
 mod gifts;
 mod http;
+mod keys;
 mod load;
 mod measure;
 mod oracle;
 mod plan;
 mod progress;
+mod quiet_team;
 mod report;
 mod router;
 mod scenario;
@@ -74,8 +77,9 @@ fn main() -> ExitCode {
     let rest: Vec<String> = words.collect();
     let result = match role.as_deref() {
         Some(role @ (executors::worker::ROLE | executors::worker::POLLING_ROLE)) => {
-            on_runtime(executors::worker::run(role, &rest))
+            keys::inherit().and_then(|()| on_runtime(executors::worker::run(role, &rest)))
         }
+        Some(quiet_team::jobs::ROLE) => keys::inherit().and_then(|()| on_runtime(quiet_team::jobs::run(&rest))),
         Some(baseline::echo::ROLE) => on_runtime(baseline::echo::run(&rest)),
         Some(provider_process::ROLE) => on_runtime(provider_process::serve(&rest)),
         _ => return measure(),

@@ -147,9 +147,8 @@ impl Shared {
     async fn refresh(&self) -> usize {
         let asked = self.nodes.iter().map(|(_, channel)| {
             let mut client = caller::executor(channel.clone());
-            async move {
-                tokio::time::timeout(Duration::from_millis(500), client.leaders(v1::LeadersRequest {})).await.ok()?.ok()
-            }
+            let request = caller::request(v1::LeadersRequest {});
+            async move { tokio::time::timeout(Duration::from_millis(500), client.leaders(request)).await.ok()?.ok() }
         });
         let answers = futures::future::join_all(asked).await;
         let mut leaders = self.leaders.write();

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use crate::arguments::Arguments;
 use crate::events::Event;
+use crate::keys;
 use crate::oracle::Oracle;
 
 /// The executor processes. Dropping this kills them.
@@ -50,7 +51,7 @@ impl Executors {
                 name,
                 binary: std::env::current_exe()?,
                 arguments,
-                environment: Vec::new(),
+                environment: keys::child_environment(harness::caller::api_key()),
                 piped: true,
             })?;
             let (stdin, stdout) = process.pipes().ok_or_else(|| anyhow::anyhow!("executor without pipes"))?;

@@ -92,7 +92,7 @@ pub async fn batch(router: &Router, load: &Load, partition: u32, mut items: Vec<
                 deadline.saturating_duration_since(Instant::now()),
                 |reason| load.oracle.lock().retry(reason),
                 |channel| {
-                    let request = request.clone();
+                    let request = caller::request(request.clone());
                     async move { caller::scheduler(channel).batch_schedule(request).await }
                 },
             )

@@ -91,6 +91,12 @@ impl Clock {
         *self = Self { midnight_ms: self.midnight_ms + self.behind_ms, behind_ms: 0 };
     }
 
+    /// Returns how far the nodes are behind the machine.
+    #[must_use]
+    pub fn behind_ms(&self) -> i64 {
+        self.behind_ms
+    }
+
     /// Returns the cluster's current time.
     #[must_use]
     pub fn cluster_ms(&self) -> i64 {

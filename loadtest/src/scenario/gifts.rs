@@ -206,12 +206,18 @@ async fn until_nodes_are_idle(run: &Run, world: &World, count: u64) -> anyhow::R
 /// Advances the clocks to shortly before midnight, and waits for it. Returns that time by the machine's clock. Fails if
 /// `world` is shared.
 pub async fn to_midnight(world: &mut Arc<World>) -> anyhow::Result<i64> {
+    let moment_ms = last_seconds(world).await?;
+    until_ms(moment_ms).await;
+    Ok(moment_ms)
+}
+
+/// Like [`to_midnight`], without the wait.
+pub async fn last_seconds(world: &mut Arc<World>) -> anyhow::Result<i64> {
     let world = Arc::get_mut(world).context("the world is in use")?;
     world.none_exited()?;
     let moment_ms = harness::clock::now_ms() + LEAD_MS;
     world.gifts.lock().due_us = Some(moment_ms * 1_000);
     world.midnight_at(moment_ms).await?;
-    until_ms(moment_ms).await;
     Ok(moment_ms)
 }
 

@@ -13,6 +13,7 @@ mod growth;
 mod idle;
 mod lateness;
 mod mixed;
+mod neighbours;
 mod sale;
 mod scale_out;
 mod schedule;
@@ -47,6 +48,7 @@ pub async fn run(arguments: &Arguments) -> anyhow::Result<Report> {
         Scenario::Churn => churn::run(&run).await,
         Scenario::Mixed => mixed::run(&run).await,
         Scenario::Soak => soak::run(&run).await,
+        Scenario::QuietTeam => neighbours::run(&run).await,
         Scenario::GiftMidnight => gift_midnight::run(&run).await,
         Scenario::GiftFailover => gift_recovery::failover(&run).await,
         Scenario::GiftRestore => gift_recovery::restore(&run).await,

@@ -12,6 +12,7 @@ use crate::generate;
 use crate::gifts::{Patience, reserve};
 use crate::measure::histogram::Times;
 use crate::plan;
+use crate::quiet_team::{self, QuietTeam};
 use crate::report::{Report, format_with_commas};
 
 /// The percentage of a day's gifts that are due at midnight.
@@ -40,7 +41,13 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     if run.arguments.saved_night.is_some() {
         gifts::wait_for_stable_leaders(&mut world).await?;
     }
-    let midnight_ms = gifts::to_midnight(&mut world).await?;
+    let midnight_ms = gifts::last_seconds(&mut world).await?;
+    let quiet_team = if run.arguments.quiet_team {
+        Some(QuietTeam::start(&world.target.endpoints, None, world.clock.behind_ms()).await?)
+    } else {
+        None
+    };
+    until_ms(midnight_ms).await;
     let arrivals = plan::gifts_within(factor, seconds);
     run.progress.say(&format!(
         "it is midnight: {} of {} gifts are due; {} more are reserved within {seconds} s",
@@ -68,9 +75,25 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     until_ms(end_ms).await;
     let at_the_end = world.spent().await?;
     let sent_within = world.gifts.lock().progress.arrived;
-    let is_complete = gifts::arrived(&world).await && gifts::all_notified(&world).await;
+    if quiet_team.is_some() {
+        report.add(quiet_team::STATUS_FIELD, quiet_team::cluster_status(&world.target.endpoints, None).await?);
+    }
+    let have_arrived = gifts::arrived(&world).await;
+    let quiet_figures = match quiet_team {
+        Some(team) => {
+            let (last_message_s, _) = world.gifts.lock().drained_s();
+            #[expect(clippy::cast_possible_truncation, reason = "some minutes in milliseconds")]
+            let last_message_ms = midnight_ms + (last_message_s * 1e3) as i64;
+            Some(team.finish(midnight_ms..last_message_ms.max(end_ms)).await?)
+        }
+        None => None,
+    };
+    let is_complete = have_arrived && gifts::all_notified(&world).await;
     let after = world.spent().await?;
     gifts::judge(run, &world, &mut report).await?;
+    if let Some(figures) = quiet_figures {
+        figures.add_to(&mut report)?;
+    }
     if !is_complete {
         report.findings.push("some messages did not arrive; there was no progress for a minute".into());
     }

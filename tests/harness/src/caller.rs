@@ -14,6 +14,7 @@ use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::topic_service_client::TopicServiceClient;
 use tls::Connector;
 use tokio::net::TcpStream;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::{Channel, Endpoint, Uri};
 
 use crate::call::Problem;
@@ -24,6 +25,9 @@ const MESSAGE_BYTES_MAX: usize = 80 << 20;
 
 /// The TLS connector of every channel, once this process has started a cluster with TLS.
 pub(crate) static CONNECTOR: OnceLock<Connector> = OnceLock::new();
+
+/// The API key of this process's calls, once it has one.
+static API_KEY: OnceLock<String> = OnceLock::new();
 
 /// Channels to all nodes of a cluster.
 #[derive(Debug)]
@@ -61,12 +65,37 @@ fn connect_lazy(endpoint: &Endpoint) -> Channel {
     }))
 }
 
+/// Makes [`send`], [`request`] and the executors of this process present an API key. A second call fails.
+pub fn use_api_key(key: &str) -> Result<()> {
+    API_KEY.set(key.to_owned()).map_err(|_| Error::new("this process has an API key already"))
+}
+
+/// Returns the key of [`use_api_key`].
+#[must_use]
+pub fn api_key() -> Option<&'static str> {
+    API_KEY.get().map(String::as_str)
+}
+
+/// Returns a request with this process's API key, if it has one.
+pub fn request<T>(message: T) -> tonic::Request<T> {
+    request_with_key(message, api_key())
+}
+
+/// Leaves out a key that is not a valid header, so that the node rejects the call.
+pub(crate) fn request_with_key<T>(message: T, key: Option<&str>) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    if let Some(header) = key.and_then(|key| AsciiMetadataValue::try_from(format!("Bearer {key}")).ok()) {
+        request.metadata_mut().insert("authorization", header);
+    }
+    request
+}
+
 /// Makes one call to one node, without retries.
 pub async fn send<R: Request>(channel: Channel, request: R) -> Result<tonic::Response<R::Response>, tonic::Status> {
     let mut node = tonic::client::Grpc::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
     node.ready().await.map_err(|error| tonic::Status::unavailable(error.to_string()))?;
     let path = tonic::codegen::http::uri::PathAndQuery::from_static(R::CALL.path);
-    node.unary(tonic::Request::new(request), path, proto::Codec::default()).await
+    node.unary(self::request(request), path, proto::Codec::default()).await
 }
 
 impl Caller {

@@ -202,10 +202,34 @@ async fn gift_midnight_is_good_on_three_nodes() {
     assert!(report["commands_per_gift_sending"].as_f64().is_some_and(|commands| commands > 0.0), "{report}");
 }
 
+/// Fails if a neighbour gets no work done with its API key, or if the quiet team is not measured beside it.
+#[tokio::test]
+async fn quiet_team_is_good_beside_each_neighbour() {
+    for (neighbour, count) in
+        [("payloads", 200), ("small-jobs", 4_000), ("searches", 2_000), ("retry-storm", 200), ("burst", 1_000)]
+    {
+        let line = format!("quiet-team --neighbour {neighbour} --count {count} --spawn 1 --concurrency 2 --seconds 1");
+        let report = good(&line.split(' ').collect::<Vec<_>>()).await;
+        assert!(report["throughput_per_s"].as_f64().is_some_and(|rate| rate > 0.0), "{report}");
+        assert_quiet_team_was_measured(&report);
+    }
+}
+
+fn assert_quiet_team_was_measured(report: &Value) {
+    assert!(number(report, "quiet_calls") > 0 && number(report, "quiet_failed_calls") == 0, "{report}");
+    for histogram in ["quiet_latency_ms", "quiet_lateness_ms"] {
+        // A job that runs early counts as one microsecond.
+        assert!(report[histogram]["p50"].as_f64().is_some_and(|p50| p50 > 0.001), "{histogram} in {report}");
+    }
+    assert!(report["cluster_status"].as_str().is_some_and(|line| line.starts_with("cluster ")), "{report}");
+}
+
 /// Fails if a peak of reservations loses gifts that are being sent meanwhile, or if a gift is sent early.
 #[tokio::test]
 async fn valentine_is_good_on_one_node() {
-    let report = good(&["valentine", "--spawn", "1", "--count", "150", "--seconds", "2", "--executors", "1"]).await;
+    let line = "valentine --spawn 1 --count 150 --seconds 2 --executors 1 --quiet-team";
+    let report = good(&line.split(' ').collect::<Vec<_>>()).await;
+    assert_quiet_team_was_measured(&report);
     // 115 is two seconds at ten times the rate of 500,000 gifts a day.
     assert_eq!(number(&report, "count"), 150 + 115, "{report}");
     assert_eq!((number(&report, "ok"), number(&report, "gift_messages")), (265, 150), "{report}");

@@ -30,6 +30,8 @@ pub struct Options {
     pub threads: Option<usize>,
     /// The prefix of the command that starts each node, such as `prlimit --data=BYTES`.
     pub prefix: Vec<OsString>,
+    /// The API key with which the harness reads the status of nodes that have `api.keys_file`.
+    pub status_key: Option<String>,
 }
 
 impl Default for Options {
@@ -47,6 +49,7 @@ impl Default for Options {
             first_port: None,
             threads: None,
             prefix: Vec::new(),
+            status_key: None,
         }
     }
 }

@@ -90,7 +90,8 @@ impl Cluster {
         let channel = caller::channel(&self.node(id).endpoint())
             .map_err(|error| tonic::Status::invalid_argument(error.to_string()))?;
         let mut client = caller::cluster(channel);
-        tokio::time::timeout(Duration::from_secs(2), client.status(StatusRequest {}))
+        let request = caller::request_with_key(StatusRequest {}, self.options.status_key.as_deref());
+        tokio::time::timeout(Duration::from_secs(2), client.status(request))
             .await
             .map_err(|_| tonic::Status::deadline_exceeded("no answer to Status"))?
             .map(tonic::Response::into_inner)

@@ -182,7 +182,7 @@ impl Drop for Worker {
 }
 
 async fn executor_leaders(channel: Channel) -> Result<tonic::Response<v1::LeadersResponse>, tonic::Status> {
-    caller::executor(channel).leaders(v1::LeadersRequest {}).await
+    caller::executor(channel).leaders(caller::request(v1::LeadersRequest {})).await
 }
 
 async fn ask(channel: Channel) -> Result<Leaders, String> {

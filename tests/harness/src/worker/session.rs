@@ -89,7 +89,7 @@ impl State {
         };
         drop(to_server.send(message(v1::work_request::Message::Hello(hello))));
         let mut client = caller::executor(channel);
-        let opening = client.work(UnboundedReceiverStream::new(requests));
+        let opening = client.work(caller::request(UnboundedReceiverStream::new(requests)));
         let opened = tokio::time::timeout(Duration::from_secs(2), opening).await.ok()?.ok()?;
         Some((to_server, opened.into_inner()))
     }
