@@ -1,4 +1,7 @@
 //! The trigger workload: the callers and executors that run during the faults.
+//!
+//! Some callers use a second namespace, with the same topic and ids. Their commands take turns with the bursts and the
+//! large payloads of the default namespace.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -22,6 +25,9 @@ use crate::probes::{self, Probe, Probes};
 pub const TOPIC: &str = "chaos";
 /// The number of callers. Each makes one call at a time.
 const CALLERS: u64 = 12;
+/// The number of those that use the default namespace. The others use [`SECOND_NAMESPACE`].
+const DEFAULT_CALLERS: u64 = 8;
+const SECOND_NAMESPACE: &str = "second";
 /// The shortest pause between a caller's rounds of calls. The test needs calls that meet faults, not a high call rate.
 const PAUSE_MIN: Duration = Duration::from_millis(40);
 /// The longest such pause.
@@ -32,7 +38,7 @@ const BURST_EVERY: Duration = Duration::from_secs(15);
 /// The number and the payload size of the triggers that fill the log.
 const HEAVY: usize = 60;
 const HEAVY_BYTES: usize = 48 << 10;
-/// The number of executors.
+/// The number of executors of the default namespace.
 const EXECUTORS: usize = 3;
 /// The id in the history of the first client that makes a probe.
 const FIRST_PROBER: u64 = 10_000;
@@ -46,6 +52,8 @@ pub struct Workload {
     stop: Arc<AtomicBool>,
     callers: JoinSet<()>,
     executors: Vec<Worker>,
+    /// The executor of [`SECOND_NAMESPACE`], which is never killed.
+    _second_executor: Worker,
     started: usize,
     filled: usize,
     next_prober: AtomicU64,
@@ -54,13 +62,24 @@ pub struct Workload {
 impl Workload {
     /// Starts the callers and executors. Fails if no node responds.
     pub async fn start(endpoints: Vec<String>, seed: u64) -> Result<Workload> {
+        let recorder = Recorder::default();
+        let second_executor = Worker::begin(Setup {
+            name: format!("executor-{SECOND_NAMESPACE}"),
+            namespace: SECOND_NAMESPACE.into(),
+            topics: vec![TOPIC.into()],
+            max_in_flight: 256,
+            endpoints: endpoints.clone(),
+            script: Arc::new(act),
+            sink: Arc::new(recorder.clone()),
+        });
         let mut workload = Workload {
             endpoints,
-            recorder: Recorder::default(),
+            recorder,
             links: Links::default(),
             stop: Arc::default(),
             callers: JoinSet::new(),
             executors: Vec::new(),
+            _second_executor: second_executor.await?,
             started: 0,
             filled: 0,
             next_prober: AtomicU64::new(FIRST_PROBER),
@@ -189,23 +208,29 @@ fn act(delivery: &v1::Delivery) -> Act {
 }
 
 async fn call(session: &Session<'_>, mut rng: StdRng, stop: &AtomicBool) {
+    let namespace = if session.client < DEFAULT_CALLERS { "default" } else { SECOND_NAMESPACE };
+    let request = |id: &str, due_ms: i64| v1::ScheduleRequest {
+        namespace: namespace.into(),
+        payload: format!("payload of {id} in {namespace}").into(),
+        ..record::request(id, TOPIC, due_ms)
+    };
     let mut made: Vec<String> = Vec::new();
     for turn in 0u64.. {
         if stop.load(Ordering::Relaxed) {
             return;
         }
         let began = Instant::now();
-        let id = format!("{TOPIC}-{}-{turn}", session.client);
+        let id = format!("{TOPIC}-{}-{turn}", session.client % DEFAULT_CALLERS);
         let due_ms = clock::now_ms() + rng.random_range(0..5_000);
-        drop(session.schedule(record::request(&id, TOPIC, due_ms)).await);
+        drop(session.schedule(request(&id, due_ms)).await);
         made.push(id.clone());
         // The second call is for the newest trigger, or for any earlier one, which may have ended long ago.
         let about = if rng.random_bool(0.7) { id } else { made[rng.random_range(0..made.len())].clone() };
         match rng.random_range(0..6) {
-            0 => drop(session.cancel("default", &about).await),
-            1 => drop(session.reschedule("default", &about, clock::now_ms() + rng.random_range(0..4_000), 0).await),
-            2 => drop(session.get("default", &about).await),
-            3 => drop(session.schedule(record::request(&about, TOPIC, due_ms)).await),
+            0 => drop(session.cancel(namespace, &about).await),
+            1 => drop(session.reschedule(namespace, &about, clock::now_ms() + rng.random_range(0..4_000), 0).await),
+            2 => drop(session.get(namespace, &about).await),
+            3 => drop(session.schedule(request(&about, due_ms)).await),
             _ => {}
         }
         // Slow nodes get fewer calls, so that they keep processor time for recovery.
