@@ -49,6 +49,11 @@ inhibit_rules:
     target_matchers: ['alertname = "BosingakClockSkew"']
     equal: [cluster]
 
+  # Namespaces. These effects name a node that is merely busy.
+  - source_matchers: ['alertname = "BosingakNamespaceOverloads"']
+    target_matchers: ['alertname =~ "Bosingak(Overloaded|PeerSlow|FollowerLagging)"']
+    equal: [cluster]
+
   # Topics
   - source_matchers: ['alertname = "BosingakNoExecutor"']
     target_matchers: ['alertname =~ "Bosingak(ExecutorMissing|OldestOverdue|WorkFails)"']

@@ -9,6 +9,7 @@ sys.dont_write_bytecode = True
 import overview
 import raft_storage
 import sales
+import teams
 import tonight
 import wheel_executors
 
@@ -23,6 +24,7 @@ def main() -> None:
         raft_storage.DASHBOARD,
         wheel_executors.DASHBOARD,
         sales.DASHBOARD,
+        teams.DASHBOARD,
     ):
         name = dashboard["uid"].removeprefix("bosingak-")
         (target / f"{name}.json").write_text(

@@ -18,6 +18,7 @@ DASHBOARDS = {
     "bosingak-raft-storage": "Bosingak / Raft and storage",
     "bosingak-wheel-executors": "Bosingak / Wheel and executors",
     "bosingak-sales": "Bosingak / Sales",
+    "bosingak-teams": "Bosingak / Teams",
 }
 
 # Label matchers for the selected nodes, and for the whole selected cluster.

@@ -527,6 +527,32 @@ groups:
           description: Calls have been waiting for a processor for five minutes, so they are slow and jobs may be late.
           runbook_url: docs/runbooks/BosingakOverloaded.md
 
+      - alert: BosingakNamespaceOverloads
+        # The cause is the largest namespace that is held back by its own use. If there is none, it is the largest user,
+        # provided that some namespace waits or processors are short. A namespace that is nearly as large is named too,
+        # because two equal floods would otherwise keep resetting each other's alert.
+        expr: >-
+          cluster_namespace:bosingak_held_back_load:rate2m
+          > on (cluster) group_left () 0.8 * max by (cluster) (cluster_namespace:bosingak_held_back_load:rate2m)
+          or on (cluster) (
+            (cluster_namespace:bosingak_load:rate2m > 0.02)
+            > on (cluster) group_left () 0.8 * max by (cluster) (cluster_namespace:bosingak_load:rate2m)
+            and on (cluster) (
+              max by (cluster) (bosingak_namespace_longest_turn_wait_seconds) > 1
+              or avg by (cluster) (avg_over_time(bosingak_cpu_overloaded[1m])) > 0.5
+            )
+          )
+        for: 5m
+        keep_firing_for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Namespace {{ $labels.namespace }} overloads cluster {{ $labels.cluster }}
+          description: >-
+            For five minutes, requests have waited for turns or processors, or have been rejected for lack of room.
+            `bosingak cluster status` shows what this namespace uses, and how to stop it.
+          runbook_url: docs/runbooks/BosingakNamespaceOverloads.md
+
       - alert: BosingakGiftsNeedAttention
         expr: sum by (cluster, namespace) (bosingak_gifts_attention) > 0
         for: 1m

@@ -51,3 +51,15 @@ groups:
           ))
       - record: cluster_topic:bosingak_completed_triggers:sum
         expr: sum by (cluster, namespace, topic) (max by (cluster, namespace, topic, partition) (bosingak_topic_completed_total))
+      # The estimated cores that each namespace uses. Each node reports its own part.
+      - record: cluster_namespace:bosingak_load:rate2m
+        expr: sum by (cluster, namespace) (rate(bosingak_namespace_load_seconds_total[2m]))
+      # The same for namespaces that are held back by their own use, and 0 for the others. A victim also waits, but its
+      # load is below 2 % of a core. server/node/src/health/overload.rs has the same rule.
+      - record: cluster_namespace:bosingak_held_back_load:rate2m
+        expr: >-
+          cluster_namespace:bosingak_load:rate2m
+          and sum by (cluster, namespace) (rate(bosingak_namespace_rejections_total[2m])) > 0
+          or cluster_namespace:bosingak_load:rate2m > 0.02
+          and max by (cluster, namespace) (bosingak_namespace_longest_turn_wait_seconds) > 1
+          or 0 * cluster_namespace:bosingak_load:rate2m

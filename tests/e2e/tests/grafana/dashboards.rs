@@ -16,7 +16,7 @@ pub struct Dashboard {
 /// Reads all committed dashboards.
 pub fn all() -> Vec<Dashboard> {
     let names = tools::names("grafana/dashboards", ".json");
-    assert_eq!(names.len(), 5, "{names:?}");
+    assert_eq!(names.len(), 6, "{names:?}");
     let read = |name: String| {
         let text = tools::text(&format!("grafana/dashboards/{name}.json"));
         let json = serde_json::from_str(&text).unwrap_or_else(|error| panic!("{name}: {error}"));

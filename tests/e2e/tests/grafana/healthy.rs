@@ -42,6 +42,7 @@ const EMPTY: &[(&str, &str)] = &[
 const RAISED_BY_A_STALL: &[&str] = &[
     "BosingakLatenessBurn",
     "BosingakLeaderChanges",
+    "BosingakNamespaceOverloads",
     "BosingakNodeUnfit",
     "BosingakNotReady",
     "BosingakPeerSlow",

@@ -112,6 +112,7 @@ fn dashboards_link_to_each_other() {
         "bosingak-overview",
         "bosingak-raft-storage",
         "bosingak-sales",
+        "bosingak-teams",
         "bosingak-tonight",
         "bosingak-wheel-executors",
     ];
