@@ -14,15 +14,17 @@ EXTENDED_TESTS='
     | (binary_id(bosingak-sim::openraft) & test(=a_sweep_breaks_nothing_and_is_not_vacuous))
     | (binary_id(bosingak-chaos::short) & test(/^(every_fault_of_six|a_sick_node|a_disk|a_move|the_drill)_/))
     | (binary_id(bosingak-e2e::cluster) & (
-        test(/^loadtest::(churn|mixed|soak|valentine)_is_good/)
+        test(/^loadtest::(churn|mixed|quiet_team|soak|valentine)_is_good/)
         | test(/^loadtest::a_flash_sale_sells_exactly_its_stock/)
         | test(=loadtest::the_scenarios_of_tickets_are_good)
     ))'
 
-# These slow tests keep the processor busy, or have tight timeouts. They start when the clients' tests have ended.
-DEMANDING_TESTS='package(bosingak-chaos) | package(bosingak-sim) | test(/in_a_browser$/)'
+# The slow tier has three stages: the end-to-end tests, the tests that inject faults, and those that need every core.
+DEMANDING_TESTS='test(/in_a_browser$/) | (package(bosingak-sim) & test(a_sweep_breaks_nothing))'
+FAULT_TESTS="(package(bosingak-chaos) | package(bosingak-sim)) - ($DEMANDING_TESTS)"
 
-# This Rust test starts a cluster, and runs the tests of the Python client.
+# These Rust tests start a cluster, and run tests of the clients.
+CONFORMANCE_TESTS='binary_id(bosingak-conformance::conformance)'
 PYTHON_TESTS='binary_id(bosingak-e2e::cluster) & test(/^python::/)'
 
 # ---- the tools that tests need ---------------------------------------------------------------------------------------
@@ -113,6 +115,14 @@ prepare_tests() {
     done
 }
 
+# is_selected FILTER: succeeds if a selected test matches.
+is_selected() {
+    local matching
+    matching=$(nextest list --cargo-quiet --message-format oneline --filterset "($FILTER) & ($1)") ||
+        die "nextest could not list $1"
+    [ -n "$matching" ]
+}
+
 # run_tests [STAGE FILTER]: runs the selected tests, or a part of them. The subshell keeps the CPU time of the clients'
 # tests, which may end meanwhile, out of this stage.
 run_tests() (stage "${1:-tests: run}" nextest run --cargo-quiet --filterset "($FILTER) & (${2:-all()})")
@@ -178,29 +188,39 @@ test_typescript() {
 CLIENT_TESTS=
 CLIENT_LOG=$CARGO_TARGET_DIR/client-tests.log
 
-# run_client_tests LANGUAGE...: a failure does not stop the other languages.
+# The suites that run beside the end-to-end tests, and those that run beside chaos. The latter need little processor
+# time. Each list takes about as long as its stage.
+BUSY_SUITES=()
+LIGHT_SUITES=()
+
+# Provides the tools of the suites, and lists those that can run.
+prepare_client_tests() {
+    # prepare_tests has already recorded the Rust tests whose tools are missing.
+    if is_selected "$CONFORMANCE_TESTS"; then BUSY_SUITES+=(conformance); fi
+    if is_selected "$PYTHON_TESTS"; then LIGHT_SUITES+=(Python); fi
+    if optional java "the Java tests"; then provide_java_tools && BUSY_SUITES+=(Java); fi
+    if optional typescript "the TypeScript tests"; then provide_typescript_tools && LIGHT_SUITES+=(TypeScript); fi
+}
+
+# run_client_tests SUITE...: a failure does not stop the other suites.
 run_client_tests() {
-    local language failed=0
-    for language in "$@"; do
-        case $language in
+    local suite failed=0
+    for suite in "$@"; do
+        case $suite in
+            conformance) run_tests "conformance tests" "$CONFORMANCE_TESTS" ;;
             Python) run_tests "Python tests" "$PYTHON_TESTS" ;;
             Java) stage "Java tests" maven test ;;
             TypeScript) stage "TypeScript tests" run_typescript_tests ;;
-        esac || { say "failed: $language tests" && failed=1; }
+        esac || { say "failed: $suite tests" && failed=1; }
     done
     return $failed
 }
 
-# They mostly wait, so they run beside the Rust tests, one language at a time.
+# start_client_tests SUITE...: they mostly wait, so they run beside the Rust tests, one suite at a time.
 start_client_tests() {
-    local languages=()
-    # prepare_tests has already recorded a missing Python.
-    if provide python; then languages+=(Python); fi
-    if optional java "the Java tests"; then provide_java_tools && languages+=(Java); fi
-    if optional typescript "the TypeScript tests"; then provide_typescript_tools && languages+=(TypeScript); fi
     say "the clients' tests: running in the background, with their output in $CLIENT_LOG"
     set -m
-    run_client_tests "${languages[@]}" </dev/null >"$CLIENT_LOG" 2>&1 &
+    run_client_tests "$@" </dev/null >"$CLIENT_LOG" 2>&1 &
     CLIENT_TESTS=$!
     set +m
 }
@@ -249,16 +269,21 @@ test_quick() {
 
 # A failure of one part does not stop the others.
 test_slow() {
-    local failed=()
-    start_client_tests
-    run_tests "end-to-end tests" "all() - ($DEMANDING_TESTS) - ($PYTHON_TESTS)" || failed+=("end-to-end tests")
+    local failed=() others="($FAULT_TESTS) | $DEMANDING_TESTS | $CONFORMANCE_TESTS | ($PYTHON_TESTS)"
+    start_client_tests "${BUSY_SUITES[@]}"
+    run_tests "end-to-end tests" "all() - ($others)" || failed+=("end-to-end tests")
     run_doc_tests "${SLOW_PACKAGES[@]/#/--package=}" "${FEATURES[@]}" || failed+=("doc tests")
     if optional python "the tests of scripts"; then
         stage "tests of scripts" python3 -B -m unittest discover --quiet --start-directory loadtest/bench ||
             failed+=("tests of scripts")
     fi
-    wait_for_client_tests || failed+=("the clients' tests")
-    run_tests "chaos, simulation and browsers" "$DEMANDING_TESTS" || failed+=("chaos, simulation or browsers")
+    wait_for_client_tests || failed+=("conformance or Java tests")
+
+    start_client_tests "${LIGHT_SUITES[@]}"
+    run_tests "chaos and simulation" "$FAULT_TESTS" || failed+=("chaos or simulation")
+    wait_for_client_tests || failed+=("Python or TypeScript tests")
+
+    run_tests "sweeps and browsers" "$DEMANDING_TESTS" || failed+=("sweeps or browsers")
     [ ${#failed[@]} -eq 0 ] || die "failed: $(printf '%s, ' "${failed[@]}" | head -c -2)"
     say "the slow tests passed"
     UNCHECKED+=("the quick tests: ./dev test" "$RELEASE_CHECKS")
@@ -301,6 +326,7 @@ test_tier() {
     scripts/install-tools nextest curl
     build "${TESTED_PROGRAMS[@]}"
     prepare_tier "$tier" "${filters[@]}"
+    if [[ $tier == slow && ${#filters[@]} -eq 0 ]]; then prepare_client_tests; fi
     if $only_compiles; then return; fi
     if [ ${#filters[@]} -eq 0 ]; then "test_$tier"; else run_tests; fi
 }

@@ -12,13 +12,13 @@ const axe = readFileSync(modules.resolve('axe-core/axe.min.js'), 'utf8');
 
 export const browser = await modules('playwright-core').chromium.launch({
   executablePath: process.env.CHROMIUM,
-  // Each page runs axe-core once, so optimizing its code takes more time than it saves.
+  // Most pages run axe-core once, so optimizing its code takes more time than it saves.
   args: ['--js-flags=--max-lazy --no-opt --no-maglev'],
 });
 
 // Returns the accessibility violations of a page.
 export async function violations(page, name) {
-  await page.evaluate(axe);
+  if (!(await page.evaluate(() => 'axe' in globalThis))) await page.evaluate(axe);
   const { passed, found } = await page.evaluate(async () => {
     const result = await globalThis.axe.run(document, { resultTypes: ['violations'] });
     return { passed: result.passes.length, found: result.violations };

@@ -11,6 +11,7 @@ import { join } from 'node:path';
 
 import { browser, violations } from './chromium.mjs';
 
+const PATIENCE_MS = 60_000;
 const shots = process.env.SCREENSHOTS;
 const work = mkdtempSync(join(tmpdir(), 'gift-page-'));
 if (shots) mkdirSync(shots, { recursive: true });
@@ -35,6 +36,7 @@ export async function person(options) {
     reducedMotion: 'reduce',
     ...options,
   });
+  context.setDefaultTimeout(PATIENCE_MS);
   // The only other host there is: the product's picture.
   await context.route('https://images.example/**', (route) => {
     route.fulfill({ contentType: 'image/svg+xml', body: CAKE });
