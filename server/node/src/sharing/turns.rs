@@ -102,13 +102,16 @@ impl Reader {
     /// same task, or hold a lock that other namespaces need.
     pub async fn run<F: Future>(self, work: F) -> F::Output {
         let reader = Arc::new(self);
-        poll_with_permit(|| reader.wait_for_thread(), READER.scope(reader.clone(), work)).await
-    }
-
-    /// Runs `work` that computes for long between its waits, such as a large batch. Each of its steps needs a turn, so
-    /// other namespaces' calls do not queue behind it for the runtime's threads.
-    pub async fn run_each_step_in_turn<F: Future>(self, work: F) -> F::Output {
-        poll_with_permit(|| self.wait_for_turn(), work).await
+        let mut work = pin!(READER.scope(reader.clone(), work));
+        loop {
+            let thread = reader.wait_for_thread().await;
+            if let Poll::Ready(output) = poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await {
+                return output;
+            }
+            drop(thread);
+            // `work` wakes this task when it can continue.
+            futures::pending!();
+        }
     }
 
     /// Returns the reader that is running.
@@ -142,13 +145,6 @@ impl Reader {
     async fn next_turn(&self) -> Option<OwnedSemaphorePermit> {
         let _head = self.queue().head.lock().await;
         self.sharing.0.turns.free.clone().acquire_owned().await.ok()
-    }
-
-    async fn wait_for_turn(&self) -> Option<OwnedSemaphorePermit> {
-        let waiting_since = Instant::now();
-        let turn = self.next_turn().await;
-        self.count_wait(&mut self.progress.lock(), waiting_since.elapsed());
-        turn
     }
 
     fn wait_for_turn_if_due(&self) {
@@ -192,20 +188,6 @@ impl Reader {
             self.account.add_time(Usage::WaitTime, time);
             self.account.record_longest_wait(progress.wait_time);
         }
-    }
-}
-
-/// Polls `work` only while it holds a permit.
-async fn poll_with_permit<P: Future, F: Future>(wait_for_permit: impl Fn() -> P, work: F) -> F::Output {
-    let mut work = pin!(work);
-    loop {
-        let permit = wait_for_permit().await;
-        if let Poll::Ready(output) = poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await {
-            return output;
-        }
-        drop(permit);
-        // `work` wakes this task when it can continue.
-        futures::pending!();
     }
 }
 
@@ -346,25 +328,6 @@ mod tests {
             reader.queue().threads.forget_permits(threads_taken);
             assert!(!deadline::with_page_deadline(Duration::from_millis(4), reader.run(async { read_row() })).await);
         }
-    }
-
-    #[tokio::test]
-    async fn a_batch_holds_a_turn_only_while_it_computes() {
-        let sharing = shared_node(0);
-        let free_turns = || sharing.0.turns.free.available_permits();
-        let (apply, applied) = oneshot::channel();
-        let steps = AtomicUsize::new(0);
-        let mut batch = pin!(long_reader(&sharing, "noisy").run_each_step_in_turn(async {
-            steps.fetch_add(1, SeqCst);
-            applied.await.unwrap();
-            free_turns()
-        }));
-        assert!(futures::poll!(&mut batch).is_pending() && steps.load(SeqCst) == 0);
-        sharing.0.turns.free.add_permits(1);
-        assert!(futures::poll!(&mut batch).is_pending());
-        assert_eq!((steps.load(SeqCst), free_turns()), (1, 1));
-        apply.send(()).unwrap();
-        assert_eq!(batch.await, 0);
     }
 
     #[tokio::test]

@@ -44,7 +44,7 @@ pub(crate) async fn schedule(
         let key_id = caller.key_id();
         let trace = TraceParent::from_headers(&headers);
         let handle = async |message, call: CallContext| {
-            api.handler.schedule_batch_in_turns(message, call.with_api_key_id(key_id).with_trace(trace)).await
+            api.handler.schedule_batch(message, call.with_api_key_id(key_id).with_trace(trace)).await
         };
         results = api.answer_within_deadline("BatchSchedule", timeout, message, handle).await?.results;
     }

@@ -22,9 +22,6 @@ use super::propose::{BulkProposal, ScheduleResult};
 use super::service::{timeout_error, with_generated_id_if_missing};
 use crate::convert::{self, prefix_invalid_field_paths};
 
-/// A batch of this many items computes for about a millisecond.
-const LARGE_BATCH_ITEMS: usize = 128;
-
 /// Items, each with its index in the batch.
 type IndexedItems = Vec<(usize, v1::ScheduleRequest)>;
 
@@ -45,20 +42,6 @@ struct RoutedBatch {
 }
 
 impl TriggerHandler {
-    /// Answers a call of BatchSchedule. On a shared node, a large one takes turns in the name of its first item.
-    pub(super) async fn schedule_batch_in_turns(
-        &self,
-        message: v1::BatchScheduleRequest,
-        call: CallContext,
-    ) -> Result<v1::BatchScheduleResponse, Error> {
-        if message.items.len() < LARGE_BATCH_ITEMS || !self.node.sharing().is_shared() {
-            return self.schedule_batch(message, call).await;
-        }
-        let (namespace, _) = self.namespace_and_partition(&message.items[0]);
-        let reader = self.node.reader(namespace, call);
-        reader.run_each_step_in_turn(Box::pin(self.schedule_batch(message, call))).await
-    }
-
     pub(super) async fn schedule_batch(
         &self,
         message: v1::BatchScheduleRequest,

@@ -33,7 +33,7 @@ impl SchedulerService for TriggerHandler {
         request.get_ref().items.iter().try_for_each(|item| caller.check_may_schedule(item))?;
         calls::answer_unary_grpc(&self.node, "BatchSchedule", request, async |message, call| {
             message.items.iter().for_each(|item| self.node.sharing().count_call(&item.namespace, call.forwarded));
-            self.schedule_batch_in_turns(message, call.with_api_key_id(caller.key_id())).await
+            self.schedule_batch(message, call.with_api_key_id(caller.key_id())).await
         })
         .await
     }
