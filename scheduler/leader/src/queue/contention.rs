@@ -12,9 +12,9 @@ const RECENT: Duration = Duration::from_secs(10);
 /// An entry is slow if it takes this much more than twice the time of the term's fastest entry.
 const SLOW_ENTRY_MARGIN: Duration = Duration::from_millis(3);
 /// A rest lasts this many times the delay by which its entry was slow.
-const REST_PER_DELAY: u32 = 4;
+const REST_PER_DELAY: u32 = 6;
 /// The longest rest. It limits the loss of throughput if something else, such as another process, delays the entries.
-const REST_MAX: Duration = Duration::from_millis(40);
+const REST_MAX: Duration = Duration::from_millis(100);
 
 /// The recent use of one partition.
 #[derive(Debug, Default)]

@@ -119,12 +119,12 @@ fn only_backlogs_rest_after_a_slow_entry() {
         queue
     };
     let ends = [1, 7, 9, 5_000].map(|took_ms| resting(took_ms).rest_ends_at(ms(100)));
-    assert_eq!(ends, [None, Some(ms(108)), Some(ms(116)), Some(ms(140))]);
+    assert_eq!(ends, [None, Some(ms(112)), Some(ms(124)), Some(ms(200))]);
 
     let mut queue = resting(9);
-    assert!(queue.take_batch_if_ready(ms(115), 0).is_none() && !queue.try_join_round());
-    assert!(!add(&mut queue, ms(115), TEAM, 1, 64 * KIB));
-    assert!(queue.take_batch_if_ready(ms(116), 0).is_some());
+    assert!(queue.take_batch_if_ready(ms(123), 0).is_none() && !queue.try_join_round());
+    assert!(!add(&mut queue, ms(123), TEAM, 1, 64 * KIB));
+    assert!(queue.take_batch_if_ready(ms(124), 0).is_some());
 
     for other in [QUIET, TurnOwner::Operators] {
         let mut queue = resting(9);
