@@ -22,8 +22,8 @@ pub const OVERLOAD_ALARM_PREFIX: &str = "overload";
 const WINDOW: Duration = Duration::from_secs(10);
 /// A longer wait for a turn is slow.
 const TURN_WAIT_MICROS_MAX: u64 = 1_000_000;
-/// Many short waits are slow too, if on average this many calls of a namespace that mostly reads wait at once.
-const WAITING_READS_MAX: u32 = 4;
+/// Many short waits are slow too, if on average this many turns of a namespace wait at once.
+const WAITING_TURNS_MAX: u32 = 4;
 /// A symptom lasts if it occurs in this many steps of the window. The waits behind one stall end within two.
 const LASTING_STEPS: usize = 3;
 /// A namespace with less load in the window, which is 2 % of a core, cannot slow the others down.
@@ -54,7 +54,7 @@ fn largest_user_of_full_disk(node: &Node) -> Option<(String, u64)> {
     let is_cause = match node.disk().require_free_space() {
         // If deleting all its data would not be enough, something else has filled the disk.
         Err(Error::DiskLow { free_bytes, min_bytes }) => free_bytes + bytes.total > min_bytes,
-        _ => node.sharing().is_shared() && node.disk().namespaces_without_room().contains(namespace),
+        _ => node.sharing().is_disk_shared() && node.disk().namespaces_without_room().contains(namespace),
     };
     is_cause.then(|| (namespace.clone(), bytes.total))
 }
@@ -82,8 +82,8 @@ fn summarize(
 }
 
 fn has_slow_turns(step: &UsageSummary) -> bool {
-    let many_wait = Duration::from_micros(step.wait_micros) > PERIOD * WAITING_READS_MAX;
-    step.longest_wait_micros > TURN_WAIT_MICROS_MAX || (many_wait && mostly_reads(step))
+    let many_wait = Duration::from_micros(step.wait_micros) > PERIOD * WAITING_TURNS_MAX;
+    step.longest_wait_micros > TURN_WAIT_MICROS_MAX || many_wait
 }
 
 fn mostly_reads(usage: &UsageSummary) -> bool {
@@ -217,11 +217,10 @@ mod tests {
         steps
     }
 
-    fn often_waiting(steps: Steps) -> Steps {
-        steps
-            .into_iter()
-            .map(|step| UsageSummary { wait_micros: 40_000_000, longest_wait_micros: 300_000, ..step })
-            .collect()
+    /// Lets this many turns wait on average, each of them briefly.
+    fn often_waiting(steps: Steps, waiting_turns: u32) -> Steps {
+        let wait_micros = (PERIOD * waiting_turns).as_micros() as u64;
+        steps.into_iter().map(|step| UsageSummary { wait_micros, longest_wait_micros: 300_000, ..step }).collect()
     }
 
     fn rejected(mut steps: Steps, rejecting_steps: usize) -> Steps {
@@ -249,7 +248,7 @@ mod tests {
     fn a_burst_or_a_single_stall_is_no_overload() {
         assert_eq!(alarms_of([node(&[("shop", midnight()), ("quiet", quiet())])]), "");
         assert_eq!(alarms_of([node(&[("shop", waiting(midnight(), 2)), ("quiet", waiting(quiet(), 2))])]), "");
-        assert_eq!(alarms_of([node(&[("shop", often_waiting(midnight())), ("quiet", quiet())])]), "");
+        assert_eq!(alarms_of([node(&[("shop", often_waiting(midnight(), 2)), ("quiet", quiet())])]), "");
         assert_eq!(alarms_of([node(&[("shop", rejected(midnight(), 2))])]), "");
     }
 
@@ -263,7 +262,9 @@ mod tests {
             (node(&beside_quiet(rejected(jobs(90_000, 50), 1))), "lack of room", "450000 calls", quota),
             (node(&[("noisy", rejected(jobs(90_000, 50), 3))]), "lack of room", "21 rejections", quota),
             (node(&beside_quiet(waiting(searches(), 5))), "up to 9.0 s", "9.5 s of reading", key),
-            (node(&beside_quiet(often_waiting(searches()))), "up to 0.3 s", "9.5 s of reading", key),
+            (node(&beside_quiet(often_waiting(searches(), 20))), "up to 0.3 s", "9.5 s of reading", key),
+            (node(&beside_quiet(often_waiting(jobs(800, 65_536), 20))), "up to 0.3 s", "250 MiB written", quota),
+            (node(&beside_quiet(often_waiting(jobs(90_000, 50), 20))), "up to 0.3 s", "450000 calls", quota),
             (node(&beside_quiet(rejected(open_waits, 1))), "lack of room", "7 rejections", key),
             (without_processor_time(&beside_quiet(jobs(90_000, 20))), "processor time", "450000 commands", pause),
         ] {

@@ -4,6 +4,7 @@
 //! replicas, and for ten minutes after a call.
 
 mod account;
+mod dispatch_turns;
 mod pool;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 
 pub use account::{Account, PERIOD, Usage, UsageSummary};
+pub(crate) use dispatch_turns::DispatchStep;
 pub use pool::{Permit, Pool};
 
 use crate::validate::{DEFAULT_NAMESPACE, SERVER_INTERNAL_NAMESPACE, Violations};
@@ -39,6 +41,7 @@ pub struct Sharing(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     is_shared: AtomicBool,
+    is_disk_shared: AtomicBool,
     /// The last result of `decide_whether_shared`.
     had_several_users: Mutex<bool>,
     alerts_namespace: Option<String>,
@@ -51,6 +54,7 @@ struct Shared {
     /// falls when a namespace gains or loses its name.
     totals_by_label: Mutex<BTreeMap<String, UsageSummary>>,
     turns: turns::Turns,
+    dispatch_turns: dispatch_turns::DispatchTurns,
 }
 
 /// The namespace for which a call uses a node.
@@ -75,6 +79,12 @@ impl Sharing {
     /// Returns whether several namespaces use this node. If not, no call waits or is rejected for another's sake.
     pub fn is_shared(&self) -> bool {
         self.0.is_shared.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether several namespaces have topics on this node. Calls alone do not count here, or one read with a
+    /// mistyped namespace would stop the writes to a nearly full disk.
+    pub fn is_disk_shared(&self) -> bool {
+        self.0.is_disk_shared.load(Ordering::Relaxed)
     }
 
     /// Sets the result of [`Self::is_shared`], until the node gains a second user or loses it.
@@ -161,6 +171,7 @@ impl Sharing {
         });
         drop((accounts, totals));
         self.0.period.store(next_period, Ordering::Relaxed);
+        self.0.is_disk_shared.store(with_topics.len() > 1, Ordering::Relaxed);
         self.decide_whether_shared();
     }
 

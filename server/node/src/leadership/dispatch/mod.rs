@@ -73,6 +73,7 @@ use crate::metrics::lateness::LatenessHistogram;
 use crate::replica::feed::PublishedState;
 use crate::replica::machine::{PartitionMachine, StoreReadAdapter};
 use crate::security::payload_keys::Keyring;
+use crate::sharing::DispatchStep;
 use crate::time::clock::{duration_to_delay, sleep_until_or_forever};
 use inputs::{DecidedProposal, InputChannels, PendingProposals};
 use pollers::Pollers;
@@ -231,6 +232,7 @@ impl DispatchLoop {
             return self.halt_after_read_error(error).await;
         }
         let mut inputs = InputChannels { entries, pending_proposals: FuturesUnordered::new(), events };
+        let mut step = DispatchStep::begin(self.context.proposer.sharing(), Duration::ZERO).await;
         loop {
             let may_send = self.has_leader_lease();
             let readiness_changes_at = match self.serve_executors(&mut inputs.pending_proposals) {
@@ -260,10 +262,12 @@ impl DispatchLoop {
                     () = sleep_until_or_forever(raise_floors_at) => {}
                 }
             };
+            let step_took = step.end();
             let batch = match inputs.next(wake).await {
                 Ok(batch) => batch,
                 Err(reason) => return reason,
             };
+            step = DispatchStep::begin(self.context.proposer.sharing(), step_took).await;
             if let Err(error) = self.handle_entries(batch.entries) {
                 return self.halt_after_read_error(error).await;
             }

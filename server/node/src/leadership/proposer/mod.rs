@@ -182,6 +182,11 @@ impl Proposer {
         Ok(pending)
     }
 
+    /// Returns the namespaces that use this node.
+    pub fn sharing(&self) -> &Sharing {
+        &self.0.sharing
+    }
+
     /// Returns the rounds of this node.
     pub fn rounds(&self) -> &SharedProposalRounds {
         &self.0.rounds

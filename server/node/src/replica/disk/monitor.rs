@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use leader::room::may_take;
 use parking_lot::Mutex;
@@ -95,18 +96,24 @@ impl DiskSpaceMonitor {
         if free_bytes < self.min_bytes { Err(Error::DiskLow { free_bytes, min_bytes: self.min_bytes }) } else { Ok(()) }
     }
 
-    /// Checks that a namespace may add commands of this size. On a shared node, it may not take the last room.
+    /// Checks that a namespace may add commands of this size. It may not take the last room of a shared disk.
     pub fn admit(&self, sharing: &Sharing, namespace: &str, bytes: usize) -> Result<(), Error> {
         self.require_free_space()?;
-        if !sharing.is_shared() {
+        if !sharing.is_disk_shared() {
             return Ok(());
         }
         let bytes = bytes as u64;
         let mut holdings = self.holdings.lock();
         let stored_bytes = holdings.stored_by(namespace);
-        if !may_take(stored_bytes, holdings.expected_from(namespace) + bytes, self.free_bytes_above_minimum()) {
+        let spare_bytes = self.free_bytes_above_minimum();
+        if !may_take(stored_bytes, holdings.expected_from(namespace) + bytes, spare_bytes) {
             drop(holdings);
             sharing.account(namespace).add(Usage::Rejections, 1);
+            if may_take(stored_bytes, bytes, spare_bytes) {
+                // Only the rate is too high for the room that is left, so the caller need not delete anything.
+                let what = "the disk's room for this namespace's recent writes";
+                return Err(Error::Overloaded { what, retry_after: Duration::from_secs(1) });
+            }
             let namespace = namespace.to_owned();
             return Err(Error::DiskShareUsed { namespace, free_bytes: self.free_bytes(), min_bytes: self.min_bytes });
         }
@@ -118,7 +125,7 @@ impl DiskSpaceMonitor {
         Ok(())
     }
 
-    /// Returns the namespaces whose stored bytes exceed their share on a shared node, the largest first. Below the
+    /// Returns the namespaces whose stored bytes exceed their share of a shared disk, the largest first. Below the
     /// minimum it returns none, because all are rejected alike.
     pub fn namespaces_without_room(&self) -> Vec<String> {
         let Some(spare_bytes) = self.free_bytes().checked_sub(self.min_bytes) else { return Vec::new() };
@@ -165,6 +172,12 @@ mod tests {
     const MIN_BYTES: u64 = 500 * MIB;
     const ROOM_BYTES: u64 = 1_600 * MIB;
 
+    fn with_topics_of<const COUNT: usize>(namespaces: [&str; COUNT]) -> Sharing {
+        let sharing = Sharing::default();
+        sharing.end_period(&namespaces.into());
+        sharing
+    }
+
     /// Lets the namespace `noisy` write all that is admitted to a fake disk, on which a command takes `copies` times
     /// its size. Returns the monitor when nothing more is admitted.
     fn fill(sharing: &Sharing, copies: u64) -> DiskSpaceMonitor {
@@ -185,8 +198,7 @@ mod tests {
     #[test]
     fn a_flood_leaves_room_for_other_namespaces() {
         for copies in [1, 9, 27] {
-            let sharing = Sharing::default();
-            sharing.set_shared(true);
+            let sharing = with_topics_of(["noisy", "quiet"]);
             let disk = fill(&sharing, copies);
             assert!((99..=101).contains(&(disk.free_bytes_above_minimum() / MIB)), "{disk:?}");
             assert!(matches!(disk.admit(&sharing, "noisy", 1 << 20), Err(Error::DiskShareUsed { .. })));
@@ -207,8 +219,20 @@ mod tests {
     }
 
     #[test]
-    fn a_namespace_alone_gets_all_the_room() {
-        let sharing = Sharing::default();
+    fn a_rate_that_is_too_high_for_the_room_is_only_slowed() {
+        let sharing = with_topics_of(["noisy", "quiet"]);
+        let disk = DiskSpaceMonitor::new(MIN_BYTES);
+        disk.set_free_bytes(MIN_BYTES + ROOM_BYTES);
+        let first_error = (0..ROOM_BYTES / MIB).find_map(|_| disk.admit(&sharing, "noisy", 1 << 20).err());
+        assert!(matches!(first_error, Some(Error::Overloaded { .. })), "{first_error:?}");
+        disk.set_free_bytes(MIN_BYTES + ROOM_BYTES);
+        disk.admit(&sharing, "noisy", 1 << 20).unwrap();
+    }
+
+    #[test]
+    fn a_namespace_alone_gets_all_the_room_even_after_a_call_with_a_mistyped_name() {
+        let sharing = with_topics_of(["noisy"]);
+        sharing.count_direct_call("niosy");
         let disk = fill(&sharing, 1);
         assert!(matches!(disk.admit(&sharing, "noisy", 1), Err(Error::DiskLow { .. })));
         assert_eq!(sharing.account("noisy").total(Usage::Rejections), 0);
