@@ -10,7 +10,7 @@ use node::cluster::queries::NodeQuery;
 use node::error::Error;
 use node::partition::Partition;
 use node::replica::disk::DiskSpaceMonitor;
-use node::sharing::{Sharing, UsageSummary};
+use node::sharing::{OTHER_NAMESPACES, Sharing, UsageSummary};
 use proto::v1;
 use scheduler::record::EVERY_NAMESPACE;
 
@@ -32,7 +32,7 @@ impl ClusterUsage {
     /// Returns the namespaces with calls in the last minute. A name may occur several times.
     pub(super) fn namespaces_with_calls(&self) -> impl Iterator<Item = &String> {
         let usage = self.nodes.iter().flat_map(|node| &node.last_minute);
-        usage.filter(|(_, usage)| usage.calls > 0).map(|(name, _)| name)
+        usage.filter(|(name, usage)| usage.calls > 0 && *name != OTHER_NAMESPACES).map(|(name, _)| name)
     }
 
     /// Returns the usage of a namespace, or of all for [`EVERY_NAMESPACE`].
