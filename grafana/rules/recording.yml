@@ -61,5 +61,8 @@ groups:
           cluster_namespace:bosingak_load:rate2m
           and sum by (cluster, namespace) (rate(bosingak_namespace_rejections_total[2m])) > 0
           or cluster_namespace:bosingak_load:rate2m > 0.02
-          and max by (cluster, namespace) (bosingak_namespace_longest_turn_wait_seconds) > 1
+          and (
+            max by (cluster, namespace) (bosingak_namespace_longest_turn_wait_seconds) > 1
+            or max by (cluster, namespace) (rate(bosingak_namespace_turn_wait_seconds_total[2m])) > 4
+          )
           or 0 * cluster_namespace:bosingak_load:rate2m

@@ -26,6 +26,17 @@ tests:
               summary: 'Namespace noisy overloads cluster c'
               description: 'For five minutes, requests have waited for turns or processors, or have been rejected for lack of room. `bosingak cluster status` shows what this namespace uses, and how to stop it.'
               runbook_url: 'docs/runbooks/BosingakNamespaceOverloads.md'
+  - name: 'twenty turns of noisy wait at once, each of them briefly, and two of the larger shop'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_namespace_load_seconds_total{cluster="c", node="1", namespace="noisy"}', values: '0+20x12'}
+      - {series: 'bosingak_namespace_load_seconds_total{cluster="c", node="1", namespace="shop"}', values: '0+50x12'}
+      - {series: 'bosingak_namespace_turn_wait_seconds_total{cluster="c", node="1", namespace="noisy"}', values: '0+1200x12'}
+      - {series: 'bosingak_namespace_turn_wait_seconds_total{cluster="c", node="1", namespace="shop"}', values: '0+120x12'}
+    promql_expr_test:
+      - expr: count by (namespace) (ALERTS{alertname="BosingakNamespaceOverloads", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{namespace="noisy"}', value: 1}]
   - name: 'noisy has little load, but keeps asking for more than its share of a pool'
     interval: 1m
     input_series:
