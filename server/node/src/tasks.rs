@@ -150,18 +150,29 @@ async fn keep_store_files_reserved(node: Node) {
 }
 
 /// Keeps the accounts of the namespaces current. Canaries and alerts do not make a namespace a user of this node.
+///
+/// Only triggers make it a user of the disk. Otherwise a pause with a mistyped namespace would stop the writes to a
+/// nearly full disk.
 async fn end_periods_of_usage(node: Node) {
     loop {
         sleep_until_process_wide_tick(sharing::PERIOD).await;
         let replicas = node.partitions().iter().filter_map(Partition::member_replica_with_data);
-        let topics_by_replica: Vec<_> = replicas.map(|replica| replica.published_state().topics()).collect();
-        let mut namespaces = BTreeSet::new();
-        for topic in topics_by_replica.iter().flat_map(|topics| topics.iter()) {
-            if !topic.deleted && topic.namespace != SERVER_INTERNAL_NAMESPACE && topic.name != ALERT_TOPIC {
-                namespaces.insert(topic.namespace.as_str());
+        let topics_by_replica: Vec<_> = replicas.map(|replica| (replica.published_state().topics(), replica)).collect();
+        let mut with_topics = BTreeSet::new();
+        let mut with_triggers = BTreeSet::new();
+        for (topics, replica) in &topics_by_replica {
+            for topic in topics.iter() {
+                if topic.deleted || topic.namespace == SERVER_INTERNAL_NAMESPACE || topic.name == ALERT_TOPIC {
+                    continue;
+                }
+                with_topics.insert(topic.namespace.as_str());
+                if replica.published_state().namespaces().is_topic_used(topic.id) {
+                    with_triggers.insert(topic.namespace.as_str());
+                }
             }
         }
-        node.sharing().end_period(&namespaces);
+        node.disk().set_shared(with_triggers.len() > 1);
+        node.sharing().end_period(&with_topics);
     }
 }
 

@@ -8,6 +8,7 @@ use node::Node;
 use node::call::CallContext;
 use node::config::Config;
 use node::sharing::{Usage, turns};
+use node::time::clock::Clock;
 use node::time::deadline::run_blocking;
 use proto::v1;
 use proto::v1::bulk_service_client::BulkServiceClient;
@@ -129,4 +130,23 @@ async fn reads_count_for_their_namespace_on_the_node_that_has_the_rows() {
         assert!(!read_times.contains(&0), "{read_times:?}");
     }
     one.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_triggers_make_a_namespace_a_user_of_the_disk() {
+    let one_partition = |config: &mut Config| config.partition_count = 1;
+    let one = One::start_with(one_partition).await;
+    let in_shop = v1::ScheduleRequest { namespace: "shop".into(), ..after("0", "t", HOUR) };
+    within(one.scheduler().schedule(in_shop)).await.unwrap();
+    let limits = Some(v1::TopicLimits { rate_per_second: Some(1), ..Default::default() });
+    let in_default = v1::UpdateTopicRequest { name: "t".into(), limits, ..Default::default() };
+    within(one.topics().update_topic(in_default)).await.unwrap();
+    until(async || one.server.node().sharing().is_shared().then_some(())).await;
+    assert!(!one.server.node().disk().is_shared());
+
+    within(one.scheduler().schedule(after("0", "t", HOUR))).await.unwrap();
+    until(async || one.server.node().disk().is_shared().then_some(())).await;
+    let restarted = One::open(one.stop().await, Clock::real(), one_partition).await;
+    until(async || restarted.server.node().disk().is_shared().then_some(())).await;
+    restarted.stop().await;
 }

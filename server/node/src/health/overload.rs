@@ -50,13 +50,13 @@ pub fn is_cluster_busy(node: &Node) -> bool {
 /// Returns the namespace that stores the most and its bytes, if the disk rejects its writes.
 fn largest_user_of_full_disk(node: &Node) -> Option<(String, u64)> {
     let stored_bytes = node.disk().stored_bytes();
-    let (namespace, bytes) = stored_bytes.by_namespace.iter().max_by_key(|(_, bytes)| bytes.total)?;
+    let (namespace, bytes) = stored_bytes.largest()?;
     let is_cause = match node.disk().require_free_space() {
         // If deleting all its data would not be enough, something else has filled the disk.
-        Err(Error::DiskLow { free_bytes, min_bytes }) => free_bytes + bytes.total > min_bytes,
-        _ => node.sharing().is_disk_shared() && node.disk().namespaces_without_room().contains(namespace),
+        Err(Error::DiskLow { free_bytes, min_bytes }) => free_bytes + bytes > min_bytes,
+        _ => node.disk().has_used_share(namespace),
     };
-    is_cause.then(|| (namespace.clone(), bytes.total))
+    is_cause.then(|| (namespace.to_owned(), bytes))
 }
 
 /// Sums the steps of the namespaces that are held back or largest. It leaves out the symptoms that a single stall, or

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use scheduler::command::{NamespaceSettings, SetPause};
-use scheduler::lane::{Class, LaneId};
+use scheduler::lane::{Class, LaneId, TopicId};
 use scheduler::machine::ApplyOutput;
 use scheduler::read;
 use scheduler::record::{Namespace, Topic};
@@ -32,6 +32,8 @@ struct TriggerCounts {
     namespace_by_topic: Vec<String>,
     /// Indexed by topic id. An id is reused only while its count is 0.
     by_topic: Vec<u64>,
+    /// Indexed by topic id. Whether the topic has had a trigger, and not only settings or a pause.
+    is_topic_used: Vec<bool>,
     /// A cache of sums, cleared on every change.
     by_namespace: BTreeMap<String, u64>,
 }
@@ -69,6 +71,11 @@ impl NamespaceView {
         Some(sum)
     }
 
+    /// Returns whether a topic has had a trigger. A reload forgets the triggers that have ended without completing.
+    pub(crate) fn is_topic_used(&self, topic: TopicId) -> bool {
+        self.counts.lock().is_topic_used.get(topic.0 as usize) == Some(&true)
+    }
+
     pub(super) fn clear(&self) {
         self.settings.lock().clear();
         self.latest_pauses_and_resumes.lock().clear();
@@ -78,9 +85,14 @@ impl NamespaceView {
     /// Reloads the settings and counts from the rows.
     pub(crate) fn load(&self, rows: &dyn Read, topics: &[Topic]) -> Result<(), StoreError> {
         let mut by_topic = vec![0; topics.len()];
-        for (topic, count) in topics.iter().zip(&mut by_topic) {
-            for class in Class::ALL.into_iter().filter(|class| *class != Class::Dead) {
-                *count += read::unfinished_and_completed_counts(rows, topic.lane(class))?.0;
+        let mut is_topic_used = vec![false; topics.len()];
+        for (index, topic) in topics.iter().enumerate() {
+            for class in Class::ALL {
+                let (unfinished, completed) = read::unfinished_and_completed_counts(rows, topic.lane(class))?;
+                is_topic_used[index] |= unfinished + completed > 0;
+                if class != Class::Dead {
+                    by_topic[index] += unfinished;
+                }
             }
         }
         let stored = read::namespaces(rows)?;
@@ -93,6 +105,7 @@ impl NamespaceView {
             is_loaded: true,
             namespace_by_topic: topics.iter().map(|topic| topic.namespace.clone()).collect(),
             by_topic,
+            is_topic_used,
             by_namespace: BTreeMap::new(),
         };
         Ok(())
@@ -103,9 +116,11 @@ impl NamespaceView {
         let mut counts = self.counts.lock();
         if let Some(namespace) = counts.namespace_by_topic.get_mut(topic.id.0 as usize) {
             namespace.clone_from(&topic.namespace);
+            counts.is_topic_used[topic.id.0 as usize] = false;
         } else {
             counts.namespace_by_topic.push(topic.namespace.clone());
             counts.by_topic.push(0);
+            counts.is_topic_used.push(false);
         }
     }
 
@@ -143,6 +158,7 @@ impl TriggerCounts {
             && let Some(count) = self.by_topic.get_mut(lane.topic().0 as usize)
         {
             *count = count.saturating_add_signed(delta);
+            self.is_topic_used[lane.topic().0 as usize] = true;
         }
     }
 }

@@ -41,7 +41,6 @@ pub struct Sharing(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     is_shared: AtomicBool,
-    is_disk_shared: AtomicBool,
     /// The last result of `decide_whether_shared`.
     had_several_users: Mutex<bool>,
     alerts_namespace: Option<String>,
@@ -79,12 +78,6 @@ impl Sharing {
     /// Returns whether several namespaces use this node. If not, no call waits or is rejected for another's sake.
     pub fn is_shared(&self) -> bool {
         self.0.is_shared.load(Ordering::Relaxed)
-    }
-
-    /// Returns whether several namespaces have topics on this node. Calls alone do not count here, or one read with a
-    /// mistyped namespace would stop the writes to a nearly full disk.
-    pub fn is_disk_shared(&self) -> bool {
-        self.0.is_disk_shared.load(Ordering::Relaxed)
     }
 
     /// Sets the result of [`Self::is_shared`], until the node gains a second user or loses it.
@@ -171,7 +164,6 @@ impl Sharing {
         });
         drop((accounts, totals));
         self.0.period.store(next_period, Ordering::Relaxed);
-        self.0.is_disk_shared.store(with_topics.len() > 1, Ordering::Relaxed);
         self.decide_whether_shared();
     }
 

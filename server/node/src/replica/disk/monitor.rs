@@ -1,10 +1,9 @@
 //! Rejects new data when the disk is nearly full, or when its namespace has used its share (docs/adr/0056).
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use leader::room::may_take;
@@ -15,8 +14,14 @@ use crate::error::Error;
 use crate::sharing::{Sharing, Usage};
 
 /// The bytes that may reach this disk for each byte of a command that this node admits: in the log, in a row, and in
-/// the row of a retry or a dead letter. Each other leader sends as much again, and three nodes may share a disk.
-const DISK_BYTES_PER_COMMAND_BYTE: u64 = 32;
+/// the row of a retry or a dead letter. Each other leader sends as much again, and three nodes may share a disk. The
+/// sum is doubled, because the stored bytes are measured half as often as the free space.
+const DISK_BYTES_PER_COMMAND_BYTE: u64 = 64;
+/// The largest namespace leaves this many bytes free for each that it stores. Compactions, retries and dead letters
+/// copy its rows before the old ones are removed, without a call that could be rejected. Three nodes may share a disk.
+const REWRITE_BYTES_PER_STORED_BYTE: u64 = 4;
+/// Larger data is rewritten in parts.
+const REWRITE_BYTES_MAX: u64 = 2 << 30;
 /// Space is scarce if a namespace has this many times the room that is left, which is well below its share.
 const SCARCE_STORED_PER_SPARE_BYTE: u64 = 4;
 
@@ -26,12 +31,15 @@ const SCARCE_STORED_PER_SPARE_BYTE: u64 = 4;
 pub struct DiskSpaceMonitor {
     free_bytes: Arc<AtomicU64>,
     min_bytes: u64,
+    is_shared: Arc<AtomicBool>,
     holdings: Arc<Mutex<Holdings>>,
 }
 
 #[derive(Debug, Default)]
 struct Holdings {
     stored: Arc<StoredBytes>,
+    /// The most bytes that one namespace has in `stored`.
+    largest_stored: u64,
     /// The bytes of each namespace's recent commands, which the measurements may not show yet. A flood can fill a disk
     /// between two of them. Each measurement of the free space halves these numbers.
     recently_admitted: BTreeMap<String, u64>,
@@ -40,6 +48,18 @@ struct Holdings {
 impl Holdings {
     fn stored_by(&self, namespace: &str) -> u64 {
         self.stored.by_namespace.get(namespace).map_or(0, |bytes| bytes.total)
+    }
+
+    /// Returns the space that the largest namespace must leave for a rewrite of its data.
+    fn rewrite_bytes(&self) -> u64 {
+        (self.largest_stored * REWRITE_BYTES_PER_STORED_BYTE).min(REWRITE_BYTES_MAX)
+    }
+
+    /// Returns whether more bytes fit into a namespace's share. The smaller namespaces may use the space for rewrites.
+    fn fits_share(&self, namespace: &str, bytes: u64, spare_bytes: u64) -> bool {
+        let stored_bytes = self.stored_by(namespace);
+        let kept_bytes = if stored_bytes == self.largest_stored { self.rewrite_bytes() } else { 0 };
+        may_take(stored_bytes, bytes, spare_bytes.saturating_sub(kept_bytes))
     }
 
     /// Returns the disk space that the recent commands of a namespace may still take.
@@ -51,7 +71,17 @@ impl Holdings {
 impl DiskSpaceMonitor {
     /// Creates a monitor that accepts writes until the first measurement.
     pub fn new(min_bytes: u64) -> DiskSpaceMonitor {
-        DiskSpaceMonitor { free_bytes: Arc::new(AtomicU64::new(u64::MAX)), min_bytes, holdings: Arc::default() }
+        let free_bytes = Arc::new(AtomicU64::new(u64::MAX));
+        DiskSpaceMonitor { free_bytes, min_bytes, is_shared: Arc::default(), holdings: Arc::default() }
+    }
+
+    /// Returns whether several namespaces use this disk. If not, one may take all the room above the minimum.
+    pub fn is_shared(&self) -> bool {
+        self.is_shared.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_shared(&self, is_shared: bool) {
+        self.is_shared.store(is_shared, Ordering::Relaxed);
     }
 
     /// Measures the file system that holds `dir`.
@@ -87,7 +117,9 @@ impl DiskSpaceMonitor {
     }
 
     pub(super) fn set_stored_bytes(&self, stored: StoredBytes) {
-        self.holdings.lock().stored = Arc::new(stored);
+        let mut holdings = self.holdings.lock();
+        holdings.largest_stored = stored.largest().map_or(0, |(_, bytes)| bytes);
+        holdings.stored = Arc::new(stored);
     }
 
     /// Fails with [`Error::DiskLow`] if the free space is below the minimum.
@@ -99,23 +131,25 @@ impl DiskSpaceMonitor {
     /// Checks that a namespace may add commands of this size. It may not take the last room of a shared disk.
     pub fn admit(&self, sharing: &Sharing, namespace: &str, bytes: usize) -> Result<(), Error> {
         self.require_free_space()?;
-        if !sharing.is_disk_shared() {
+        if !self.is_shared() {
             return Ok(());
         }
-        let bytes = bytes as u64;
+        let admission = self.admit_to_shared_disk(namespace, bytes as u64);
+        admission.inspect_err(|_| sharing.account(namespace).add(Usage::Rejections, 1))
+    }
+
+    fn admit_to_shared_disk(&self, namespace: &str, bytes: u64) -> Result<(), Error> {
         let mut holdings = self.holdings.lock();
-        let stored_bytes = holdings.stored_by(namespace);
         let spare_bytes = self.free_bytes_above_minimum();
-        if !may_take(stored_bytes, holdings.expected_from(namespace) + bytes, spare_bytes) {
-            drop(holdings);
-            sharing.account(namespace).add(Usage::Rejections, 1);
-            if may_take(stored_bytes, bytes, spare_bytes) {
-                // Only the rate is too high for the room that is left, so the caller need not delete anything.
-                let what = "the disk's room for this namespace's recent writes";
-                return Err(Error::Overloaded { what, retry_after: Duration::from_secs(1) });
-            }
+        if !holdings.fits_share(namespace, bytes, spare_bytes) {
             let namespace = namespace.to_owned();
             return Err(Error::DiskShareUsed { namespace, free_bytes: self.free_bytes(), min_bytes: self.min_bytes });
+        }
+        // This limit ignores the space for rewrites. A flood would otherwise slow down before the end of its share, and
+        // never get the error and the alarm that name the remedy.
+        if !may_take(holdings.stored_by(namespace), holdings.expected_from(namespace) + bytes, spare_bytes) {
+            let what = "the disk's room for this namespace's recent writes";
+            return Err(Error::Overloaded { what, retry_after: Duration::from_secs(1) });
         }
         if let Some(admitted) = holdings.recently_admitted.get_mut(namespace) {
             *admitted += bytes;
@@ -125,24 +159,18 @@ impl DiskSpaceMonitor {
         Ok(())
     }
 
-    /// Returns the namespaces whose stored bytes exceed their share of a shared disk, the largest first. Below the
-    /// minimum it returns none, because all are rejected alike.
-    pub fn namespaces_without_room(&self) -> Vec<String> {
-        let Some(spare_bytes) = self.free_bytes().checked_sub(self.min_bytes) else { return Vec::new() };
-        let stored = self.stored_bytes();
-        let mut full: Vec<_> =
-            stored.by_namespace.iter().filter(|(_, bytes)| !may_take(bytes.total, 0, spare_bytes)).collect();
-        full.sort_by_key(|(_, bytes)| Reverse(bytes.total));
-        full.into_iter().map(|(namespace, _)| namespace.clone()).collect()
+    /// Returns whether the stored bytes of a namespace exceed its share of a shared disk.
+    pub fn has_used_share(&self, namespace: &str) -> bool {
+        self.is_shared() && !self.holdings.lock().fits_share(namespace, 0, self.free_bytes_above_minimum())
     }
 
     /// Returns whether some namespace is rejected, or soon will be.
     pub(super) fn is_space_scarce(&self) -> bool {
         let holdings = self.holdings.lock();
-        let largest = holdings.stored.by_namespace.values().map(|bytes| bytes.total).max().unwrap_or(0);
+        let needed = holdings.rewrite_bytes() + holdings.largest_stored / SCARCE_STORED_PER_SPARE_BYTE;
         let expected = holdings.recently_admitted.values().sum::<u64>() * DISK_BYTES_PER_COMMAND_BYTE;
         // The recent bytes may just have been halved.
-        self.free_bytes_above_minimum() <= largest / SCARCE_STORED_PER_SPARE_BYTE + 2 * expected
+        self.free_bytes_above_minimum() <= needed + 2 * expected
     }
 }
 
@@ -172,56 +200,75 @@ mod tests {
     const MIN_BYTES: u64 = 500 * MIB;
     const ROOM_BYTES: u64 = 1_600 * MIB;
 
-    fn with_topics_of<const COUNT: usize>(namespaces: [&str; COUNT]) -> Sharing {
-        let sharing = Sharing::default();
-        sharing.end_period(&namespaces.into());
-        sharing
+    fn shared_disk() -> DiskSpaceMonitor {
+        let disk = DiskSpaceMonitor::new(MIN_BYTES);
+        disk.set_shared(true);
+        disk
     }
 
-    /// Lets the namespace `noisy` write all that is admitted to a fake disk, on which a command takes `copies` times
-    /// its size. Returns the monitor when nothing more is admitted.
-    fn fill(sharing: &Sharing, copies: u64) -> DiskSpaceMonitor {
-        let disk = DiskSpaceMonitor::new(MIN_BYTES);
+    fn set_stored(disk: &DiskSpaceMonitor, noisy_bytes: u64, quiet_bytes: u64) {
+        let bytes = |total| NamespaceBytes { total, dead_letters: 0 };
+        let by_namespace = [("noisy".to_owned(), bytes(noisy_bytes)), ("quiet".to_owned(), bytes(quiet_bytes))].into();
+        disk.set_stored_bytes(StoredBytes { by_namespace, unattributed: 0 });
+    }
+
+    /// Lets the namespace `noisy` write all that is admitted to a fake disk. A command takes `copies` times its size on
+    /// each of the nodes that share the disk. Returns the used bytes.
+    fn fill(disk: &DiskSpaceMonitor, sharing: &Sharing, nodes: u64, copies: u64) -> u64 {
         let mut used = 0;
-        for _ in 0..2_000 {
+        for _ in 0..200 {
             disk.set_free_bytes((MIN_BYTES + ROOM_BYTES).saturating_sub(used));
-            let bytes = |total| NamespaceBytes { total, dead_letters: 0 };
-            let by_namespace = [("noisy".to_owned(), bytes(used)), ("quiet".to_owned(), bytes(MIB))].into();
-            disk.set_stored_bytes(StoredBytes { by_namespace, unattributed: 0 });
+            set_stored(disk, used / nodes, MIB);
             let admitted = (0..1_000).take_while(|_| disk.admit(sharing, "noisy", 64 << 10).is_ok()).count();
-            used += admitted as u64 * (64 << 10) * copies;
+            used += admitted as u64 * (64 << 10) * copies * nodes;
         }
-        disk
+        used
     }
 
     /// Fails if the commands since the last measurement are ignored: the flood would overshoot the minimum.
     #[test]
     fn a_flood_leaves_room_for_other_namespaces() {
-        for copies in [1, 9, 27] {
-            let sharing = with_topics_of(["noisy", "quiet"]);
-            let disk = fill(&sharing, copies);
-            assert!((99..=101).contains(&(disk.free_bytes_above_minimum() / MIB)), "{disk:?}");
-            assert!(matches!(disk.admit(&sharing, "noisy", 1 << 20), Err(Error::DiskShareUsed { .. })));
-            assert!(disk.is_space_scarce());
+        for (nodes, copies) in [(1, 1), (1, 9), (3, 9)] {
+            let (disk, sharing) = (shared_disk(), Sharing::default());
+            fill(&disk, &sharing, nodes, copies);
+            assert!(matches!(disk.admit(&sharing, "noisy", 1), Err(Error::DiskShareUsed { .. })), "{disk:?}");
+            assert!(disk.has_used_share("noisy") && !disk.has_used_share("quiet") && disk.is_space_scarce());
             for other in ["quiet", "new"] {
                 disk.admit(&sharing, other, 1 << 20).unwrap();
                 assert_eq!(sharing.account(other).total(Usage::Rejections), 0);
             }
             assert!(sharing.account("noisy").total(Usage::Rejections) > 0);
 
-            disk.set_free_bytes(MIN_BYTES + 90 * MIB);
-            assert_eq!(disk.namespaces_without_room(), ["noisy"]);
-            disk.set_free_bytes(MIN_BYTES - 1);
-            assert_eq!(disk.namespaces_without_room(), [""; 0]);
-            disk.set_free_bytes(MIN_BYTES + ROOM_BYTES);
+            disk.set_free_bytes(MIN_BYTES + 10 * ROOM_BYTES);
             assert!(disk.admit(&sharing, "noisy", 1 << 20).is_ok() && !disk.is_space_scarce());
         }
     }
 
     #[test]
+    fn other_namespaces_can_write_while_all_rows_of_a_flood_are_copied() {
+        for nodes in [1, 3] {
+            let (disk, sharing) = (shared_disk(), Sharing::default());
+            let used = fill(&disk, &sharing, nodes, 1);
+            disk.set_free_bytes(disk.free_bytes().saturating_sub(used));
+            set_stored(&disk, 2 * used / nodes, MIB);
+            disk.admit(&sharing, "quiet", 1 << 20).unwrap();
+        }
+    }
+
+    #[test]
+    fn only_the_largest_namespace_leaves_space_for_rewrites_and_at_most_2_gib() {
+        const GIB: u64 = 1 << 30;
+        let disk = shared_disk();
+        set_stored(&disk, 150 * GIB, 149 * GIB);
+        disk.set_free_bytes(MIN_BYTES + 12 * GIB);
+        assert!(!disk.has_used_share("noisy"));
+        disk.set_free_bytes(MIN_BYTES + 11 * GIB);
+        assert!(disk.has_used_share("noisy") && !disk.has_used_share("quiet"));
+    }
+
+    #[test]
     fn a_rate_that_is_too_high_for_the_room_is_only_slowed() {
-        let sharing = with_topics_of(["noisy", "quiet"]);
-        let disk = DiskSpaceMonitor::new(MIN_BYTES);
+        let (disk, sharing) = (shared_disk(), Sharing::default());
         disk.set_free_bytes(MIN_BYTES + ROOM_BYTES);
         let first_error = (0..ROOM_BYTES / MIB).find_map(|_| disk.admit(&sharing, "noisy", 1 << 20).err());
         assert!(matches!(first_error, Some(Error::Overloaded { .. })), "{first_error:?}");
@@ -230,10 +277,9 @@ mod tests {
     }
 
     #[test]
-    fn a_namespace_alone_gets_all_the_room_even_after_a_call_with_a_mistyped_name() {
-        let sharing = with_topics_of(["noisy"]);
-        sharing.count_direct_call("niosy");
-        let disk = fill(&sharing, 1);
+    fn a_namespace_alone_gets_all_the_room() {
+        let (disk, sharing) = (DiskSpaceMonitor::new(MIN_BYTES), Sharing::default());
+        assert!(fill(&disk, &sharing, 1, 1) >= ROOM_BYTES);
         assert!(matches!(disk.admit(&sharing, "noisy", 1), Err(Error::DiskLow { .. })));
         assert_eq!(sharing.account("noisy").total(Usage::Rejections), 0);
     }

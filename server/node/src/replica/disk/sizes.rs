@@ -30,6 +30,12 @@ pub struct NamespaceBytes {
 }
 
 impl StoredBytes {
+    /// Returns the namespace that stores the most, and its bytes.
+    pub fn largest(&self) -> Option<(&str, u64)> {
+        let totals = self.by_namespace.iter().map(|(namespace, bytes)| (namespace.as_str(), bytes.total));
+        totals.max_by_key(|(_, total)| *total)
+    }
+
     /// Adds the files of a store that has these topics. Blocks.
     pub(super) fn add_store(&mut self, store: &Store, topics: &[Topic]) {
         let mut attributed = 0;
