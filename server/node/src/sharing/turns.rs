@@ -3,8 +3,8 @@
 //! A read occupies a thread and a core. Without turns, 64 searches of one namespace would leave any other thread a 65th
 //! of the processors. So a call that may read much runs as a [`Reader`], and has two limits on a shared node:
 //!
-//! - After it has read for [`READ_TIME_WITHOUT_TURN`], it needs a *turn* to continue. A node has fewer turns than
-//!   cores, and rotates them among the namespaces. A turn ends with the read, or after [`TURN_DURATION`].
+//! - After it has read for `READ_TIME_WITHOUT_TURN`, it needs a *turn* to continue. A node has fewer turns than
+//!   cores, and rotates them among the namespaces. A turn ends with the read, or after `TURN_DURATION`.
 //! - A read that waits for a turn keeps its thread and its snapshot, and a runtime that has run out of threads stops.
 //!   So only a few calls of a namespace run at once. The others wait without a thread.
 //!
