@@ -229,7 +229,8 @@ mod tests {
     #[test]
     fn a_flood_leaves_room_for_other_namespaces() {
         for (nodes, copies) in [(1, 1), (1, 9), (3, 9)] {
-            let (disk, sharing) = (shared_disk(), Sharing::default());
+            let disk = shared_disk();
+            let sharing = Sharing::default();
             fill(&disk, &sharing, nodes, copies);
             assert!(matches!(disk.admit(&sharing, "noisy", 1), Err(Error::DiskShareUsed { .. })), "{disk:?}");
             assert!(disk.has_used_share("noisy") && !disk.has_used_share("quiet") && disk.is_space_scarce());
@@ -247,7 +248,8 @@ mod tests {
     #[test]
     fn other_namespaces_can_write_while_all_rows_of_a_flood_are_copied() {
         for nodes in [1, 3] {
-            let (disk, sharing) = (shared_disk(), Sharing::default());
+            let disk = shared_disk();
+            let sharing = Sharing::default();
             let used = fill(&disk, &sharing, nodes, 1);
             disk.set_free_bytes(disk.free_bytes().saturating_sub(used));
             set_stored(&disk, 2 * used / nodes, MIB);
@@ -268,7 +270,8 @@ mod tests {
 
     #[test]
     fn a_rate_that_is_too_high_for_the_room_is_only_slowed() {
-        let (disk, sharing) = (shared_disk(), Sharing::default());
+        let disk = shared_disk();
+        let sharing = Sharing::default();
         disk.set_free_bytes(MIN_BYTES + ROOM_BYTES);
         let first_error = (0..ROOM_BYTES / MIB).find_map(|_| disk.admit(&sharing, "noisy", 1 << 20).err());
         assert!(matches!(first_error, Some(Error::Overloaded { .. })), "{first_error:?}");
@@ -278,7 +281,8 @@ mod tests {
 
     #[test]
     fn a_namespace_alone_gets_all_the_room() {
-        let (disk, sharing) = (DiskSpaceMonitor::new(MIN_BYTES), Sharing::default());
+        let disk = DiskSpaceMonitor::new(MIN_BYTES);
+        let sharing = Sharing::default();
         assert!(fill(&disk, &sharing, 1, 1) >= ROOM_BYTES);
         assert!(matches!(disk.admit(&sharing, "noisy", 1), Err(Error::DiskLow { .. })));
         assert_eq!(sharing.account("noisy").total(Usage::Rejections), 0);
