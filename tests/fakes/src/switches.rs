@@ -17,7 +17,7 @@ use tokio::sync::watch;
 /// The longest delay that a switch can cause.
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
 /// The maximum size of a request body that a switch reads.
-const BODY_BYTES_MAX: usize = 2 << 20;
+pub(crate) const BODY_BYTES_MAX: usize = 15 << 20;
 /// Shares are stored as whole millionths.
 const MILLION: u64 = 1_000_000;
 

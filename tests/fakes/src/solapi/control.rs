@@ -59,9 +59,14 @@ impl Solapi {
     }
 
     /// Returns the number of searches: the pages of the list that were read by number or by period. A delivery check
-    /// names its messages, and does not count.
+    /// names its messages or their group, and does not count.
     pub fn searches(&self) -> u64 {
         self.store().usage.searches
+    }
+
+    /// Returns how often a delivery check has asked for a message that the fake does not have.
+    pub fn unknown_ids(&self) -> u64 {
+        self.store().usage.unknown_ids
     }
 
     fn keep_template(&self, template: Template) -> Result<(), String> {

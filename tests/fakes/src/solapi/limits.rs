@@ -29,8 +29,10 @@ pub(super) struct Usage {
     reads: VecDeque<Instant>,
     /// Calls that got 429.
     pub(super) throttled: u64,
-    /// Reads of the list that named no message id.
+    /// Reads of the list that named no message id and no group.
     pub(super) searches: u64,
+    /// The ids in reads of the list that belonged to no message.
+    pub(super) unknown_ids: u64,
 }
 
 impl Usage {

@@ -25,6 +25,7 @@ pub(super) struct ListQuery {
     message_id: Option<String>,
     /// A JSON array.
     message_ids: Option<String>,
+    group_id: Option<String>,
     start_date: Option<Timestamp>,
     end_date: Option<Timestamp>,
     limit: Option<usize>,
@@ -40,7 +41,8 @@ pub(super) async fn list(State(solapi): State<Solapi>, Query(query): Query<ListQ
     };
     let limit = query.limit.unwrap_or(20).clamp(1, LIMIT_MAX);
     let mut store = solapi.store();
-    store.usage.searches += u64::from(ids.is_empty() && query.message_id.is_none());
+    store.usage.searches += u64::from(ids.is_empty() && query.message_id.is_none() && query.group_id.is_none());
+    store.usage.unknown_ids += ids.iter().filter(|id| store.message(id).is_none()).count() as u64;
     let fits = |stored: &&Arc<Stored>| {
         store.is_listed(stored)
             && query.to.as_ref().is_none_or(|to| stored.message.to == *to)
@@ -52,7 +54,7 @@ pub(super) async fn list(State(solapi): State<Solapi>, Query(query): Query<ListQ
     };
     // The delivery checks of a large midnight ask for ids, and must not scan all messages.
     let candidates: Box<dyn Iterator<Item = &Arc<Stored>>> = match ids.is_empty() {
-        true => Box::new(store.messages.iter()),
+        true => Box::new(store.messages_from(query.start_key.as_deref(), query.group_id.as_deref())),
         false => Box::new(ids.iter().rev().filter_map(|id| store.message(id))),
     };
     let mut found = candidates.filter(fits);
@@ -63,7 +65,7 @@ pub(super) async fn list(State(solapi): State<Solapi>, Query(query): Query<ListQ
 }
 
 pub(super) async fn group(State(solapi): State<Solapi>, Path(id): Path<String>) -> Response {
-    match solapi.store().messages.iter().find(|stored| stored.group.id == id) {
+    match solapi.store().messages_from(None, Some(&id)).next() {
         Some(stored) => Json(stored.group.json()).into_response(),
         None => error(404, "ResourceNotFound", "no such group"),
     }

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `POST /messages/v4/send` | `{message: {to, country, from, type, text, subject, kakaoOptions, …}}` |
 //! | `POST /messages/v4/send-many/detail` | `{messages: [...], allowDuplicates, showMessageList}`: 1 to 10,000 |
-//! | `GET /messages/v4/list?to=&messageId=&messageIds=["…"]&startDate=&limit=&startKey=` | newest first |
+//! | `GET /messages/v4/list?to=&messageId=&messageIds=["…"]&groupId=&startDate=&limit=&startKey=` | newest first |
 //! | `GET /messages/v4/groups/{id}` | the status and the log of the group that a call created |
 //! | `POST /fake/solapi/limits` | `{quota?, failsLater?, sendCalls?, readCalls?}`: see [`Limits`] |
 //! | `POST /fake/solapi/templates` | `{templateId, content, title?, buttons?: [{buttonName, linkMo}]}` |
@@ -45,7 +45,7 @@ mod store;
 use std::sync::Arc;
 use std::time::Instant;
 
-use axum::extract::{Request, State};
+use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::{Method, StatusCode};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
@@ -57,7 +57,7 @@ use serde_json::json;
 
 use crate::inbox::Inbox;
 use crate::provider::Provider;
-use crate::switches::Failure;
+use crate::switches::{BODY_BYTES_MAX, Failure};
 use report::Reporter;
 use store::Store;
 
@@ -101,6 +101,7 @@ impl Solapi {
             .route("/messages/v4/groups/{id}", get(list::group))
             .route_layer(middleware::from_fn_with_state(self.clone(), limited))
             .route_layer(middleware::from_fn_with_state(self.clone(), signed))
+            .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
             .with_state(self.clone());
         Provider { name: NAME, api, control: control::router(self.clone()), call_of, failure }
     }

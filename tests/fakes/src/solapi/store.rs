@@ -1,5 +1,6 @@
 //! The state of the fake: accepted messages, their groups, and the settings that tests have made.
 
+use std::collections::vec_deque::Iter;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -14,8 +15,8 @@ use crate::inbox;
 
 /// The status of a message that the account's balance does not cover.
 const NO_BALANCE: &str = "2230";
-/// The maximum number of listed messages. Older ones are dropped. A midnight of 150,000 gifts has 450,000.
-const LISTED_MAX: usize = 500_000;
+/// The maximum number of listed messages. Older ones are dropped. A midnight of 750,000 gifts has 2,300,000.
+const LISTED_MAX: usize = 3_000_000;
 
 #[derive(Default)]
 pub(super) struct Store {
@@ -78,6 +79,17 @@ impl Store {
         // The messages are in descending order of their ids.
         let index = self.messages.binary_search_by(|stored| id.cmp(&stored.id)).ok()?;
         self.messages.get(index)
+    }
+
+    /// Returns the messages from `start_key` on, newest first. With a group id, it returns only those of that group.
+    pub(super) fn messages_from(&self, start_key: Option<&str>, group_id: Option<&str>) -> Iter<'_, Arc<Stored>> {
+        // The ids of groups are in descending order too.
+        let precedes = |stored: &Arc<Stored>| {
+            start_key.is_some_and(|key| *stored.id > *key) || group_id.is_some_and(|id| *stored.group.id > *id)
+        };
+        let start = self.messages.partition_point(precedes);
+        let end = self.messages.partition_point(|stored| group_id.is_none_or(|id| *stored.group.id >= *id));
+        self.messages.range(start..end.max(start))
     }
 
     /// Returns the final status of a message: delivered, unless a test has configured another.
