@@ -121,6 +121,9 @@ pub struct Dispatcher {
     topics_with_unannounced_shards: BTreeSet<TopicId>,
     /// Lanes with successes to be merged into runs.
     lanes_with_successes: BTreeSet<LaneId>,
+    /// The time until which runs with business commands wait for further successes. All lanes share it, so that their
+    /// runs share a log entry.
+    business_runs_fill_until: Uptime,
     /// The feature level in force, which determines what may be proposed.
     feature_level: u32,
     /// The size of the ready rows of all lanes.
@@ -245,6 +248,7 @@ impl Dispatcher {
             floors: FloorRaiser::default(),
             topics_with_unannounced_shards: BTreeSet::new(),
             lanes_with_successes: BTreeSet::new(),
+            business_runs_fill_until: Uptime::default(),
             feature_level: 0,
             total_ready_bytes: 0,
         }
@@ -488,7 +492,7 @@ impl Dispatcher {
             self.leases.next_deadline(),
             key_grace,
             self.delivery.next_wake(self.failover_grace_end),
-            self.next_proposal_retry(),
+            self.next_proposal_time(),
             rate_limits::next_release_time(self.watermark, &self.topics, &self.sessions),
             self.next_share_change(),
         ];

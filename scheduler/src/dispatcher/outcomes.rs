@@ -369,10 +369,12 @@ impl Dispatcher {
     /// Proposes a run for each lane that has no run in flight, or has enough successes for another.
     pub(super) fn propose_runs(&mut self, now: Uptime) {
         let max = self.config.run_rows_max.max(1);
+        let fill_until = self.runs_fill_until();
         for id in std::mem::take(&mut self.lanes_with_successes) {
             while let Some(lane) = self.topics.lane_mut(id) {
                 let count = count_fitting(&lane.successes_awaiting_run, max);
-                let may_propose = lane.runs_in_flight == 0 || count == max || count < lane.successes_awaiting_run.len();
+                let is_full = count == max || count < lane.successes_awaiting_run.len();
+                let may_propose = is_full || (lane.runs_in_flight == 0 && now >= next_partial_run_at(lane, fill_until));
                 if lane.successes_awaiting_run.is_empty() {
                     break;
                 }
@@ -391,18 +393,34 @@ impl Dispatcher {
                 }
                 if successes.iter().any(|pending| !pending.business_command.is_empty()) {
                     run.business_commands = successes.iter().map(|pending| pending.business_command.clone()).collect();
+                    if now >= self.business_runs_fill_until {
+                        self.business_runs_fill_until = now.after(self.config.business_run_interval);
+                    }
                 }
                 self.proposals.propose(CommandKind::CompleteRun(run), Proposal::Run { lane: id, successes });
             }
         }
     }
 
-    /// Returns when to repeat the next failed proposal.
-    pub(super) fn next_proposal_retry(&self) -> Option<Uptime> {
+    /// Returns the time until which runs may wait for further successes, if any are expected.
+    fn runs_fill_until(&self) -> Uptime {
+        let expects_outcomes = self.leases.len() > self.proposals.undecided_outcome_count();
+        if expects_outcomes { self.business_runs_fill_until } else { Uptime::default() }
+    }
+
+    /// Returns when to propose the next waiting run, or to repeat a failed proposal.
+    pub(super) fn next_proposal_time(&self) -> Option<Uptime> {
         let runs = self.lanes_with_successes.iter().filter_map(|&id| self.topics.lane(id));
-        let runs = runs.filter(|lane| lane.runs_in_flight == 0).map(|lane| lane.retry_run_proposal_at);
+        let fill_until = self.runs_fill_until();
+        let runs = runs.filter(|lane| lane.runs_in_flight == 0).map(|lane| next_partial_run_at(lane, fill_until));
         runs.chain(self.proposals.next_retry_at()).min()
     }
+}
+
+/// Returns the earliest time for a run that is not full.
+fn next_partial_run_at(lane: &LaneState, fill_until: Uptime) -> Uptime {
+    let may_wait = lane.successes_awaiting_run.iter().all(PendingSuccess::may_wait_for_fuller_run);
+    if may_wait { fill_until.max(lane.retry_run_proposal_at) } else { lane.retry_run_proposal_at }
 }
 
 /// Returns how many of the first successes fit into one run.

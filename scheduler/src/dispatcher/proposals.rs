@@ -32,6 +32,13 @@ pub(super) struct PendingSuccess {
     pub sequence: u64,
 }
 
+impl PendingSuccess {
+    /// Returns whether it may wait for further successes. A worker without a stream may take no work until the response.
+    pub fn may_wait_for_fuller_run(&self) -> bool {
+        !self.business_command.is_empty() && matches!(self.reply_to, OutcomeReporterId::Session(_))
+    }
+}
+
 /// A command that the dispatcher has proposed, with the data that it needs once the log has decided.
 #[derive(Debug)]
 pub(super) enum Proposal {

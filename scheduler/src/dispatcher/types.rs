@@ -47,6 +47,9 @@ pub struct Config {
     /// Maximum number of successes in a run. A full run is proposed even while the previous one is in flight. Default
     /// 4,096.
     pub run_rows_max: usize,
+    /// Time between the runs with business commands, unless they are full or no further outcome is expected. A burst of
+    /// such successes arrives in many small parts, which would each need a log entry. Default 400 ms.
+    pub business_run_interval: Delay,
     /// Number of undecided outcomes at which delivery stops. They can then exceed this number only by the work in
     /// flight. Default 65,536.
     pub undecided_outcomes_max: usize,
@@ -81,6 +84,7 @@ impl Default for Config {
             topic_quantum: 16,
             namespace_quantum: 256,
             run_rows_max: 4_096,
+            business_run_interval: Delay::from_millis(400),
             undecided_outcomes_max: 65_536,
             rows_per_removal: 4_096,
             wait_before_moving_shards: Delay::from_secs(1),

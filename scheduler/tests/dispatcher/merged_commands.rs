@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use scheduler::command::CommandKind;
-use scheduler::dispatcher::{OutcomeVerdict, WorkResult};
+use scheduler::dispatcher::{Delivery, OutcomeReporterId, OutcomeVerdict, SessionId, WorkResult};
 use scheduler::lane::Class;
+use scheduler::time::Delay;
 use scheduler::upgrade::{LEVEL_0_5, LEVEL_0_6};
 
 use super::store::REFUSED;
@@ -65,4 +66,55 @@ fn a_rejected_command_affects_only_its_own_job() {
         "{verdicts:?}"
     );
     assert_eq!((w.store.completed.len(), w.status().sessions.remove(0).in_flight), (2, 1));
+}
+
+fn sent() -> WorkResult {
+    WorkResult::Success { business_command: "sent".into(), output: Bytes::new(), is_command_mergeable: true }
+}
+
+/// Returns a leader that has delivered four jobs, and has committed the result of the first.
+fn after_first_of_four(result: WorkResult) -> (World, SessionId, Vec<Delivery>) {
+    let (mut w, topic) = with_topic();
+    w.d.set_feature_level(LEVEL_0_6);
+    for number in 0..4 {
+        w.schedule(topic, Class::Normal, 2_000, &format!("job-{number}"), "");
+    }
+    let session = w.open("a", "shop", &["send"], 1_000);
+    w.advance(2_000);
+    let jobs = of(&w.settle(), session);
+    w.report(session, &jobs[..1], result);
+    w.settle();
+    assert_eq!(w.store.completed.len(), 1);
+    (w, session, jobs)
+}
+
+#[test]
+fn further_commands_wait_briefly_while_other_jobs_run() {
+    let (mut w, session, jobs) = after_first_of_four(sent());
+    w.report(session, &jobs[1..2], sent());
+    w.wait(399);
+    w.report(session, &jobs[2..3], sent());
+    w.poll();
+    assert!(commands_of_runs(&w).is_empty());
+    assert_eq!(w.d.next_wake(), Some(w.now().uptime.after(Delay::from_millis(1))));
+    w.wait(1);
+    w.poll();
+    assert_eq!(commands_of_runs(&w), [["sent"; 2]]);
+
+    w.report(session, &jobs[3..], sent());
+    w.settle();
+    assert_eq!(w.store.completed.len(), 4, "the last result waited");
+}
+
+#[test]
+fn plain_successes_and_those_of_a_call_do_not_wait() {
+    let (mut w, session, jobs) = after_first_of_four(success());
+    w.report(session, &jobs[1..2], success());
+    w.settle();
+    assert_eq!(w.store.completed.len(), 2);
+
+    let (mut w, _, jobs) = after_first_of_four(sent());
+    w.d.report_outcomes(w.now(), OutcomeReporterId::Call(1), &"a".into(), vec![outcome(&jobs[1], sent())]);
+    w.settle();
+    assert_eq!(w.store.completed.len(), 2);
 }

@@ -165,6 +165,11 @@ impl DispatchLoop {
             } else {
                 duration_to_delay(timeouts::DISCONNECT_DETECTION_MAX)
             },
+            business_run_interval: if context.clock.node_clock().is_virtual() {
+                Delay::ZERO
+            } else {
+                Config::default().business_run_interval
+            },
             // Limits one call of the dispatcher's `poll`. Its rows are encoded afterwards, and should still be in the
             // processor's cache.
             poll_rows_max: 1_024,
