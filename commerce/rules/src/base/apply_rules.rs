@@ -149,4 +149,9 @@ scheduler::define_apply_rules! {
         /// A notification with a result may have ended in a run, which leaves its payload to be removed.
         RedactReportedNotifications,
     }
+
+    LEVEL_0_7 {
+        /// The notification that a prepared gift was sent is due at a whole second.
+        AnnounceAtWholeSeconds,
+    }
 }

@@ -63,7 +63,7 @@ fn written(world: &World, first: u64) -> BTreeMap<u8, (usize, usize)> {
     tables
 }
 
-/// The budgets are for all rows, the gift's own row, and history (docs/adr/0031). Raising one slows down every midnight
+/// The budgets are for all rows, the gift's own row, and history (docs/adr/0042). Raising one slows down every midnight
 /// burst.
 #[test]
 fn a_gift_keeps_to_its_budget_of_rows_and_bytes() {

@@ -15,7 +15,7 @@ use prost::Message;
 use scheduler::lane::{Class, Position};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_5};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_5, LEVEL_0_6};
 
 use crate::world::*;
 
@@ -210,6 +210,27 @@ fn in_a_long_burst_the_notification_gives_way_and_the_event_does_not() {
         assert_eq!(world.told(), []);
         world.pass(1);
         assert_eq!(world.told(), [NotificationKind::Sent]);
+    }
+}
+
+#[test]
+fn the_notifications_of_a_second_are_due_together_from_level_7_on() {
+    for (level, lateness, due_after) in [
+        (FEATURE_LEVEL, 4_100, 6_000),
+        (FEATURE_LEVEL, 4_600, 6_000),
+        (FEATURE_LEVEL, 300, 300),
+        (LEVEL_0_6, 4_100, 6_150),
+    ] {
+        let (mut world, send_at) = ready_at(level);
+        world.pass_to(send_at + lateness);
+        assert!(begin(&mut world, "g1").is_some());
+        world.done(&world.work(Purpose::Send), Some(taken("g1", 1, Channel::Kakao.into())));
+        if due_after > lateness {
+            world.pass_to(send_at + due_after - 1);
+            assert_eq!(world.told(), [], "{lateness} at level {level}");
+        }
+        world.pass_to(send_at + due_after);
+        assert_eq!(world.told(), [NotificationKind::Sent], "{lateness} at level {level}");
     }
 }
 

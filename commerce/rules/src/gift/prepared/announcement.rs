@@ -6,6 +6,7 @@ use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
 use super::{PreparedGift, UnsettledGift};
+use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::gift::store::seller_events;
 use crate::gift::{Gift, notify};
@@ -13,13 +14,20 @@ use crate::notification::{self, Notification, NotificationKind};
 
 /// Senders must hear within 30 seconds, which includes the sending of the notification.
 const NOTIFICATION_DELAY_MAX: Delay = Delay::from_secs(20);
+const SECOND_MS: u64 = 1_000;
 
 /// Returns when the sender's notification is due. It competes with the remaining gifts for the nodes and the provider,
 /// so it waits for half as long as the burst has lasted.
-fn notification_due(row: &PreparedGift) -> Timestamp {
+fn notification_due(cx: &Context, row: &PreparedGift) -> Timestamp {
     let sent_at = row.sent_entry.unwrap_or_default().at;
     let delay = Delay::from_millis(sent_at.saturating_sub(row.send_at) / 2);
-    Timestamp::from_millis(sent_at).after(delay.min(NOTIFICATION_DELAY_MAX))
+    let due = Timestamp::from_millis(sent_at).after(delay.min(NOTIFICATION_DELAY_MAX));
+    if !cx.has(ApplyRule::AnnounceAtWholeSeconds) {
+        return due;
+    }
+    // Each different due time needs a log entry to fire, so the notifications of a second share one.
+    let whole_second_ms = due.as_millis() / SECOND_MS * SECOND_MS;
+    Timestamp::from_millis(whole_second_ms.max(sent_at))
 }
 
 /// Schedules the notification and the event, and returns the record of the notification. `gift` is the row's copy.
@@ -31,7 +39,7 @@ pub(super) fn announce(
     row.clone().merge_into(&mut gift);
     let notice = notify::build_notice(&gift, NotificationKind::Sent, |_| {});
     // This trigger comes first, so that its number is the row's version.
-    let notification = notification::schedule_and_return_record(cx, &notice, notification_due(row))?;
+    let notification = notification::schedule_and_return_record(cx, &notice, notification_due(cx, row))?;
     seller_events::schedule_event(cx, &gift, seller_events::SENT_EVENT)?;
     Ok(notification)
 }
