@@ -124,6 +124,7 @@ impl Commerce {
     /// Returns the tasks that must run for as long as the node serves.
     pub fn background_tasks(&self) -> Vec<BoxFuture<'static, ()>> {
         let mut tasks = vec![health::manual_review::keep_counts_current(self.node.clone()).boxed()];
+        let overdue_messages = gift::OverdueMessages::new(self.node.clone());
         for partition in self.node.partitions() {
             tasks.push(steps::send_while_leader(self.steps.clone(), partition.clone()).boxed());
             tasks.push(users::run_session_checks_and_erasures(self.users.clone(), partition.clone()).boxed());
@@ -132,7 +133,7 @@ impl Commerce {
             // Stores links and codes in advance for the minutes in which many gifts are due.
             tasks.push(gift::prepare_bursts(self.node.clone(), partition.clone()).boxed());
             // Merges the second row of each prepared gift into the gift's row, after it was sent.
-            tasks.push(gift::settle_sent(partition.clone()).boxed());
+            tasks.push(gift::settle_sent(partition.clone(), overdue_messages.clone()).boxed());
             // Adds the gifts that earlier releases stored to the indexes.
             tasks.push(gift::backfill_older_gifts(partition.clone()).boxed());
             // Replaces a failed partial refund from before feature level 4, and the refund that waits behind it, with

@@ -6,9 +6,11 @@ use proto::gift::v1::batch_begin_send_result::Result as Item;
 use proto::gift::v1::gift_delivery_service_client::GiftDeliveryServiceClient;
 use proto::gift::v1::{self as gift, GiftState};
 use proto::notification::v1::News;
+use proto::v1::{Credit, work_request};
+use scheduler::dispatcher::WaitCause;
 use scheduler::time::{Delay, Timestamp};
 
-use crate::support::{One, all_pages, replica, until};
+use crate::support::{One, Work, all_pages, replica, request, until};
 use crate::world::{World, on, reservation};
 
 const GIFTS: [&str; 6] = ["g0", "g1", "g2", "g3", "g4", "g5"];
@@ -101,7 +103,63 @@ async fn prepared_gifts_are_sent_once_and_their_senders_are_notified() {
 
     assert!(row(&world, "g5").is_some_and(|row| row.is_announced), "it was settled during the burst");
     world.advance(120).await;
-    until(async || GIFTS.iter().all(|id| row(&world, id).is_none()).then_some(())).await;
+    until_all_are_settled(&world).await;
+}
+
+/// Returns a cluster whose gifts are due for settling, and the streams of an executor that takes no work, although a
+/// notification is overdue. Returns when the node of that notification has settled a sample, and no more.
+async fn settling_behind_a_notification() -> (World, Vec<Work>) {
+    let (world, _) = prepared(&Clock::lagging_by(Delay::from_days(1))).await;
+    let busy_executor = world.one.work("busy", "notify.email").await;
+    for stream in &busy_executor {
+        let credit = work_request::Message::Credit(Credit { withdrawn: 100, ..Default::default() });
+        stream.requests.send(request(credit)).await.unwrap();
+    }
+    world.work_on("gift.send").await;
+    world.advance(1_800).await;
+    for id in GIFTS {
+        world.until_state(id, GiftState::Sent).await;
+    }
+    let sender = gift::Party { id: "lee".into(), email: "lee@example.com".into(), ..Default::default() };
+    let tomorrow = replica(world.one.partition_of("g0")).current_time().after(Delay::from_days(1));
+    let send = gift::SendTime { when: Some(gift::send_time::When::At(node::wire::timestamp_to_proto(tomorrow))) };
+    let by_mail = gift::ReserveRequest { sender: Some(sender), send: Some(send), ..reservation("later") };
+    world.gifts().reserve(by_mail).await.unwrap();
+    world.advance(10).await;
+    let mail_partition = world.one.partition_of("later");
+    let is_waiting = async || {
+        let status = node::partition::backlog::dispatch_status(mail_partition).await?;
+        let mut lanes = status.dispatcher_snapshot.lanes.iter();
+        lanes.any(|lane| *lane.topic == *"notify.email" && lane.wait_cause == Some(WaitCause::NoCredit)).then_some(())
+    };
+    until(is_waiting).await;
+
+    world.advance(120).await;
+    let settled_there = || {
+        let is_there = |id: &&&str| world.one.partition_of(id).number() == mail_partition.number();
+        GIFTS.iter().filter(is_there).map(|id| row(&world, id).is_none()).collect::<Vec<_>>()
+    };
+    until(async || settled_there().contains(&true).then_some(())).await;
+    assert!(settled_there().contains(&false), "more than the sample was settled");
+    (world, busy_executor)
+}
+
+async fn until_all_are_settled(world: &World) {
+    until(async || GIFTS.iter().all(|id| row(world, id).is_none()).then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn settling_waits_for_overdue_messages_for_at_most_ten_minutes() {
+    let (world, _busy_executor) = settling_behind_a_notification().await;
+    world.advance(600).await;
+    until_all_are_settled(&world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn settling_does_not_wait_for_messages_without_an_executor() {
+    let (world, busy_executor) = settling_behind_a_notification().await;
+    drop(busy_executor);
+    until_all_are_settled(&world).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

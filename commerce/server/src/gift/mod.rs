@@ -50,6 +50,7 @@ pub use people::KakaoDirectory;
 pub(crate) use people::{Contact, parse_contact};
 pub(crate) use privacy::retention::run as delete_ended;
 pub(crate) use reserve::check_gift_id;
+pub(crate) use sending::overdue::OverdueMessages;
 pub(crate) use sending::prepare::run as prepare_bursts;
 pub(crate) use sending::settle::run as settle_sent;
 pub use summary::write_gauges;

@@ -7,8 +7,10 @@
 //!
 //! `turns` has the calls that start turns, with the fast path for prepared gifts. `deliver` starts the other turns, and
 //! serves executors' other calls. `turn_request` reads on which channels an executor cannot send.
+//! `overdue` finds the messages for which settling waits.
 
 pub(crate) mod deliver;
+pub(crate) mod overdue;
 pub(crate) mod prepare;
 pub(crate) mod settle;
 pub(crate) mod turn_request;
