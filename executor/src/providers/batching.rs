@@ -10,13 +10,8 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
-use crate::providers::rate_limiter::RateLimiter;
-
 /// The time for which a batch grows after a call.
 const BATCH_INTERVAL: Duration = Duration::from_millis(20);
-/// The default limit of items in one call. It is low because, if a call gets no response, the outcome of each of its
-/// items has to be looked up at the provider.
-const BATCH_MAX: usize = 100;
 
 /// A queued item, with the channel for its result. If it is dropped without a result, the outcome is unknown.
 #[derive(Debug)]
@@ -29,7 +24,6 @@ pub(crate) struct QueuedItem<Item, Reply> {
 #[derive(Debug)]
 pub(crate) struct Batcher<Item, Reply> {
     state: Arc<Mutex<QueueState<Item, Reply>>>,
-    rate_limiter: RateLimiter,
     batch_max: usize,
 }
 
@@ -42,33 +36,46 @@ struct QueueState<Item, Reply> {
     has_sender_task: bool,
 }
 
-impl<Item, Reply> Default for Batcher<Item, Reply> {
-    fn default() -> Self {
-        Batcher::with_rate_limiter(RateLimiter::default(), BATCH_MAX)
-    }
-}
-
 impl<Item, Reply> Batcher<Item, Reply> {
-    /// Creates a queue whose calls also wait for `rate_limiter`. A batch keeps growing during that wait.
-    pub(crate) fn with_rate_limiter(rate_limiter: RateLimiter, batch_max: usize) -> Self {
+    /// Creates a queue whose calls have at most `batch_max` items.
+    pub(crate) fn new(batch_max: usize) -> Self {
         let state = QueueState { waiting: Vec::new(), next_call_at: None, has_sender_task: false };
-        Batcher { state: Arc::new(Mutex::new(state)), rate_limiter, batch_max }
+        Batcher { state: Arc::new(Mutex::new(state)), batch_max }
+    }
+
+    /// Replies to the waiting items whose result is known without a call.
+    pub(crate) fn answer_waiting(&self, mut known_result: impl FnMut(&Item) -> Option<Reply>) {
+        let mut state = self.state.lock();
+        for queued in std::mem::take(&mut state.waiting) {
+            match known_result(&queued.item) {
+                Some(result) => drop(queued.reply.send(result)),
+                None => state.waiting.push(queued),
+            }
+        }
     }
 }
 
 impl<Item, Reply> Clone for Batcher<Item, Reply> {
     fn clone(&self) -> Self {
-        Batcher { state: self.state.clone(), rate_limiter: self.rate_limiter.clone(), batch_max: self.batch_max }
+        Batcher { state: self.state.clone(), batch_max: self.batch_max }
     }
 }
 
 impl<Item: Send + 'static, Reply: Send + 'static> Batcher<Item, Reply> {
-    /// Adds an item to the next batch, and waits for its reply. `send_batch` makes one call and replies to the batch's
-    /// items; it is never cancelled, so it needs its own timeout. Returns `None` if it gave this item no reply.
-    pub(crate) async fn submit<C, F>(&self, item: Item, send_batch: C) -> Option<Reply>
+    /// Adds an item to the next batch, and waits for its reply. Returns `None` if `send_batch` gave it none.
+    ///
+    /// `acquire_permit` waits until a call is allowed, and the batch keeps growing meanwhile. `send_batch` makes the
+    /// call and replies to the batch's items. It is never cancelled, so it needs its own timeout.
+    pub(crate) async fn submit<Permit, Acquiring, Sending>(
+        &self,
+        item: Item,
+        acquire_permit: impl Fn() -> Acquiring + Send + 'static,
+        send_batch: impl Fn(Vec<QueuedItem<Item, Reply>>, Permit) -> Sending + Send + 'static,
+    ) -> Option<Reply>
     where
-        C: Fn(Vec<QueuedItem<Item, Reply>>) -> F + Send + 'static,
-        F: Future<Output = ()> + Send + 'static,
+        Permit: 'static,
+        Acquiring: Future<Output = Permit> + Send + 'static,
+        Sending: Future<Output = ()> + Send + 'static,
     {
         let (reply, result) = oneshot::channel();
         let had_sender_task = {
@@ -77,16 +84,19 @@ impl<Item: Send + 'static, Reply: Send + 'static> Batcher<Item, Reply> {
             std::mem::replace(&mut state.has_sender_task, true)
         };
         if !had_sender_task {
-            tokio::spawn(self.clone().send_queued_batches(send_batch));
+            tokio::spawn(self.clone().send_queued_batches(acquire_permit, send_batch));
         }
         result.await.ok()
     }
 
     /// Makes calls until the queue is empty.
-    async fn send_queued_batches<C, F>(self, send_batch: C)
-    where
-        C: Fn(Vec<QueuedItem<Item, Reply>>) -> F,
-        F: Future<Output = ()> + Send + 'static,
+    async fn send_queued_batches<Permit, Acquiring, Sending>(
+        self,
+        acquire_permit: impl Fn() -> Acquiring,
+        send_batch: impl Fn(Vec<QueuedItem<Item, Reply>>, Permit) -> Sending,
+    ) where
+        Acquiring: Future<Output = Permit>,
+        Sending: Future<Output = ()> + Send + 'static,
     {
         loop {
             let next_call_at = {
@@ -99,7 +109,7 @@ impl<Item: Send + 'static, Reply: Send + 'static> Batcher<Item, Reply> {
             if !self.keep_task_if_items_wait() {
                 return;
             }
-            self.rate_limiter.acquire().await;
+            let permit = acquire_permit().await;
             let batch: Vec<QueuedItem<Item, Reply>> = {
                 let mut state = self.state.lock();
                 // Skip items whose caller has gone: it may have reported another outcome since.
@@ -109,7 +119,7 @@ impl<Item: Send + 'static, Reply: Send + 'static> Batcher<Item, Reply> {
                 state.waiting.drain(..batch_size).collect()
             };
             if !batch.is_empty() {
-                tokio::spawn(send_batch(batch));
+                tokio::spawn(send_batch(batch, permit));
             }
         }
     }
@@ -128,8 +138,10 @@ mod tests {
 
     use super::*;
 
+    async fn at_once() {}
+
     /// Responds to each number with the size of its batch, but not to multiples of ten.
-    async fn count(batch: Vec<QueuedItem<usize, usize>>) {
+    async fn count(batch: Vec<QueuedItem<usize, usize>>, (): ()) {
         let number = batch.len();
         for one in batch.into_iter().filter(|one| one.item % 10 != 0) {
             one.reply.send(number).expect("somebody waits");
@@ -139,11 +151,11 @@ mod tests {
     /// Fails if the first item waits for others, if the others go one by one, or if an item gets the wrong result.
     #[tokio::test(start_paused = true)]
     async fn the_first_goes_alone_and_the_rest_together() {
-        let queue = Batcher::default();
+        let queue = Batcher::new(100);
         let began = Instant::now();
-        assert_eq!(queue.submit(1, count).await, Some(1));
+        assert_eq!(queue.submit(1, at_once, count).await, Some(1));
         assert_eq!(began.elapsed(), Duration::ZERO);
-        let answers = join_all((1..=150).map(|number| queue.submit(number, count))).await;
+        let answers = join_all((1..=150).map(|number| queue.submit(number, at_once, count))).await;
         for (number, reply) in (1..).zip(answers) {
             let expected = if number <= 100 { 100 } else { 50 };
             assert_eq!(reply, (number % 10 != 0).then_some(expected), "{number}");
@@ -153,20 +165,23 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn full_batches_do_not_wait() {
-        let (queue, began) = (Batcher::default(), Instant::now());
-        assert_eq!(join_all((0..1_000).map(|_| queue.submit(1, count))).await, [Some(100); 1_000]);
+        let queue = Batcher::new(100);
+        let began = Instant::now();
+        assert_eq!(join_all((0..1_000).map(|_| queue.submit(1, at_once, count))).await, [Some(100); 1_000]);
         assert!(began.elapsed() <= BATCH_INTERVAL);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_batch_grows_while_it_waits_for_the_pace() {
-        let (queue, began) = (Batcher::with_rate_limiter(RateLimiter::new(Some(1)), 500), Instant::now());
-        assert_eq!(queue.submit(1, count).await, Some(1));
+        let queue = Batcher::new(500);
+        let began = Instant::now();
+        let each_second = move || sleep_until(began + Duration::from_secs(began.elapsed().as_secs() + 1));
+        assert_eq!(queue.submit(1, each_second, count).await, Some(1));
         let spread = (1..=200).map(async |number| {
             tokio::time::sleep(Duration::from_millis(4 * number)).await;
-            queue.submit(1, count).await
+            queue.submit(1, each_second, count).await
         });
         assert_eq!(join_all(spread).await, [Some(200); 200]);
-        assert_eq!(began.elapsed(), Duration::from_secs(1));
+        assert_eq!(began.elapsed(), Duration::from_secs(2));
     }
 }

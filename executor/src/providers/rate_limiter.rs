@@ -15,6 +15,8 @@ pub(crate) struct RateLimiter(Option<Arc<CallSchedule>>);
 struct CallSchedule {
     interval: Duration,
     slots: Mutex<TimeSlots>,
+    /// Keeps the calls that wait for a spare slot in order.
+    spare_slot_queue: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -34,7 +36,8 @@ impl RateLimiter {
 
     /// Allows one call per interval.
     pub(crate) fn one_call_per(interval: Duration) -> Self {
-        RateLimiter(Some(Arc::new(CallSchedule { interval, slots: Mutex::default() })))
+        let schedule = CallSchedule { interval, slots: Mutex::default(), spare_slot_queue: Default::default() };
+        RateLimiter(Some(Arc::new(schedule)))
     }
 
     /// Waits until the next call is allowed.
@@ -55,6 +58,24 @@ impl RateLimiter {
             if schedule.slots.lock().paused_until.is_none_or(|until| until <= slot_at) {
                 return;
             }
+        }
+    }
+
+    /// Waits until a call is allowed that no caller of [`acquire`](Self::acquire) waits for.
+    pub(crate) async fn acquire_spare(&self) {
+        let Some(schedule) = &self.0 else { return };
+        let _first_in_queue = schedule.spare_slot_queue.lock().await;
+        loop {
+            let now = Instant::now();
+            let next_free = {
+                let mut slots = schedule.slots.lock();
+                let Some(next_free) = slots.next_free.filter(|next_free| *next_free > now) else {
+                    slots.next_free = Some(now + schedule.interval);
+                    return;
+                };
+                next_free
+            };
+            tokio::time::sleep_until(next_free).await;
         }
     }
 
@@ -93,6 +114,24 @@ mod tests {
         limiter.acquire().await;
         tokio::join!(biased; limiter.acquire(), limiter.acquire(), async { limiter.pause(Duration::from_secs(2)) });
         assert_eq!(begun.elapsed(), Duration::from_millis(2_250));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn spare_slots_are_those_that_other_calls_leave() {
+        let limiter = RateLimiter::new(Some(1));
+        let begun = Instant::now();
+        let spare = async || {
+            limiter.acquire_spare().await;
+            begun.elapsed().as_secs()
+        };
+        let three_calls_in_sequence = async {
+            for _ in 0..3 {
+                limiter.acquire().await;
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+            begun.elapsed().as_secs()
+        };
+        assert_eq!(tokio::join!(biased; spare(), spare(), spare(), three_calls_in_sequence), (0, 4, 5, 3));
     }
 
     #[tokio::test(start_paused = true)]

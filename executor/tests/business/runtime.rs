@@ -45,8 +45,8 @@ async fn a_payment_goes_all_the_way() {
     }
     assert!(sessions.contains_key("payment.refund payment.refund-part"), "{:?}", sessions.keys());
     // A large pool asks for one delivery for each handler.
-    assert!((2_049..4_096).contains(&sessions["gift.send"].hello.max_in_flight));
-    assert_eq!(sessions["notify.kakao"].hello.max_in_flight, 2_048);
+    assert!((4_097..8_192).contains(&sessions["gift.send"].hello.max_in_flight));
+    assert_eq!(sessions["notify.kakao"].hello.max_in_flight, 4_096);
     let mut session = sessions.remove("payment.confirm").expect("a stream");
     let payment_key = world.fakes.toss().pay_as(NewPayment::new("order-1", 4_500)).expect("a payment");
     let work = PayWork {

@@ -1,5 +1,6 @@
 //! Tests the message adapters over real sockets, with fakes that follow each provider's documentation.
 
+mod bursts;
 mod mail_push_slack;
 mod phone;
 mod shared;

@@ -14,11 +14,9 @@ use super::{HttpResponse, NoResponse, SendOutcome, Solapi};
 use crate::providers::address::Address;
 use crate::providers::batching::{Batcher, QueuedItem};
 
-/// The maximum number of messages in one call. SOLAPI accepts 10,000, but if the response is lost, the outcome of all
-/// of them is unknown.
-pub(super) const BATCH_MAX: usize = 500;
-/// The number of messages in flight that fills every call at the default rate limit, if a message takes 250 ms.
-pub(super) const CONCURRENCY_THAT_FILLS_BATCHES: usize = 2_048;
+/// The number of messages in flight with which gifts, or their notifications, reach half of the
+/// [rate that fits](super::limits::MESSAGES_PER_S), if a message takes 300 ms.
+pub(super) const CONCURRENCY_THAT_FILLS_BATCHES: usize = 4_096;
 
 /// The outcome of a message is `None` if it expired unsent.
 type Batch = Vec<QueuedItem<PreparedMessage, Option<SendOutcome>>>;
@@ -55,9 +53,14 @@ struct SendManyRequest<'a> {
 
 impl Solapi {
     /// Sends a message with others that are ready. Returns `None` if it expired in the queue.
-    pub(super) async fn send_batched(&self, message: PreparedMessage) -> Option<SendOutcome> {
+    pub(super) async fn send_batched(&self, queue: &SendQueue, message: PreparedMessage) -> Option<SendOutcome> {
+        let limiter = self.0.send_limiter.clone();
+        let wait_for_limiter = move || {
+            let limiter = limiter.clone();
+            async move { limiter.acquire().await }
+        };
         let account = self.clone();
-        let outcome = self.0.send_queue.submit(message, move |batch| account.clone().send_batch(batch)).await;
+        let outcome = queue.submit(message, wait_for_limiter, move |batch, ()| account.clone().send_batch(batch)).await;
         outcome.unwrap_or_else(|| Some(SendOutcome::Unknown { error: "the call was cut off".to_owned() }))
     }
 

@@ -17,6 +17,12 @@ const SEND_CALLS_MIN: u32 = 5;
 const WAIT_DEFAULT: Duration = Duration::from_secs(1);
 /// How often one operation repeats a call after a 429.
 const RETRIES_MAX: u32 = 5;
+/// The rate of messages that must fit into the allowed calls: 750,000 gifts and their notifications in one minute.
+pub(super) const MESSAGES_PER_S: u32 = 25_000;
+/// A call has more messages only if the rate limit requires it. If its response is lost, all of them are in doubt.
+const USUAL_MESSAGES_PER_CALL_MAX: usize = 500;
+/// SOLAPI's limit of messages in one call.
+const MESSAGES_PER_CALL_MAX: usize = 10_000;
 
 /// The number of calls that one process may make within five seconds. Processes that share an account must divide its
 /// limits between them.
@@ -41,6 +47,13 @@ impl Limits {
         Limits { send_calls_per_5s, read_calls_per_5s }
     }
 
+    /// Returns the most messages in one call. That many wait for a call only if the rate limit holds them back.
+    pub(super) fn messages_per_call_max(self) -> usize {
+        let messages_per_window = (PACED_WINDOW * MESSAGES_PER_S).as_secs() as usize;
+        let needed = messages_per_window.div_ceil(self.send_calls_per_5s as usize);
+        needed.clamp(USUAL_MESSAGES_PER_CALL_MAX, MESSAGES_PER_CALL_MAX)
+    }
+
     /// Returns the rate limiters of sends and of reads.
     pub(super) fn rate_limiters(self) -> Result<(RateLimiter, RateLimiter), Error> {
         let rate_limiter = |field, calls: u32, min: u32| match (min..=CALLS_MAX).contains(&calls) {
@@ -49,6 +62,23 @@ impl Limits {
         };
         let send_limiter = rate_limiter("send_calls_per_5s", self.send_calls_per_5s, SEND_CALLS_MIN)?;
         Ok((send_limiter, rate_limiter("read_calls_per_5s", self.read_calls_per_5s, 1)?))
+    }
+}
+
+/// The purpose of a read. Few reads are allowed, and a message in doubt may still have to be sent, so its search goes
+/// before any check.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum ReadPurpose {
+    Search,
+    DeliveryCheck,
+}
+
+impl ReadPurpose {
+    pub(super) async fn wait_for(self, read_limiter: &RateLimiter) {
+        match self {
+            ReadPurpose::Search => read_limiter.acquire().await,
+            ReadPurpose::DeliveryCheck => read_limiter.acquire_spare().await,
+        }
     }
 }
 
@@ -78,6 +108,12 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+
+    #[test]
+    fn a_call_is_as_large_as_its_rate_limit_requires() {
+        let sizes = [5, 25, 100, 275, 1_000].map(|calls| Limits::new(calls, 20).messages_per_call_max());
+        assert_eq!(sizes, [10_000, 5_500, 1_375, 500, 500]);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_short_wait_is_kept_a_few_times() {

@@ -3,7 +3,7 @@
 //! An *AlimTalk* (type `ATA`) is a KakaoTalk notification. If it fails, SOLAPI *replaces* it with a text message that
 //! has the same tag. A *group* consists of the messages of one send call, and can fail as a whole.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use serde::Deserialize;
@@ -124,7 +124,7 @@ pub(super) struct ListedMessage {
     pub(super) delivery_state: DeliveryState,
     pub(super) message_id: String,
     pub(super) falls_back_to_text: bool,
-    is_text: bool,
+    pub(super) is_text: bool,
     /// A message that was just accepted may be listed without a type, and is then neither a text nor an AlimTalk.
     pub(super) is_kakao: bool,
     /// The id of the message's group, while the message is queued at SOLAPI.
@@ -147,6 +147,20 @@ impl Page {
                 MessageStatus::Queued { group_id: group }
             }),
         })
+    }
+
+    /// Adds the page that follows this one.
+    pub(super) fn append(&mut self, mut next: Page) {
+        self.message_list.append(&mut next.message_list);
+        self.next_key = next.next_key;
+    }
+
+    pub(super) fn group_ids(&self) -> BTreeSet<&str> {
+        self.message_list.values().filter_map(|message| message.group_id.as_deref()).collect()
+    }
+
+    pub(super) fn message_ids(&self) -> impl Iterator<Item = &str> {
+        self.message_list.keys().map(String::as_str)
     }
 
     /// Returns the messages that have a tag.

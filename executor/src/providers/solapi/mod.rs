@@ -24,7 +24,8 @@
 //! - A call's messages form a [group](https://docs.solapi.com/api-reference/messages/groups/getmessagegroupinfo). Over
 //!   the account's daily quota the group is `FAILED`, while its messages stay at 2000 and are never sent.
 //! - Calls are paced to [`Limits`]. Few reads are allowed, so concurrent searches share one read of the message list.
-//! - `messageIds` of the list is a [JSON array](https://solapi.com/developers/api/msg-getList).
+//! - `messageIds` of the list is a [JSON array](https://solapi.com/developers/api/msg-getList). `groupId` selects
+//!   the messages of one group.
 //! - An AlimTalk can fail after it was accepted, for example if the number has no KakaoTalk account or has blocked the
 //!   channel. SOLAPI then sends a text message instead, unless `disableSms` is set
 //!   ([support](https://github.com/solapi/community/discussions/109)). The text comes from `replacements`
@@ -40,13 +41,14 @@
 //!
 //! Sending is in `body`, `batch` and `responses`. The search for a message after a timeout is in `search`,
 //! `search_queue`, `list` (the parser) and `index` (the tags seen in the list). The delivery status of an accepted
-//! message comes from `status_lookup`, or from SOLAPI's webhook (`reports`). `status` classifies SOLAPI's codes, and
-//! `text` measures texts in EUC-KR.
+//! message comes from `status_lookup` and `group_reads`, or from SOLAPI's webhook (`reports`). `status` classifies
+//! SOLAPI's codes, and `text` measures texts in EUC-KR.
 
 mod batch;
 mod body;
 #[cfg(test)]
 mod fixtures;
+mod group_reads;
 mod index;
 mod kakao;
 mod limits;
@@ -76,9 +78,10 @@ use super::message::{InvalidMessage, Message, SendOutcome, tag};
 use super::{Error, Secret};
 use crate::outbound::format_rfc3339;
 use crate::providers::rate_limiter::RateLimiter;
-use batch::{BATCH_MAX, PreparedMessage, SendQueue};
+use batch::{PreparedMessage, SendQueue};
 use body::MessageBody;
-use limits::ThrottleRetries;
+use group_reads::GroupReads;
+use limits::{ReadPurpose, ThrottleRetries};
 use responses::Fallback;
 use search::GroupStatusCache;
 use search_queue::SearchQueue;
@@ -129,9 +132,15 @@ struct Account {
     api_key: String,
     api_secret: Secret,
     sender_number: String,
-    send_queue: SendQueue,
+    /// Only the delivery of a link is checked. Such messages get calls of their own, so that a read of their group
+    /// lists nothing else.
+    send_queue_with_links: SendQueue,
+    send_queue_without_links: SendQueue,
     status_lookups: StatusLookups,
-    search_queue: SearchQueue,
+    group_reads: GroupReads,
+    searches_in_doubt: SearchQueue,
+    /// The searches for text messages that replace failed AlimTalks.
+    searches_of_checks: SearchQueue,
     group_status_cache: GroupStatusCache,
     send_limiter: RateLimiter,
     read_limiter: RateLimiter,
@@ -157,9 +166,12 @@ impl Solapi {
             api_key: config.api_key,
             api_secret: Secret::from_file("api_secret_file", &config.api_secret_file)?,
             sender_number: sender,
-            send_queue: SendQueue::with_rate_limiter(send_limiter.clone(), BATCH_MAX),
-            status_lookups: StatusLookups::with_rate_limiter(read_limiter.clone(), IDS_PER_LOOKUP_MAX),
-            search_queue: SearchQueue::new(config.endpoint.timeout + LISTING_DELAY),
+            send_queue_with_links: SendQueue::new(limits.messages_per_call_max()),
+            send_queue_without_links: SendQueue::new(limits.messages_per_call_max()),
+            status_lookups: StatusLookups::new(IDS_PER_LOOKUP_MAX),
+            group_reads: GroupReads::default(),
+            searches_in_doubt: SearchQueue::new(config.endpoint.timeout + LISTING_DELAY),
+            searches_of_checks: SearchQueue::new(config.endpoint.timeout + LISTING_DELAY),
             group_status_cache: GroupStatusCache::default(),
             send_limiter,
             read_limiter,
@@ -200,24 +212,30 @@ impl Solapi {
         };
         let tag = tag(&message.idempotency_key);
         body.set_tag(&tag);
-        self.send_batched(PreparedMessage {
-            body,
-            idempotency_key_hash: tag,
-            to: message.to.clone(),
-            fallback,
-            deadline,
-        })
-        .await
+        let queue =
+            if message.link.is_some() { &self.0.send_queue_with_links } else { &self.0.send_queue_without_links };
+        let prepared = PreparedMessage { body, idempotency_key_hash: tag, to: message.to.clone(), fallback, deadline };
+        self.send_batched(queue, prepared).await
     }
 
     /// Waits for the rate limit of reads, and reads a path below `/messages/v4`.
-    async fn rate_limited_get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
-        self.0.read_limiter.acquire().await;
-        self.get_without_rate_limit_wait(path, query).await
+    async fn rate_limited_get(
+        &self,
+        purpose: ReadPurpose,
+        path: &[&str],
+        query: &[(&str, &str)],
+    ) -> Result<HttpResponse, String> {
+        purpose.wait_for(&self.0.read_limiter).await;
+        self.get_without_rate_limit_wait(purpose, path, query).await
     }
 
     /// Like `rate_limited_get`, for a caller that has already waited for the rate limit.
-    async fn get_without_rate_limit_wait(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
+    async fn get_without_rate_limit_wait(
+        &self,
+        purpose: ReadPurpose,
+        path: &[&str],
+        query: &[(&str, &str)],
+    ) -> Result<HttpResponse, String> {
         let endpoint = &self.0.endpoint;
         let mut retries = ThrottleRetries::default();
         let path = [&["messages", "v4"][..], path].concat();
@@ -229,7 +247,7 @@ impl Solapi {
             if !retries.back_off_if_retryable(&response, &self.0.read_limiter) {
                 return Ok(response);
             }
-            self.0.read_limiter.acquire().await;
+            purpose.wait_for(&self.0.read_limiter).await;
         }
     }
 

@@ -10,6 +10,7 @@ use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 use super::index::TagSearch;
+use super::limits::ReadPurpose;
 use super::phone_number::PhoneNumber;
 use super::{Solapi, list};
 use crate::providers::address::Address;
@@ -47,7 +48,7 @@ impl Solapi {
         // `as_of` is the time by which SOLAPI must have listed the message. Most messages with an unknown outcome were
         // sent, and an early search finds them without that wait. With many searches, it would cost an extra read of
         // the whole list, so it is skipped then.
-        if search.as_of > Instant::now() && self.0.search_queue.would_read_by_phone_number() {
+        if search.as_of > Instant::now() && self.0.searches_in_doubt.would_read_by_phone_number() {
             match self
                 .run_tag_search(TagSearch { listed_by: Instant::now(), ..tag_search.clone() }, &number, search.to)
                 .await
@@ -60,7 +61,7 @@ impl Solapi {
     }
 
     async fn run_tag_search(&self, tag_search: TagSearch, number: &PhoneNumber, to: &Address) -> FindOutcome {
-        let listed = match self.search_list(tag_search, &number.national_number, to).await {
+        let listed = match self.search_list(ReadPurpose::Search, tag_search, &number.national_number, to).await {
             Ok(listed) => listed,
             Err(reason) => return FindOutcome::CannotTell { reason },
         };
@@ -89,6 +90,11 @@ impl Solapi {
     }
 
     async fn has_group_failed_cached(&self, group: &str) -> bool {
-        *self.0.group_status_cache.entry_for(group).get_or_init(|| self.has_group_failed(group)).await
+        *self
+            .0
+            .group_status_cache
+            .entry_for(group)
+            .get_or_init(|| self.has_group_failed(ReadPurpose::Search, group))
+            .await
     }
 }

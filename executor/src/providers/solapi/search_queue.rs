@@ -1,5 +1,5 @@
-//! A *search* checks whether SOLAPI has accepted a message. This queue serves all searches of an account with as few
-//! reads as possible, because SOLAPI allows only a few per second.
+//! A *search* checks whether SOLAPI has accepted a message. This queue serves searches with as few reads as
+//! possible, because SOLAPI allows only a few per second.
 //!
 //! There are two ways to find a message:
 //!
@@ -18,13 +18,14 @@ use tokio::time::Instant;
 
 use super::Solapi;
 use super::index::{ListPass, TagIndex, TagSearch};
+use super::limits::ReadPurpose;
 use super::list::{self, ListedMessage, Page};
 use crate::outbound::format_rfc3339;
 use crate::providers::address::Address;
 use crate::providers::throttling::is_throttling_error;
 
 /// The number of messages per page of the list.
-const PAGE_SIZE: &str = "500";
+pub(super) const PAGE_SIZE: &str = "500";
 /// Up to this many waiting searches read by number, because a listing can take hundreds of pages.
 const SEARCHES_WITHOUT_LISTING_MAX: usize = 8;
 /// More reads by number than this within [`BY_NUMBER_WINDOW`] also justify a listing.
@@ -42,7 +43,7 @@ const INDEX_LIFETIME: Duration = Duration::from_secs(1_200);
 
 type SearchResult = Result<Vec<ListedMessage>, String>;
 
-/// The waiting searches of an account, and their index.
+/// The waiting searches with one [`ReadPurpose`], and their index.
 #[derive(Debug)]
 pub(super) struct SearchQueue {
     state: Mutex<QueueState>,
@@ -190,9 +191,22 @@ impl QueueState {
 }
 
 impl Solapi {
+    fn search_queue(&self, purpose: ReadPurpose) -> &SearchQueue {
+        match purpose {
+            ReadPurpose::Search => &self.0.searches_in_doubt,
+            ReadPurpose::DeliveryCheck => &self.0.searches_of_checks,
+        }
+    }
+
     /// Returns the listed messages that a search wants. `number` is `to` in SOLAPI's format.
-    pub(super) async fn search_list(&self, search: TagSearch, number: &str, to: &Address) -> SearchResult {
-        let search_queue = &self.0.search_queue;
+    pub(super) async fn search_list(
+        &self,
+        purpose: ReadPurpose,
+        search: TagSearch,
+        number: &str,
+        to: &Address,
+    ) -> SearchResult {
+        let search_queue = self.search_queue(purpose);
         let (reply, result) = oneshot::channel();
         let had_search_task = {
             let mut state = search_queue.state.lock();
@@ -205,23 +219,23 @@ impl Solapi {
         if had_search_task {
             search_queue.has_new_search.notify_one();
         } else {
-            tokio::spawn(self.clone().serve_searches());
+            tokio::spawn(self.clone().serve_searches(purpose));
         }
         result.await.unwrap_or_else(|_| Err("the search was cut off".to_owned()))
     }
 
     /// Serves searches until none waits and the index has expired.
-    async fn serve_searches(self) {
-        let search_queue = &self.0.search_queue;
+    async fn serve_searches(self, purpose: ReadPurpose) {
+        let search_queue = self.search_queue(purpose);
         loop {
             let next = search_queue.state.lock().plan_next_read(Instant::now());
             match next {
                 NextRead::ReadPage(pass) => {
-                    let page = self.fetch_page_with_retries(&pass).await;
+                    let page = self.fetch_page_with_retries(purpose, &pass).await;
                     search_queue.state.lock().add_page(page, Instant::now());
                 }
                 NextRead::ReadByNumber(waiters) => {
-                    let index = self.read_by_number(&waiters).await;
+                    let index = self.read_by_number(purpose, &waiters).await;
                     for WaitingSearch { search, reply, .. } in waiters {
                         let found =
                             index.as_ref().map_err(Clone::clone).map(|index| index.lookup_if_conclusive(&search));
@@ -237,18 +251,18 @@ impl Solapi {
         }
     }
 
-    async fn fetch_page_with_retries(&self, pass: &ListPass) -> Result<Page, String> {
+    async fn fetch_page_with_retries(&self, purpose: ReadPurpose, pass: &ListPass) -> Result<Page, String> {
         for _ in 1..PAGE_TRIES_MAX {
-            match self.fetch_page(pass, None).await {
+            match self.fetch_page(purpose, pass, None).await {
                 Err(reason) if !is_throttling_error(&reason) => {}
                 page => return page,
             }
         }
-        self.fetch_page(pass, None).await
+        self.fetch_page(purpose, pass, None).await
     }
 
     /// Reads the messages to the number of these searches, until all of them have an answer.
-    async fn read_by_number(&self, waiters: &[WaitingSearch]) -> Result<TagIndex, String> {
+    async fn read_by_number(&self, purpose: ReadPurpose, waiters: &[WaitingSearch]) -> Result<TagIndex, String> {
         let searches: Vec<&TagSearch> = waiters.iter().map(|waiter| &waiter.search).collect();
         // The listing delay can start at zero: `begin_pass` raises it to that of the searches.
         let mut index = TagIndex::new(Duration::ZERO);
@@ -259,7 +273,7 @@ impl Solapi {
         while let Some(pass) = index.current_pass()
             && searches.iter().any(|search| index.lookup_if_conclusive(search).is_none())
         {
-            let page = self.fetch_page(pass, waiters.first()).await?;
+            let page = self.fetch_page(purpose, pass, waiters.first()).await?;
             // The last argument lists the searches whose tags a full index keeps. This index already keeps only the
             // wanted tags.
             index.add_page(&page, Instant::now(), std::iter::empty())?;
@@ -268,13 +282,18 @@ impl Solapi {
     }
 
     /// Reads the next page of a pass, with all messages or with those to the number of one search.
-    async fn fetch_page(&self, pass: &ListPass, recipient_filter: Option<&WaitingSearch>) -> Result<Page, String> {
+    async fn fetch_page(
+        &self,
+        purpose: ReadPurpose,
+        pass: &ListPass,
+        recipient_filter: Option<&WaitingSearch>,
+    ) -> Result<Page, String> {
         let from = format_rfc3339(pass.created_from);
         let until = format_rfc3339(pass.created_until);
         let mut query = vec![("dateType", "CREATED"), ("startDate", &from), ("endDate", &until), ("limit", PAGE_SIZE)];
         query.extend(recipient_filter.map(|waiter| ("to", waiter.phone_number.as_str())));
         query.extend(pass.next_page_key.as_deref().map(|key| ("startKey", key)));
-        let response = self.rate_limited_get(&["list"], &query).await?;
+        let response = self.rate_limited_get(purpose, &["list"], &query).await?;
         // The address is only redacted from error texts. Without a recipient, the operators' address is a placeholder.
         list::parse_page(&response, &recipient_filter.map_or_else(Address::operators, |waiter| waiter.to.clone()))
     }

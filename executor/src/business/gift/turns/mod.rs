@@ -9,17 +9,22 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Client, Error};
+use client::{Client, Error, route};
 use parking_lot::Mutex;
 use proto::gift::v1::{BeginSendRequest, BeginSendResponse};
 use ring::rand::{self, SystemRandom};
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::providers::batching::{Batcher, QueuedItem};
-use adaptive_limit::AdaptiveLimit;
+use adaptive_limit::{AdaptiveLimit, CallPermit};
 
-type TurnResult = Result<BeginSendResponse, Error>;
+type TurnResult = Result<(BeginSendResponse, Instant), Error>;
 
+/// The cluster's limit of requests in one batch.
+const BATCH_MAX: usize = 100;
+/// The limit of separate calls in flight to one node, after their batches have failed.
+const UNBATCHED_CONCURRENCY: usize = 128;
 /// The limit of separate calls for one request, each with the client's own retries. A request that is given up may have
 /// been granted, and the cluster then cannot know whether the gift was sent.
 const UNBATCHED_CALLS_MAX: u32 = 3;
@@ -43,6 +48,9 @@ pub(super) fn generate_nonce() -> u64 {
 }
 
 /// A client that batches requests for turns. Clones share the batches.
+///
+/// Each call becomes a log entry in every partition that it concerns. So a batch has the requests of one partition, and
+/// fills while its node is busy with others.
 #[derive(Clone)]
 pub(super) struct TurnClient {
     pub(super) client: Client,
@@ -50,10 +58,11 @@ pub(super) struct TurnClient {
     queues: Arc<Mutex<HashMap<String, Arc<NodeQueue>>>>,
 }
 
-#[derive(Default)]
 struct NodeQueue {
-    batcher: Batcher<BeginSendRequest, TurnResult>,
-    concurrency_limit: AdaptiveLimit,
+    /// The key is `None` until the client knows the number of partitions.
+    batchers_by_partition: Mutex<HashMap<Option<u32>, Batcher<BeginSendRequest, TurnResult>>>,
+    batch_limit: Arc<AdaptiveLimit>,
+    unbatched_permits: Semaphore,
 }
 
 impl TurnClient {
@@ -63,23 +72,10 @@ impl TurnClient {
 
     /// Requests a turn like [`Client::begin_send`]. Also returns the start of the successful call, from which the
     /// [`turn_lifetime`] counts.
-    pub(super) async fn begin_send(&self, request: BeginSendRequest) -> Result<(BeginSendResponse, Instant), Error> {
-        let queue = {
-            let endpoint = self.client.endpoint_of(&request.namespace, &request.gift_id);
-            let mut queues = self.queues.lock();
-            queues.entry(endpoint).or_default().clone()
-        };
-        queue.concurrency_limit.run_with_permit(self.request_with_retries(&queue, request)).await
-    }
-
-    async fn request_with_retries(
-        &self,
-        queue: &NodeQueue,
-        request: BeginSendRequest,
-    ) -> Result<(BeginSendResponse, Instant), Error> {
-        let client = self.client.clone();
-        let mut requested_at = Instant::now();
-        let mut result = queue.batcher.submit(request.clone(), move |batch| send_batch(client.clone(), batch)).await;
+    pub(super) async fn begin_send(&self, request: BeginSendRequest) -> TurnResult {
+        let endpoint = self.client.endpoint_of(&request.namespace, &request.gift_id);
+        let queue = self.queues.lock().entry(endpoint).or_insert_with(NodeQueue::new).clone();
+        let mut result = self.request_in_batch(&queue, request.clone()).await;
         let mut unbatched_calls = 0;
         loop {
             match result {
@@ -87,30 +83,49 @@ impl TurnClient {
                 Some(Err(error)) if error.is_retryable() && unbatched_calls < UNBATCHED_CALLS_MAX => {
                     tokio::time::sleep(error.retry_after().unwrap_or_default()).await;
                 }
-                Some(result) => return Ok((result?, requested_at)),
-                // The batch failed, or was not sent because it had only this request.
+                Some(result) => return result,
                 None => {}
             }
             unbatched_calls += 1;
-            requested_at = Instant::now();
-            result = Some(self.client.begin_send(request.clone()).await);
+            let _permit = queue.unbatched_permits.acquire().await;
+            let requested_at = Instant::now();
+            result = Some(self.client.begin_send(request.clone()).await.map(|turn| (turn, requested_at)));
         }
+    }
+
+    /// Returns `None` if the batch failed.
+    async fn request_in_batch(&self, queue: &NodeQueue, request: BeginSendRequest) -> Option<TurnResult> {
+        let partition = route::partition(&request.namespace, &request.gift_id, self.client.partitions());
+        let batcher =
+            queue.batchers_by_partition.lock().entry(partition).or_insert_with(|| Batcher::new(BATCH_MAX)).clone();
+        let limit = queue.batch_limit.clone();
+        let client = self.client.clone();
+        let send = move |batch, permit| send_batch(client.clone(), batch, permit);
+        batcher.submit(request, move || limit.clone().acquire(), send).await
+    }
+}
+
+impl NodeQueue {
+    fn new() -> Arc<Self> {
+        Arc::new(NodeQueue {
+            batchers_by_partition: Mutex::default(),
+            batch_limit: Arc::default(),
+            unbatched_permits: Semaphore::new(UNBATCHED_CONCURRENCY),
+        })
     }
 }
 
 /// Sends a batch. An item that gets no result is then requested separately, with the client's usual retries, so that a
 /// problem with one gift does not delay the others.
-async fn send_batch(client: Client, mut batch: Vec<QueuedItem<BeginSendRequest, TurnResult>>) {
-    if batch.len() < 2 {
-        return;
-    }
+async fn send_batch(client: Client, mut batch: Vec<QueuedItem<BeginSendRequest, TurnResult>>, permit: CallPermit) {
     let items = batch.iter_mut().map(|queued| std::mem::take(&mut queued.item)).collect();
-    match client.batch_begin_send(items).await {
+    let requested_at = Instant::now();
+    match permit.run(client.batch_begin_send(items)).await {
         Ok(turns) => {
             for (queued, turn) in batch.into_iter().zip(turns) {
                 // If the caller is gone, the cluster has still recorded its turn. The executor that gets the next turn
                 // therefore checks whether the message was sent.
-                let _ = queued.reply.send(turn);
+                let _ = queued.reply.send(turn.map(|turn| (turn, requested_at)));
             }
         }
         Err(error) => tracing::debug!(%error, "a batch of turns failed; requesting them one by one"),
