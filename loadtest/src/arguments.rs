@@ -107,6 +107,9 @@ pub struct Arguments {
     /// valentine: also measure a quiet team in another namespace, until the last gift is sent.
     #[arg(long)]
     pub quiet_team: bool,
+    /// valentine: also wait for the last delivery check. The first is due five minutes after midnight.
+    #[arg(long)]
+    pub until_checked: bool,
     /// gift-midnight, gift-restore: rotate the gift key after a quarter of the reservations, and again in the burst.
     /// Each recorded code must then be valid exactly once.
     #[arg(long)]
@@ -318,6 +321,9 @@ impl Arguments {
         }
         if self.quiet_team && self.scenario != Scenario::Valentine {
             return Err("--quiet-team: allowed only with valentine".into());
+        }
+        if self.until_checked && self.scenario != Scenario::Valentine {
+            return Err("--until-checked: allowed only with valentine".into());
         }
         if self.rotate_key && !matches!(self.scenario, Scenario::GiftMidnight | Scenario::GiftRestore) {
             return Err("--rotate-key: allowed only with gift-midnight or gift-restore".into());

@@ -85,6 +85,17 @@ impl Clock {
         self.step_to(self.midnight_ms + self.behind_ms - SETTLE_DELAY_MS)
     }
 
+    /// Returns the step to the time at which the first gift of midnight is settled, unless that has passed.
+    pub fn skip_to_first_settling(&mut self) -> Option<Duration> {
+        self.step_to(clock::now_ms() - SETTLE_DELAY_MS).ok()
+    }
+
+    /// Returns the cluster's time since midnight.
+    #[must_use]
+    pub fn since_midnight(&self) -> Duration {
+        Duration::from_millis(u64::try_from(self.cluster_ms() - self.midnight_ms).unwrap_or_default())
+    }
+
     /// Records that the nodes now run on the machine's clock. The midnight moves with them, so that the time since then
     /// does not include the jump.
     pub fn catch_up(&mut self) {

@@ -2,6 +2,7 @@
 
 mod calibrate;
 mod clock;
+mod elections;
 mod executors;
 mod fixtures;
 mod oracle;
@@ -10,9 +11,11 @@ mod reserve;
 mod restore;
 pub mod rotation;
 mod saved_night;
+pub mod topics;
 mod world;
 
 pub use calibrate::{confirms_per_s, ledger_of_gifts};
+pub use elections::LogMarks;
 pub use oracle::Gifts;
 pub use read::{accept_some, settle};
 pub use reserve::{Patience, reserve};

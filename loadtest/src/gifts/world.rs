@@ -25,6 +25,8 @@ const CALL_WITHIN: Duration = Duration::from_secs(30);
 const SAMPLE: u64 = 200;
 /// The metric that counts the commands that leaders have appended to the log.
 const COMMANDS: &str = "bosingak_commands_total";
+/// The metrics that count the log entries with and without commands.
+const ENTRIES: [&str; 2] = ["bosingak_entries_total", "bosingak_bare_entries_total"];
 /// The metric that counts the changes of leaders that a node has seen.
 const LEADER_CHANGES: &str = "bosingak_raft_leader_changes_total";
 
@@ -53,6 +55,7 @@ pub struct Spent {
     generator_s: f64,
     machine_s: f64,
     commands: u64,
+    entries: u64,
     leader_changes: u64,
     searches: u64,
 }
@@ -141,12 +144,15 @@ impl World {
 
     /// Takes a snapshot of the usage so far.
     pub async fn spent(&self) -> anyhow::Result<Spent> {
-        let (mut commands, mut leader_changes) = (0, 0);
+        let mut commands = 0;
+        let mut entries = 0;
+        let mut leader_changes = 0;
         for node in self.target.cluster.iter().flat_map(|cluster| cluster.nodes()) {
             let mut connection = Connection::open(&node.admin.to_string()).await?;
             let body = connection.send(hyper::Request::get("/metrics"), Vec::new()).await?;
             let metrics = String::from_utf8_lossy(&body);
             commands += counter(&metrics, COMMANDS);
+            entries += ENTRIES.iter().map(|name| counter(&metrics, name)).sum::<u64>();
             leader_changes += counter(&metrics, LEADER_CHANGES);
         }
         let searches = self.shop.fakes().searches().await?;
@@ -159,6 +165,7 @@ impl World {
             generator_s: proc_stat::usage(std::process::id()).cpu_s,
             machine_s: proc_stat::machine_cpu_s(),
             commands,
+            entries,
             leader_changes,
             searches,
         })
@@ -182,6 +189,12 @@ impl Spent {
     #[must_use]
     pub fn commands_since(&self, before: &Self) -> u64 {
         self.commands.saturating_sub(before.commands)
+    }
+
+    /// Returns the number of log entries since `before`.
+    #[must_use]
+    pub fn entries_since(&self, before: &Self) -> u64 {
+        self.entries.saturating_sub(before.entries)
     }
 
     /// Returns the number of searches of the provider since `before`.

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 
 use super::{Run, idle, until_ms};
 use crate::arguments::Arguments;
-use crate::gifts::{self, Gifts, Patience, SavedNight, Spent, World, rotation};
+use crate::gifts::{self, Gifts, Patience, SavedNight, Spent, World, rotation, topics};
 use crate::progress::Progress;
 use crate::report::{Report, format_with_commas};
 
@@ -187,6 +187,30 @@ pub async fn after_the_burst(run: &Run, world: &mut Arc<World>, count: u64) -> a
     until_nodes_are_idle(run, world, count).await
 }
 
+/// Waits until all sent gifts are settled, and with `--until-checked` for their delivery checks. Reports when each
+/// ended, by the cluster's clock. Fails if `world` is shared.
+pub async fn end_of_the_night(run: &Run, world: &mut Arc<World>, report: &mut Report) -> anyhow::Result<()> {
+    let world = Arc::get_mut(world).context("the world is in use")?;
+    run.progress.say("waiting until the gifts are settled");
+    if let Some(step) = world.clock.skip_to_first_settling() {
+        world.shop.move_clocks(step).await?;
+    }
+    if !topics::all_settled(world).await? {
+        report.findings.push("some gifts were not settled; there was no progress for a minute".into());
+    }
+    report.add("last_gift_settled_after_s", world.clock.since_midnight().as_secs_f64());
+    if !run.arguments.until_checked {
+        return Ok(());
+    }
+    run.progress.say("waiting until the deliveries are checked");
+    until_ms(world.clock.midnight_ms() + world.clock.behind_ms() + DELIVERY_CHECK_DELAY_MS).await;
+    if !topics::all_checked(world).await? {
+        report.findings.push("some deliveries were not checked; there was no progress for a minute".into());
+    }
+    report.add("last_delivery_checked_after_s", world.clock.since_midnight().as_secs_f64());
+    Ok(())
+}
+
 /// Waits while the nodes prepare or settle `count` gifts, but not for the delivery checks.
 async fn until_nodes_are_idle(run: &Run, world: &World, count: u64) -> anyhow::Result<()> {
     tokio::time::sleep(PREPARING_BEGINS).await;
@@ -265,6 +289,13 @@ pub async fn judge(run: &Run, world: &World, report: &mut Report) -> anyhow::Res
     let ours = world.shop.ledger_after(Timestamp::from_millisecond(world.clock.cluster_ms())?).await?;
     let theirs = gifts::ledger_of_gifts(world.shop.fakes()).await?;
     let accepted = gifts::accept_some(world).await;
+    for (topic, count) in topics::dead_letters(world).await? {
+        report.findings.push(format!("{topic} has {count} dead letters"));
+    }
+    let unknown_ids = world.shop.fakes().unknown_ids().await?;
+    if unknown_ids > 0 {
+        report.findings.push(format!("{unknown_ids} delivery checks did not find their message"));
+    }
     let warnings = world.warnings();
     if !warnings.is_empty() {
         run.progress.say(&format!("last warnings of the executors:\n{warnings}"));
@@ -274,7 +305,7 @@ pub async fn judge(run: &Run, world: &World, report: &mut Report) -> anyhow::Res
     (report.count, report.ok, report.lost) = (gifts.count(), tally.ok, tally.lost);
     (report.duplicates, report.early, report.contradicted) = (tally.duplicates, tally.early, tally.contradicted);
     report.errors = gifts.errors.clone();
-    report.findings = gifts.findings.clone();
+    report.findings.extend(gifts.findings.iter().cloned());
     report.latency_ms = gifts.latency.percentiles();
     report.lateness_ms = gifts.lateness.percentiles();
     report.add("lateness_ms_until_sent_in_the_log", serde_json::to_value(gifts.sent_after.percentiles())?);

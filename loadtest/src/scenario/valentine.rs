@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::{Run, gifts, until_ms};
 use crate::generate;
-use crate::gifts::{Patience, reserve};
+use crate::gifts::{LogMarks, Patience, reserve};
 use crate::measure::histogram::Times;
 use crate::plan;
 use crate::quiet_team::{self, QuietTeam};
@@ -47,6 +47,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     } else {
         None
     };
+    let log_marks = LogMarks::now(world.target.cluster.as_ref().context("the nodes are not ours")?)?;
     until_ms(midnight_ms).await;
     let arrivals = plan::gifts_within(factor, seconds);
     run.progress.say(&format!(
@@ -58,6 +59,13 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let before = world.spent().await?;
     let start = Instant::now();
     let broken: Arc<Mutex<Option<anyhow::Error>>> = Arc::default();
+    let last_gift = tokio::spawn({
+        let world = world.clone();
+        async move {
+            gifts::arrived(&world).await;
+            world.spent().await
+        }
+    });
     generate::at_planned_times(start, plan::gifts(factor, seconds), |_, _| {
         let (world, date, broken) = (world.clone(), date.clone(), broken.clone());
         async move {
@@ -78,7 +86,8 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     if quiet_team.is_some() {
         report.add(quiet_team::STATUS_FIELD, quiet_team::cluster_status(&world.target.endpoints, None).await?);
     }
-    let have_arrived = gifts::arrived(&world).await;
+    let at_last_gift = last_gift.await??;
+    let have_arrived = world.gifts.lock().outstanding() == 0;
     let quiet_figures = match quiet_team {
         Some(team) => {
             let (last_message_s, _) = world.gifts.lock().drained_s();
@@ -90,6 +99,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     };
     let is_complete = have_arrived && gifts::all_notified(&world).await;
     let after = world.spent().await?;
+    gifts::end_of_the_night(run, &mut world, &mut report).await?;
     gifts::judge(run, &world, &mut report).await?;
     if let Some(figures) = quiet_figures {
         figures.add_to(&mut report)?;
@@ -104,6 +114,8 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     {
         let per_s = sent_within as f64 / within;
         report.add("gifts_sent_per_s", per_s);
+        report.add("log_entries_per_gift", at_last_gift.entries_since(&before) as f64 / due as f64);
+        report.add("node_us_per_gift", (after.node_seconds_since(&before) * 1e6 / due as f64).round());
         report.add("whole_midnight_would_take_s", whole_midnight as f64 / per_s.max(0.001));
         report.add("reservations_per_s_meant", arrivals as f64 / seconds as f64);
     }
@@ -115,5 +127,6 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     report.add("gifts_sent_within_the_seconds", sent_within);
     report.add("processors", at_the_end.processors_since(&before));
     report.add("limit", at_the_end.limit_since(&before, world.target.sync_p50()));
+    log_marks.report_elections(&run.arguments.dir, &mut report)?;
     Ok(report)
 }

@@ -59,6 +59,7 @@ enum Request {
     Pay { order: String, won: u64, is_declined: bool },
     Ledger { limit: usize },
     Searches,
+    UnknownIds,
 }
 
 /// A line from the child. All but arrivals are responses, in the order of their requests.
@@ -68,6 +69,7 @@ enum Event {
     Payment(Result<String, String>),
     Ledger(Ledger),
     Searches(u64),
+    UnknownIds(u64),
     Arrival(Arrival),
 }
 
@@ -118,6 +120,14 @@ impl ProviderProcess {
         match self.requests.call(&Request::Searches).await? {
             Event::Searches(count) => Ok(count),
             other => bail!("expected the number of searches, got {other:?}"),
+        }
+    }
+
+    /// Returns how often a delivery check has asked SOLAPI for a message that it does not have.
+    pub async fn unknown_ids(&self) -> Result<u64> {
+        match self.requests.call(&Request::UnknownIds).await? {
+            Event::UnknownIds(count) => Ok(count),
+            other => bail!("expected the number of unknown ids, got {other:?}"),
         }
     }
 }
@@ -185,6 +195,7 @@ pub async fn serve(arguments: &[String]) -> Result<()> {
                 }
                 Request::Ledger { limit } => Event::Ledger(payments.ledger(limit)),
                 Request::Searches => Event::Searches(messages.searches()),
+                Request::UnknownIds => Event::UnknownIds(messages.unknown_ids()),
             })?;
         }
         anyhow::Ok(())

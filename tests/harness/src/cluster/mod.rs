@@ -114,6 +114,12 @@ impl Cluster {
         id <= self.options.founders.unwrap_or(self.options.nodes)
     }
 
+    /// Replaces a setting for all later starts of nodes.
+    pub fn set(&mut self, key: &str, value: &str) {
+        self.options.settings.retain(|(other, _)| other != key);
+        self.options.settings.push((key.to_owned(), value.to_owned()));
+    }
+
     /// Like [`Self::spawn`], with additional settings for this start only.
     pub fn spawn_set(&mut self, id: u64, settings: &[(&str, &str)]) -> Result<()> {
         let kept = self.options.settings.len();
@@ -158,7 +164,7 @@ impl Cluster {
             binary,
             arguments,
             environment: node.host.iter().flat_map(|host| host.environment.clone()).chain(threads).collect(),
-            log: node.directory.join("log"),
+            log: node.log(),
             piped: false,
         })
     }

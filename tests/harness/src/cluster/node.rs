@@ -115,6 +115,12 @@ impl Node {
         self.host.as_ref().map_or_else(|| self.directory.join("data"), |host| host.data.clone())
     }
 
+    /// Returns the file with the node's output.
+    #[must_use]
+    pub fn log(&self) -> PathBuf {
+        self.directory.join("log")
+    }
+
     /// Returns the process id, if the node is running.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
