@@ -3,7 +3,7 @@
 //! Each story checks its own result, and fails if a check does. The modules, in reading order:
 //!
 //! - `sales`: coupons, a flash sale, a gift card and a concert.
-//! - `gift`: eight gifts, from reservation to the ledger.
+//! - `gift`: a burst at midnight, and eight gifts from reservation to the ledger.
 //! - `console`: sample data for every screen of the console.
 //! - `keep`: the addresses and variables that `--keep` prints.
 
@@ -42,9 +42,9 @@ struct Args {
 
 #[derive(Clone, Copy, Subcommand)]
 enum Demo {
-    /// Follow eight gifts from payment to redemption or refund.
+    /// Send 2,000 gifts at one midnight in real time, then follow eight from payment to redemption or refund.
     Gift {
-        /// Print one JSON document instead of text.
+        /// Print one JSON document instead of text, and leave out the 2,000 gifts.
         #[arg(long)]
         json: bool,
     },
@@ -94,6 +94,9 @@ async fn wait_for_hangup() -> Result<()> {
 }
 
 async fn run(args: &Args) -> Result<()> {
+    if matches!(args.demo, Demo::Gift { json: false }) {
+        gift::burst::play(CALL_TIMEOUT).await?;
+    }
     let mut world = World::start(Options { call_timeout: CALL_TIMEOUT, ..Options::default() }).await?;
     match args.demo {
         Demo::Gift { json } => {

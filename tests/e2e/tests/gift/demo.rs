@@ -191,18 +191,21 @@ async fn a_demo_without_keep_ends_and_leaves_no_files() {
     assert_eq!(left(directory.path()), [""; 0]);
 }
 
-/// Fails if an interrupted demo leaves a process or a directory behind.
+/// Fails if the gift demo's burst does not pass its checks, or if an interrupted demo leaves a process or a directory
+/// behind.
 #[tokio::test]
 async fn an_interrupted_demo_leaves_nothing_behind() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut child = demo("gift", directory.path()).stdout(Stdio::piped()).spawn().expect("it runs");
     let pid = child.id().expect("it runs");
     let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
-    // All processes are running by the time of the first reservation.
-    loop {
-        let line = tokio::time::timeout(WITHIN, lines.next_line()).await.expect("in time").expect("it can be read");
-        if line.expect("the demo ended before it was interrupted").contains("reserve") {
-            break;
+    // All processes are running by the time of the story's first reservation.
+    for expected in ["2000 gifts on phones", "Each gift arrived once", "reserve"] {
+        loop {
+            let line = tokio::time::timeout(WITHIN, lines.next_line()).await.expect("in time").expect("it can be read");
+            if line.expect("the demo ended before it was interrupted").contains(expected) {
+                break;
+            }
         }
     }
     let children = children_of(pid);
