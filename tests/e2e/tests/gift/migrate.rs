@@ -3,9 +3,11 @@
 //! `./dev upgrade-test` starts the nodes and the first executor from the previous release. Otherwise they are today's
 //! programs.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use fakes::switches::{Mode, Switch};
 use harness::process::{Process, Program};
 use harness::{Cluster, binary, wait};
 use jiff::{SignedDuration, Timestamp};
@@ -15,6 +17,26 @@ use rig::{Midnight, Options, World};
 const GIFTS: usize = 60;
 const CANCELLED: usize = 5;
 const PATIENCE: Duration = Duration::from_secs(90);
+
+/// Starts nodes of the release, three hours behind the machine's clock.
+async fn start_released_nodes(key_folder: &Path) -> Result<Cluster> {
+    let key = format!("{:?}", rig::write_key(key_folder)?);
+    let options = harness::cluster::Options::default().with("gift.key_file", &key).with("clock.behind", "\"3h\"");
+    let mut cluster = Cluster::prepare(options.with("gift.prepare_from", "1"))?;
+    for id in cluster.ids() {
+        cluster.spawn_build(id, &binary::released("bosingakd")?.to_string_lossy())?;
+    }
+    cluster.ready().await?;
+    Ok(cluster)
+}
+
+async fn until_all_have_ended(midnight: &Midnight, world: &World) -> Result<()> {
+    let have_ended = || async {
+        let left = midnight.on_their_way(world).await.map_err(|error| error.to_string())?;
+        if left == 0 { Ok(()) } else { Err(format!("{left} gifts are left")) }
+    };
+    Ok(wait::until("end of the burst", PATIENCE, have_ended).await?)
+}
 
 fn start_released_executor(cluster: &Cluster, world: &World) -> Result<Process> {
     let file = world.gift_file().to_owned();
@@ -41,13 +63,7 @@ fn prepared(cluster: &Cluster) -> usize {
 #[tokio::test(flavor = "multi_thread")]
 async fn gifts_of_the_release_are_prepared_and_sent_once_by_its_executor() -> Result<()> {
     let folder = tempfile::tempdir()?;
-    let key = format!("{:?}", rig::write_key(folder.path())?);
-    let options = harness::cluster::Options::default().with("gift.key_file", &key).with("clock.behind", "\"3h\"");
-    let mut cluster = Cluster::prepare(options)?;
-    for id in cluster.ids() {
-        cluster.spawn_build(id, &binary::released("bosingakd")?.to_string_lossy())?;
-    }
-    cluster.ready().await?;
+    let mut cluster = start_released_nodes(folder.path()).await?;
     let addresses = cluster.nodes().iter().map(|node| node.client).collect();
     let options = Options { executors: 0, call_timeout: PATIENCE, ..Options::default() };
     let world = World::around(addresses, &options).await?;
@@ -58,7 +74,7 @@ async fn gifts_of_the_release_are_prepared_and_sent_once_by_its_executor() -> Re
 
     for id in cluster.ids() {
         cluster.terminate(id)?;
-        cluster.spawn_set(id, &[("gift.prepare_from", "1")])?;
+        cluster.spawn(id)?;
         cluster.ready().await?;
     }
     world.move_clocks(Duration::from_mins(90)).await?;
@@ -69,11 +85,7 @@ async fn gifts_of_the_release_are_prepared_and_sent_once_by_its_executor() -> Re
     }
 
     world.move_clocks(Duration::from_mins(30)).await?;
-    let have_ended = || async {
-        let left = midnight.on_their_way(&world).await.map_err(|error| error.to_string())?;
-        if left == 0 { Ok(()) } else { Err(format!("{left} gifts are left")) }
-    };
-    wait::until("end of the burst", PATIENCE, have_ended).await?;
+    until_all_have_ended(&midnight, &world).await?;
     for number in 0..GIFTS {
         let links = world.links(&format!("010-7000-{number:04}"));
         let expected = if number < CANCELLED { (GiftState::Refunded, 0) } else { (GiftState::Sent, 1) };
@@ -84,6 +96,46 @@ async fn gifts_of_the_release_are_prepared_and_sent_once_by_its_executor() -> Re
     }
     let provider = world.fakes().toss().ledger(0);
     assert_eq!((provider.captured_won, provider.refunded_won), (GIFTS as u64 * 4_500, CANCELLED as u64 * 4_500));
+    Ok(())
+}
+
+/// Fails if a gift that the release has prepared is lost or sent twice by a cluster of mixed builds.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upgrade_in_the_middle_of_a_burst_sends_each_gift_once() -> Result<()> {
+    const BURST: usize = 400;
+    let folder = tempfile::tempdir()?;
+    let mut cluster = start_released_nodes(folder.path()).await?;
+    let addresses = cluster.nodes().iter().map(|node| node.client).collect();
+    let solapi_timeout = Some(Duration::from_secs(3));
+    let options =
+        Options { executors: 1, concurrency: 4, solapi_timeout, call_timeout: PATIENCE, ..Options::default() };
+    let world = World::around(addresses, &options).await?;
+    // This is 135 minutes ahead on the nodes' clocks.
+    let due = Timestamp::now() - SignedDuration::from_mins(45);
+    let midnight = Midnight::reserve(&world, BURST, |_| due).await?;
+    world.move_clocks(Duration::from_mins(105)).await?;
+    let are_prepared = || async { Some(prepared(&cluster)).filter(|count| *count < BURST).map_or(Ok(()), Err) };
+    wait::until("preparation of all gifts", PATIENCE, are_prepared).await?;
+
+    // At four gifts a second, the burst outlasts the upgrade on any machine.
+    let provider = |mode| world.fakes().switches().set(Switch::new(fakes::solapi::NAME, mode));
+    provider(Mode::Slow { ms: 1_000 }).await?;
+    world.move_clocks(Duration::from_mins(30)).await?;
+    for id in cluster.ids() {
+        let before = midnight.all_arrived(&world);
+        let goes_on = || async { Some(midnight.all_arrived(&world)).filter(|now| *now <= before).map_or(Ok(()), Err) };
+        wait::until("further gifts", PATIENCE, goes_on).await?;
+        cluster.terminate(id)?;
+        // A restarted node has forgotten the skips of its clock.
+        cluster.set("clock.behind", "\"45m\"");
+        cluster.spawn(id)?;
+        cluster.ready().await?;
+    }
+    assert!(midnight.all_arrived(&world) < BURST, "the burst ended before the upgrade");
+    provider(Mode::Ok).await?;
+    until_all_have_ended(&midnight, &world).await?;
+    assert!((0..BURST).all(|number| midnight.arrived(&world, number) == 1));
+    assert_eq!(world.books().await?.differences(), [""; 0]);
     Ok(())
 }
 
