@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use harness::wait;
 use jiff::{SignedDuration, Timestamp};
-use rig::{Midnight, Options, Time, World};
+use rig::{Books, Midnight, Options, Time, World};
 use tokio::time::Instant;
 
 use super::timeline::say;
@@ -48,7 +48,11 @@ pub async fn play(call_timeout: Duration) -> Result<()> {
         time: Time::Real,
         partitions: Some(PARTITIONS),
         executors: 0,
-        settings: vec![("clock.behind".into(), format!("\"{}s\"", clocks.behind.as_secs()))],
+        settings: vec![
+            ("clock.behind".into(), format!("\"{}s\"", clocks.behind.as_secs())),
+            // The ledger of an idle partition advances only with its canaries.
+            ("canary.interval".into(), "\"1s\"".into()),
+        ],
         solapi_timeout: Some(Duration::from_secs(10)),
         call_timeout,
         is_quiet: true,
@@ -77,7 +81,8 @@ pub async fn play(call_timeout: Duration) -> Result<()> {
     };
     wait::until("the record of every gift", STEP_WITHIN, all_recorded).await?;
     ensure!((0..GIFTS).all(|number| gifts.arrived(&world, number) == 1), "a gift did not arrive exactly once");
-    let differences = world.books().await?.differences();
+    let ledger = world.ledger_after(clocks.now()).await?;
+    let differences = Books::new(ledger, &world.fakes().toss().ledger(0)).differences();
     ensure!(differences.is_empty(), "the ledger differs from the provider's: {differences:?}");
     say("Each gift arrived once, and the ledger matches the payment provider's.\n");
     world.end().await

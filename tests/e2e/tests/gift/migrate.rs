@@ -12,7 +12,7 @@ use harness::process::{Process, Program};
 use harness::{Cluster, binary, wait};
 use jiff::{SignedDuration, Timestamp};
 use proto::gift::v1::GiftState;
-use rig::{Midnight, Options, World};
+use rig::{Books, Midnight, Options, World};
 
 const GIFTS: usize = 60;
 const CANCELLED: usize = 5;
@@ -135,7 +135,8 @@ async fn an_upgrade_in_the_middle_of_a_burst_sends_each_gift_once() -> Result<()
     provider(Mode::Ok).await?;
     until_all_have_ended(&midnight, &world).await?;
     assert!((0..BURST).all(|number| midnight.arrived(&world, number) == 1));
-    assert_eq!(world.books().await?.differences(), [""; 0]);
+    let ledger = world.ledger_after(Timestamp::now() - SignedDuration::from_mins(45)).await?;
+    assert_eq!(Books::new(ledger, &world.fakes().toss().ledger(0)).differences(), [""; 0]);
     Ok(())
 }
 
