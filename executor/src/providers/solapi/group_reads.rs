@@ -32,10 +32,10 @@ const REMEMBERED_MAX: usize = 50_000;
 
 /// The results of an account's reads of groups.
 #[derive(Debug, Default)]
-pub(super) struct GroupReads(Mutex<State>);
+pub(super) struct GroupReads(Mutex<FindingsAndBudget>);
 
 #[derive(Debug, Default)]
-struct State {
+struct FindingsAndBudget {
     status_by_message_id: HashMap<String, DeliveryStatus>,
     /// The groups that were read, or are being read.
     known_groups: HashSet<String>,
@@ -55,7 +55,7 @@ impl GroupReads {
     fn choose_groups<'a>(&self, lookup: &'a Page) -> Vec<&'a str> {
         let mut state = self.0.lock();
         if state.status_by_message_id.len() + state.known_groups.len() > REMEMBERED_MAX {
-            *state = State { budget: state.budget, ..State::default() };
+            *state = FindingsAndBudget { budget: state.budget, ..FindingsAndBudget::default() };
         }
         state.budget += GRANT_PER_LOOKUP;
         let mut chosen = Vec::new();
