@@ -82,4 +82,5 @@ pub(crate) fn register_queries(node: &Node) {
     rpc::pagination::register_list_query::<find::GiftsByEmail>(node);
     node.queries().register::<find::GiftByHashQuery>();
     node.queries().register::<summary::CountGiftsQuery>();
+    node.queries().register::<sending::overdue::OverdueQuery>();
 }

@@ -1,4 +1,6 @@
-//! Finds out whether this node is behind with gifts or notifications, so that other work can wait for them.
+//! Finds out whether any partition is behind with gifts or notifications, so that other work can wait for them.
+//!
+//! It is not enough to look at the partitions that this node leads: the other nodes apply their entries too.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,6 +8,11 @@ use std::time::Duration;
 use commerce_rules::notification::Channel;
 use commerce_rules::triggers::GIFT_SEND_TOPIC;
 use node::Node;
+use node::call::CallContext;
+use node::cluster::queries::Query;
+use node::concurrent::join_all;
+use node::error::Error;
+use node::partition::Replica;
 use node::partition::backlog::{dispatch_status, read_unread_lanes};
 use scheduler::dispatcher::{LaneStatus, WaitCause};
 use scheduler::time::{Delay, Timestamp};
@@ -14,11 +21,12 @@ use tokio::time::Instant;
 
 /// A message is overdue if it still waits for an executor this long after its due time.
 const OVERDUE_AFTER: Delay = Delay::from_secs(1);
-/// How long a finding is reused. Each costs a request to every dispatcher of the node.
-const FINDING_LIFETIME: Duration = Duration::from_millis(500);
+/// How long a finding is reused. Each costs a request to every dispatcher.
+const FINDING_LIFETIME: Duration = Duration::from_secs(1);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 const CUSTOMER_CHANNELS: [Channel; 4] = [Channel::Kakao, Channel::Sms, Channel::Email, Channel::Push];
 
-/// Watches the gifts and notifications of all partitions that this node leads. Clones share their findings.
+/// Watches the gifts and notifications of all partitions. Clones share their findings.
 #[derive(Clone)]
 pub(crate) struct OverdueMessages {
     node: Node,
@@ -40,24 +48,36 @@ impl OverdueMessages {
         if let Some(finding) = latest.as_ref().filter(|finding| finding.at.elapsed() < FINDING_LIFETIME) {
             return finding.is_any_overdue;
         }
-        let is_any_overdue = self.ask_dispatchers().await;
+        let is_any_overdue = self.ask_leaders().await;
         *latest = Some(Finding { at: Instant::now(), is_any_overdue });
         is_any_overdue
     }
 
-    async fn ask_dispatchers(&self) -> bool {
-        for partition in self.node.partitions() {
-            let Some(replica) = partition.replica_if_leader() else { continue };
-            let Some(status) = dispatch_status(partition).await else { continue };
-            let mut lanes = status.dispatcher_snapshot.lanes;
-            lanes.retain(may_have_sendable_messages);
-            read_unread_lanes(partition, &mut lanes);
-            let now = replica.current_time();
-            if lanes.iter().any(|lane| is_overdue(lane, now)) {
-                return true;
-            }
-        }
-        false
+    /// A leader that does not respond, or that runs an earlier release, holds nothing back.
+    async fn ask_leaders(&self) -> bool {
+        let call = CallContext::with_timeout(QUERY_TIMEOUT);
+        let ask = |partition| self.node.query_partition(partition, &OverdueQuery {}, call);
+        let queries: Vec<_> = self.node.partitions().iter().map(ask).collect();
+        join_all(queries).await.into_iter().any(|answer| answer.unwrap_or(false))
+    }
+}
+
+/// Asks whether a partition has overdue messages.
+#[derive(prost::Message)]
+pub(crate) struct OverdueQuery {}
+
+impl Query for OverdueQuery {
+    const NAME: &'static str = "gifts.overdue";
+    const LEADER_ONLY: bool = true;
+    type Response = bool;
+
+    async fn run(&self, replica: &Replica) -> Result<bool, Error> {
+        let Some(status) = dispatch_status(replica).await else { return Ok(false) };
+        let mut lanes = status.dispatcher_snapshot.lanes;
+        lanes.retain(may_have_sendable_messages);
+        read_unread_lanes(replica, &mut lanes);
+        let now = replica.current_time();
+        Ok(lanes.iter().any(|lane| is_overdue(lane, now)))
     }
 }
 

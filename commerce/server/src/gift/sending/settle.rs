@@ -1,7 +1,7 @@
 //! The task that settles prepared gifts after a burst. To be fast, sending changes only a gift's prepared row.
 //! **Settling** does the rest: it rewrites the gift's own row, and schedules its reminder and its delivery check.
 //!
-//! A gift is due for settling a fixed time after it was sent. While this node has overdue messages, settling *yields*
+//! A gift is due for settling a fixed time after it was sent. While the cluster has overdue messages, settling *yields*
 //! to them. It then takes only the gifts that have waited too long, and a *sample* of the others. The delivery checks
 //! of the sample reveal a provider's account that accepts messages and does not deliver them.
 
