@@ -107,7 +107,7 @@ async fn prepared_gifts_are_sent_once_and_their_senders_are_notified() {
 }
 
 /// Returns a cluster whose gifts are due for settling, and the streams of an executor that takes no work, although a
-/// notification is overdue. Returns when the node of that notification has settled a sample, and no more.
+/// notification is overdue. Returns when both nodes have settled a sample, and no more.
 async fn settling_behind_a_notification() -> (World, Vec<Work>) {
     let (world, _) = prepared(&Clock::lagging_by(Delay::from_days(1))).await;
     let busy_executor = world.one.work("busy", "notify.email").await;
@@ -135,12 +135,13 @@ async fn settling_behind_a_notification() -> (World, Vec<Work>) {
     until(is_waiting).await;
 
     world.advance(120).await;
-    let settled_there = || {
-        let is_there = |id: &&&str| world.one.partition_of(id).number() == mail_partition.number();
-        GIFTS.iter().filter(is_there).map(|id| row(&world, id).is_none()).collect::<Vec<_>>()
-    };
-    until(async || settled_there().contains(&true).then_some(())).await;
-    assert!(settled_there().contains(&false), "more than the sample was settled");
+    // One node leads partition 0, and the other node the rest. Only one of them has the notification.
+    for leads_first_partition in [true, false] {
+        let is_there = |id: &&&str| (world.one.partition_of(id).number() == 0) == leads_first_partition;
+        let settled_there = || GIFTS.iter().filter(is_there).map(|id| row(&world, id).is_none()).collect::<Vec<_>>();
+        until(async || settled_there().contains(&true).then_some(())).await;
+        assert!(settled_there().contains(&false), "more than the sample was settled: {:?}", settled_there());
+    }
     (world, busy_executor)
 }
 
