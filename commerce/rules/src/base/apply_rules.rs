@@ -151,7 +151,7 @@ scheduler::define_apply_rules! {
     }
 
     LEVEL_0_7 {
-        /// The notification that a prepared gift was sent is due at a whole second.
-        AnnounceAtWholeSeconds,
+        /// The notification that a prepared gift was sent is due at a whole tenth of a second.
+        RoundAnnouncementTimes,
     }
 }

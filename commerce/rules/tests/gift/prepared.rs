@@ -214,11 +214,11 @@ fn in_a_long_burst_the_notification_gives_way_and_the_event_does_not() {
 }
 
 #[test]
-fn the_notifications_of_a_second_are_due_together_from_level_7_on() {
+fn the_notifications_of_a_tenth_of_a_second_are_due_together_from_level_7_on() {
     for (level, lateness, due_after) in [
-        (FEATURE_LEVEL, 4_100, 6_000),
-        (FEATURE_LEVEL, 4_600, 6_000),
-        (FEATURE_LEVEL, 300, 300),
+        (FEATURE_LEVEL, 4_100, 6_100),
+        (FEATURE_LEVEL, 4_130, 6_100),
+        (FEATURE_LEVEL, 30, 30),
         (LEVEL_0_6, 4_100, 6_150),
     ] {
         let (mut world, send_at) = ready_at(level);

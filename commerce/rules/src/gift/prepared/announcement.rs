@@ -14,7 +14,9 @@ use crate::notification::{self, Notification, NotificationKind};
 
 /// Senders must hear within 30 seconds, which includes the sending of the notification.
 const NOTIFICATION_DELAY_MAX: Delay = Delay::from_secs(20);
-const SECOND_MS: u64 = 1_000;
+/// Due times are rounded down to this. With a longer step, thousands of notifications reach an executor at once, and
+/// the payments of customers wait behind them.
+const DUE_STEP_MS: u64 = 100;
 
 /// Returns when the sender's notification is due. It competes with the remaining gifts for the nodes and the provider,
 /// so it waits for half as long as the burst has lasted.
@@ -22,12 +24,12 @@ fn notification_due(cx: &Context, row: &PreparedGift) -> Timestamp {
     let sent_at = row.sent_entry.unwrap_or_default().at;
     let delay = Delay::from_millis(sent_at.saturating_sub(row.send_at) / 2);
     let due = Timestamp::from_millis(sent_at).after(delay.min(NOTIFICATION_DELAY_MAX));
-    if !cx.has(ApplyRule::AnnounceAtWholeSeconds) {
+    if !cx.has(ApplyRule::RoundAnnouncementTimes) {
         return due;
     }
-    // Each different due time needs a log entry to fire, so the notifications of a second share one.
-    let whole_second_ms = due.as_millis() / SECOND_MS * SECOND_MS;
-    Timestamp::from_millis(whole_second_ms.max(sent_at))
+    // Each different due time needs a log entry to fire, so the notifications of a step share one.
+    let rounded_ms = due.as_millis() / DUE_STEP_MS * DUE_STEP_MS;
+    Timestamp::from_millis(rounded_ms.max(sent_at))
 }
 
 /// Schedules the notification and the event, and returns the record of the notification. `gift` is the row's copy.
