@@ -46,6 +46,7 @@ fn run(apart: u64) -> Bytes {
         },
         executor: "executor-1".into(),
         token_counter: number as u64,
+        delivered_at: None,
     };
     let successes: Vec<_> = (0..TRIGGERS).map(success).collect();
     let lane = LaneId::new(TopicId(0), Class::Normal);

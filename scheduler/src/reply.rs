@@ -79,6 +79,8 @@ pub struct Receipt {
     pub attempt: u32,
     /// The fencing token of the delivery that ended it.
     pub fencing_token: Option<FencingToken>,
+    /// When the attempt whose outcome this is was delivered, if its leader knew that. Since feature level 7.
+    pub delivered_at: Option<Timestamp>,
 }
 
 /// The entry that fired a trigger.

@@ -76,9 +76,15 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
             fencing_token: Some(FencingToken { epoch: 1, term: 1, counter: 1 }),
             attempt: 1,
             executor: "e".into(),
+            delivered_ms: None,
         };
         let successes: Vec<_> = [0, 2, 4, 6, 8]
-            .map(|place| Success { position: scheduled(place), executor: "e".into(), token_counter: place as u64 })
+            .map(|place| Success {
+                position: scheduled(place),
+                executor: "e".into(),
+                token_counter: place as u64,
+                delivered_at: None,
+            })
             .into();
         let mut commands = vec![
             CommandKind::CompleteRun(run_codec::encode(lane, 1, 1, successes.iter())),

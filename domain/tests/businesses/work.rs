@@ -29,6 +29,7 @@ impl Work {
             fencing_token: Some(FencingToken { epoch: 1, term: 1, counter: self.generation + u64::from(self.attempt) }),
             attempt: self.attempt,
             executor: "e-1".into(),
+            delivered_ms: None,
         })
     }
 }

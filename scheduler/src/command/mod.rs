@@ -4,6 +4,7 @@
 //! and meaning. A new kind of command needs a higher [`Entry::feature_level`]. A replica that does not know a kind or a
 //! level halts; it never skips the entry.
 
+pub mod delivery_times;
 pub mod encrypted_payload;
 mod lane;
 mod links;

@@ -32,6 +32,9 @@ pub struct DeliveryRef {
     pub attempt: u32,
     #[prost(string, tag = "6")]
     pub executor: String,
+    /// The time of the delivery, if the leader knows it. Ignored below feature level 7.
+    #[prost(uint64, optional, tag = "7")]
+    pub delivered_ms: Option<u64>,
 }
 
 /// Completes one trigger. The first success of a generation wins, regardless of its fencing token.
@@ -80,6 +83,9 @@ pub struct CompleteRun {
     /// them is rejected, so is the whole run. Empty and ignored below feature level 6.
     #[prost(bytes = "bytes", repeated, tag = "9")]
     pub business_commands: Vec<Bytes>,
+    /// The [delivery times](crate::command::delivery_times) of the positions. Ignored below feature level 7.
+    #[prost(uint64, repeated, tag = "10")]
+    pub delivery_times: Vec<u64>,
 }
 
 /// Records a failed attempt. It counts only if it is the trigger's current attempt.

@@ -1,15 +1,16 @@
 //! Packs many successes of one lane into one delta-coded CompleteRun command.
 //!
-//! The dispatcher encodes it, and apply decodes it. It has the position, executor and token of each success. The
-//! attempt is always 1.
+//! The dispatcher encodes it, and apply decodes it. It has the position, executor, token and delivery time of each
+//! success. The attempt is always 1.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::lane::{Class, LaneId, Position};
+use crate::time::Timestamp;
 
-use super::{CompleteRun, FencingToken};
+use super::{CompleteRun, FencingToken, delivery_times};
 
 /// One success, before encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +19,7 @@ pub struct Success {
     pub executor: Arc<str>,
     /// The counter of the delivery's fencing token.
     pub token_counter: u64,
+    pub delivered_at: Option<Timestamp>,
 }
 
 /// One success, after decoding.
@@ -28,6 +30,7 @@ pub struct DecodedSuccess<'a> {
     /// Index of `executor` in [`CompleteRun::executors`].
     pub executor_index: usize,
     pub token: FencingToken,
+    pub delivered_at: Option<Timestamp>,
 }
 
 /// The reason why a run is invalid. It indicates a bug in the leader, and the whole run is rejected.
@@ -70,9 +73,11 @@ pub fn encode<'a>(
         token_counter_deltas: Vec::with_capacity(count.saturating_sub(1)),
         ids: Bytes::new(),
         business_commands: Vec::new(),
+        delivery_times: Vec::new(),
     };
     let mut previous: Option<&Success> = None;
-    for success in successes {
+    for (index, success) in successes.enumerate() {
+        delivery_times::append(&mut run.delivery_times, index, success.position.due, success.delivered_at);
         let last = previous.map_or(Position::MIN, |previous| previous.position);
         assert!(previous.is_none() || last < success.position, "{:?} after {last:?} in a run", success.position);
         run.due_deltas.push(success.position.due.saturating_since(last.due).as_millis());
@@ -208,11 +213,13 @@ impl<'a> Iterator for DecodedSuccesses<'a> {
             self.executor_items_left = *self.run.executor_counts.get(self.next_executor_index)?;
             self.next_executor_index += 1;
         }
+        let delivered_at = delivery_times::get(&self.run.delivery_times, self.index, position.due);
         self.executor_items_left -= 1;
         self.index += 1;
         self.last = position;
         let executor_index = self.next_executor_index - 1;
         Some(DecodedSuccess {
+            delivered_at,
             position,
             executor: &self.run.executors[executor_index],
             executor_index,
@@ -234,7 +241,6 @@ mod tests {
 
     use super::*;
     use crate::lane::{Generation, TopicId};
-    use crate::time::Timestamp;
 
     fn lane() -> LaneId {
         LaneId::new(TopicId(3), Class::Normal)
@@ -242,7 +248,9 @@ mod tests {
 
     fn success(due: u64, generation: u64, executor: &str, counter: u64) -> Success {
         let position = Position { due: Timestamp::from_millis(due), generation: Generation::from_number(generation) };
-        Success { position, executor: executor.into(), token_counter: counter }
+        let delivered_at =
+            (!counter.is_multiple_of(3)).then(|| Timestamp::from_millis(due.saturating_add(counter % 100)));
+        Success { position, executor: executor.into(), token_counter: counter, delivered_at }
     }
 
     proptest! {
@@ -263,6 +271,7 @@ mod tests {
                 prop_assert_eq!(item.position, success.position);
                 prop_assert_eq!(item.executor, &*success.executor);
                 prop_assert_eq!(item.token, FencingToken { epoch: 7, term: 9, counter: success.token_counter });
+                prop_assert_eq!(item.delivered_at, success.delivered_at);
                 count += 1;
             }
             prop_assert_eq!(count, successes.len());
@@ -282,8 +291,7 @@ mod tests {
             let token = token.then(FencingToken::default);
             let run = CompleteRun {
                 lane: lane % 8, due_deltas, generation_deltas, executors, executor_counts, first_fencing_token: token, token_counter_deltas: counter_deltas,
-                ids: Bytes::new(),
-            business_commands: Vec::new(),
+                ..CompleteRun::default()
             };
             if let Ok(items) = decode(&run) {
                 let items: Vec<_> = items.collect();
@@ -298,7 +306,7 @@ mod tests {
         let successes: Vec<_> =
             (0..4_096).map(|n| success(1_771_000_000_000, (50_000 << 12) + n, "e-1", n + 1)).collect();
         let bytes = prost::Message::encoded_len(&encode(lane(), 1, 4, successes.iter()));
-        assert!(bytes < 4_096 * 4, "{bytes} bytes for 4,096 successes");
+        assert!(bytes < 4_096 * 5, "{bytes} bytes for 4,096 successes");
     }
 
     #[test]

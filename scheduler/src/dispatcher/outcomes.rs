@@ -101,11 +101,11 @@ impl Dispatcher {
             return self.sessions.queue_verdict(from, sequence, OutcomeVerdict::Superseded, None);
         }
         let Some(held) = newest.filter(|held| held.token == lease.token && held.is_awaiting_outcome()) else {
-            let command = command_for(result, Some(delivery_ref(&lease, lease.attempt, executor)), false);
+            let command = command_for(result, Some(delivery_ref(&lease, lease.attempt, executor, None)), false);
             return self.proposals.propose_single_command(command, None, Some((from, sequence)));
         };
 
-        let Lease { lane, attempt, started_at, .. } = *held;
+        let Lease { lane, attempt, started_at, delivered_at, .. } = *held;
         if self.may_join_run(held, &result)
             && let WorkResult::Success { business_command, .. } = result
         {
@@ -119,7 +119,7 @@ impl Dispatcher {
         if !matches!(result, WorkResult::Snooze { .. }) {
             self.record_attempt_run_time(now, lane, lease.token, started_at);
         }
-        let command = command_for(result, Some(delivery_ref(&lease, attempt, executor)), true);
+        let command = command_for(result, Some(delivery_ref(&lease, attempt, executor, delivered_at)), true);
         self.proposals.propose_single_command(command, self.leases.get(lease.generation), Some((from, sequence)));
     }
 
@@ -296,7 +296,7 @@ impl Dispatcher {
         let epoch = self.term.epoch;
         let term = self.term.term;
         for PendingSuccess { success, firing_entry: fired, reply_to: to, sequence, .. } in successes {
-            let Success { position, executor, token_counter: counter } = success;
+            let Success { position, executor, token_counter: counter, delivered_at } = success;
             if rejected.binary_search(&position).is_ok() {
                 self.sessions.queue_verdict(to, sequence, OutcomeVerdict::AlreadyDecided, None);
                 continue;
@@ -311,6 +311,7 @@ impl Dispatcher {
                 executor: executor.to_string(),
                 attempt: 1,
                 fencing_token: Some(FencingToken { epoch, term, counter }),
+                delivered_at,
             };
             self.sessions.queue_verdict(to, sequence, OutcomeVerdict::Accepted, Some(receipt));
         }
@@ -332,6 +333,7 @@ impl Dispatcher {
                 fencing_token: Some(token),
                 attempt: 1,
                 executor: success.executor.to_string(),
+                delivered_ms: success.delivered_at.map(Timestamp::as_millis),
             };
             let command = Complete { delivery: Some(delivery), business_command, output: Bytes::new() };
             let lease = self.leases.get_by_position(lane_id, success.position);
@@ -444,8 +446,8 @@ fn pending_success(
     reply_to: OutcomeReporterId,
     sequence: u64,
 ) -> PendingSuccess {
-    let Lease { position, firing_entry, was_counted_as_late, .. } = *held;
-    let success = Success { position, executor: executor.clone(), token_counter: held.token.counter };
+    let Lease { position, firing_entry, was_counted_as_late, delivered_at, .. } = *held;
+    let success = Success { position, executor: executor.clone(), token_counter: held.token.counter, delivered_at };
     PendingSuccess {
         success,
         business_command,
@@ -458,7 +460,12 @@ fn pending_success(
 }
 
 #[inline]
-fn delivery_ref(lease: &ExecutorLeaseRef, attempt: u32, executor: &str) -> DeliveryRef {
+fn delivery_ref(
+    lease: &ExecutorLeaseRef,
+    attempt: u32,
+    executor: &str,
+    delivered_at: Option<Timestamp>,
+) -> DeliveryRef {
     DeliveryRef {
         namespace: lease.namespace.to_string(),
         id: lease.id.to_string(),
@@ -466,6 +473,7 @@ fn delivery_ref(lease: &ExecutorLeaseRef, attempt: u32, executor: &str) -> Deliv
         fencing_token: Some(lease.token),
         attempt,
         executor: executor.to_owned(),
+        delivered_ms: delivered_at.map(Timestamp::as_millis),
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::{LaneState, Lease, TopicName, TopicState, WaitCause, priority};
 use crate::command::DeliveryRef;
 use crate::lane::{LaneId, TopicId};
-use crate::time::Uptime;
+use crate::time::{Timestamp, Uptime};
 
 #[derive(Debug, Default)]
 pub(super) struct Topics {
@@ -167,6 +167,7 @@ impl Topics {
             fencing_token: Some(lease.token),
             attempt: lease.attempt,
             executor: lease.executor.to_string(),
+            delivered_ms: lease.delivered_at.map(Timestamp::as_millis),
         }
     }
 }

@@ -52,6 +52,7 @@ impl Dispatcher {
             fencing_token: None,
             attempt,
             executor,
+            delivered_ms: None,
         });
         let command = Complete { delivery: report, business_command: business, output: Bytes::new() };
         // `None`: no caller waits for the reply to this proposal.

@@ -171,6 +171,7 @@ fn fuzz_entries(bytes: &[u8]) -> bool {
             position: item.position,
             executor: item.executor.into(),
             token_counter: item.token.counter,
+            delivered_at: item.delivered_at,
         };
         let successes: Vec<Success> = decoded_items.iter().map(success).collect();
         let encoded_again = run_codec::encode(lane, first.token.epoch, first.token.term, successes.iter());

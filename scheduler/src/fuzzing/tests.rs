@@ -61,6 +61,7 @@ fn report(id: &str, generation: u64, attempt: u32) -> Option<DeliveryRef> {
         fencing_token: token,
         attempt,
         executor: "e-1".into(),
+        delivered_ms: None,
     })
 }
 
@@ -91,7 +92,8 @@ fn log(rate_milli_per_second: u64, paused: bool) -> Vec<u8> {
     let lane = LaneId::new(TopicId(0), Class::Normal);
     let at = |place| Position { due: Timestamp::from_millis(now), generation: Generation::new(2, place) };
     let generation = |place| at(place).generation.number();
-    let success = |place| Success { position: at(place), executor: "e".into(), token_counter: place as u64 };
+    let success =
+        |place| Success { position: at(place), executor: "e".into(), token_counter: place as u64, delivered_at: None };
     let run = run_codec::encode(lane, 1, 1, [success(0), success(1)].iter());
     let request = Bytes::from_static(&[0, 0, 0, 0, 0x0f, 0xa0, 0x70, 0, 0x80, 0, 0, 0, 0, 0, 0, 1]);
     let (due, generation_7) = (now, generation(7));
@@ -187,7 +189,7 @@ fn linked_log() -> Vec<u8> {
     ];
     let at = |place| Position { due: Timestamp::from_millis(2_000), generation: Generation::new(1, place) };
     let of = |place| report(&name(place), at(place).generation.number(), 1);
-    let success = Success { position: at(2), executor: "e".into(), token_counter: 1 };
+    let success = Success { position: at(2), executor: "e".into(), token_counter: 1, delivered_at: None };
     let log = [
         all.into_iter().enumerate().map(|(place, links)| new(place, links, IfExists::Same)).collect(),
         vec![

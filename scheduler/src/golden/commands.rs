@@ -11,6 +11,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
         fencing_token: token(),
         attempt: 2,
         executor: "e-1".into(),
+        delivered_ms: None,
     });
     let expected_generation = 4_097;
     let schedule = Schedule {
@@ -91,6 +92,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
                 token_counter_deltas: vec![1, -9],
                 ids: Bytes::new(),
                 business_commands: Vec::new(),
+                delivery_times: Vec::new(),
             }),
         ),
         ("release", CommandKind::Release(Release { lane: 58, due: 5_000, generation: 4_097 })),

@@ -13,6 +13,7 @@ pub(super) fn rows(golden: &mut Golden) {
         executor: "e-1".into(),
         error: "no".into(),
         is_dead_lettered: true,
+        ..FailedAttempt::default()
     }];
     let trigger = Trigger { labels: labels.clone(), failures, ..Trigger::default() };
     let row = encode_trigger("c", &Trigger { payload: "secret".into(), created_ms: 7, ..trigger.clone() });
@@ -58,4 +59,37 @@ pub(super) fn rows(golden: &mut Golden) {
     for (name, topic) in [("topic-with-history", topic), ("topic-with-business-labels", of_business)] {
         golden.value(name, topic, Topic::encode, |kept| Topic::decode(TopicId(7), &kept).unwrap());
     }
+}
+
+pub(super) fn attempt_times(golden: &mut Golden) {
+    let failure = FailedAttempt { delivered_ms: Some(5_100), requeued_ms: Some(7_000), ..FailedAttempt::default() };
+    let attempts = AttemptHistory { delivered_ms: Some(7_100), ..AttemptHistory::default() };
+    let trigger = Trigger { failures: vec![failure], attempt_history: Some(attempts), ..Trigger::default() };
+    golden.value(
+        "trigger-with-attempt-times",
+        ("c".to_owned(), trigger),
+        |row| encode_trigger(&row.0, &row.1),
+        |kept| decode_id_and_trigger(&kept).unwrap(),
+    );
+
+    let timed = StoredReceipt { delivered_ms: Some(5_100), ..receipt(2) };
+    golden.value("receipt-with-delivery-time", timed, StoredReceipt::encode_to_vec, |kept: Bytes| {
+        StoredReceipt::decode(kept).unwrap()
+    });
+
+    let mut group = RunGroup::default();
+    for (place, delivered_at) in [None, Some(at(5_100)), None].into_iter().enumerate() {
+        group.push(Generation::new(5, place), "a", "e-1", 0, 0);
+        group.record_last_delivery(at(5_000), delivered_at);
+    }
+    let command = CompleteRun { delivery_times: group.delivery_times.clone(), ..CompleteRun::default() };
+    let run = Run { visible_until: at(9_000), decided_at: at(6_000), groups_by_firing_entry: vec![group] };
+    golden.value("run-with-delivery-times", run, Run::encode, |kept| Run::decode(&kept).unwrap());
+
+    let delivery = Some(DeliveryRef { delivered_ms: Some(5_100), ..DeliveryRef::default() });
+    let kinds =
+        [CommandKind::CompleteRun(command), CommandKind::Complete(Complete { delivery, ..Complete::default() })];
+    let entry =
+        Entry { time: 6_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), feature_level: 7 };
+    golden.value("entry-with-delivery-times", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
 }

@@ -87,6 +87,7 @@ fn receipt(outcome: u32) -> StoredReceipt {
         executor: "e-1".into(),
         attempt: 2,
         fencing_token: token(),
+        delivered_ms: None,
     }
 }
 
@@ -576,5 +577,6 @@ fn golden_bytes_survive_a_round_trip() {
     linked::old_tables(&mut golden);
     campaigns::rows(&mut golden);
     kept_rows::rows(&mut golden);
+    kept_rows::attempt_times(&mut golden);
     golden.assert_all_files_used();
 }

@@ -77,6 +77,7 @@ impl RunBuilder {
         }
         if let Some(group) = self.run.groups_by_firing_entry.last_mut() {
             group.push(success.position.generation, id, success.executor, success.token.counter, self.last_counter);
+            group.record_last_delivery(success.position.due, success.delivered_at);
             self.last_counter = success.token.counter;
         }
     }
@@ -109,7 +110,10 @@ impl ApplyContext<'_, '_> {
         for executor in &command.executors {
             check::executor_name(executor)?;
         }
-        let items: Vec<_> = run_codec::decode(command).map_err(malformed_run_error)?.collect();
+        let mut items: Vec<_> = run_codec::decode(command).map_err(malformed_run_error)?.collect();
+        if !self.partition.has(ApplyRule::KeepAttemptTimes) {
+            items.iter_mut().for_each(|success| success.delivered_at = None);
+        }
         let ids_from_leader = if self.partition.has(ApplyRule::RunsCarryIds) {
             run_codec::decode_ids(command).map_err(malformed_run_error)?
         } else {
@@ -304,6 +308,7 @@ fn individual_completion(namespace: &str, id: &str, success: &DecodedSuccess<'_>
         fencing_token: Some(success.token),
         attempt: 1,
         executor: success.executor.to_owned(),
+        delivered_ms: success.delivered_at.map(Timestamp::as_millis),
     };
     Complete { delivery: Some(report), ..Complete::default() }
 }

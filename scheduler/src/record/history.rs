@@ -37,6 +37,12 @@ pub struct FailedAttempt {
     pub error: String,
     #[prost(bool, tag = "6")]
     pub is_dead_lettered: bool,
+    /// When the attempt was delivered, if it is known. Since feature level 7.
+    #[prost(uint64, optional, tag = "7")]
+    pub delivered_ms: Option<u64>,
+    /// When the dead letter that it left was requeued. Since feature level 7.
+    #[prost(uint64, optional, tag = "8")]
+    pub requeued_ms: Option<u64>,
 }
 
 /// The triggers of a topic that ended before it began to keep history.
@@ -59,6 +65,8 @@ impl FailedAttempt {
             executor: attempts.executor.clone(),
             error: attempts.error.clone(),
             is_dead_lettered,
+            delivered_ms: attempts.delivered_ms,
+            requeued_ms: None,
         }
     }
 

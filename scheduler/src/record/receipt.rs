@@ -41,6 +41,9 @@ pub struct StoredReceipt {
     /// The fencing token of the delivery that ended the trigger.
     #[prost(message, optional, tag = "10")]
     pub fencing_token: Option<FencingToken>,
+    /// The time of that delivery, if it is known. Since feature level 7.
+    #[prost(uint64, optional, tag = "11")]
+    pub delivered_ms: Option<u64>,
 }
 
 /// Outcomes by their stored numbers, which must never change. `Aborted` means stopped after it fired.
@@ -83,6 +86,7 @@ impl From<&Receipt> for StoredReceipt {
             executor: receipt.executor.clone(),
             attempt: receipt.attempt,
             fencing_token: receipt.fencing_token,
+            delivered_ms: receipt.delivered_at.map(Timestamp::as_millis),
         }
     }
 }
@@ -100,6 +104,7 @@ impl StoredReceipt {
             executor: self.executor.clone(),
             attempt: self.attempt,
             fencing_token: self.fencing_token,
+            delivered_at: self.delivered_ms.map(Timestamp::from_millis),
         })
     }
 }

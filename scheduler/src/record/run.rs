@@ -7,7 +7,7 @@
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
-use crate::command::FencingToken;
+use crate::command::{FencingToken, delivery_times};
 use crate::lane::Generation;
 use crate::reply::FiringEntry;
 use crate::store::StoreError;
@@ -55,6 +55,9 @@ pub struct RunGroup {
     /// Each token counter as the difference from the previous one. The first is relative to 0.
     #[prost(sint64, repeated, tag = "9")]
     pub token_counter_deltas: Vec<i64>,
+    /// Their [delivery times](crate::command::delivery_times). Since feature level 7.
+    #[prost(uint64, repeated, tag = "10")]
+    pub delivery_times: Vec<u64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -148,6 +151,16 @@ impl RunGroup {
             }
         }
         self.token_counter_deltas.push(counter.wrapping_sub(counter_before) as i64);
+    }
+
+    /// Records when the last item was delivered. `due` is the run's due time.
+    pub fn record_last_delivery(&mut self, due: Timestamp, delivered_at: Option<Timestamp>) {
+        delivery_times::append(&mut self.delivery_times, self.ids.len() - 1, due, delivered_at);
+    }
+
+    /// Returns when the item at this index was delivered. `due` is the run's due time.
+    pub fn delivered_at(&self, item: usize, due: Timestamp) -> Option<Timestamp> {
+        delivery_times::get(&self.delivery_times, item, due)
     }
 }
 

@@ -167,6 +167,9 @@ pub struct AttemptHistory {
     /// The executor reported that no delivery up to that attempt had an effect. Since feature level 4.
     #[prost(bool, tag = "13")]
     pub no_effect: bool,
+    /// When that attempt was delivered, if it is known. Since feature level 7.
+    #[prost(uint64, optional, tag = "14")]
+    pub delivered_ms: Option<u64>,
 }
 
 /// Encodes a trigger's row: the format byte, the id with its length, and the trigger.

@@ -179,8 +179,8 @@ impl TriggerDivider {
         // counters are stored as differences.
         let mut parts: BTreeMap<usize, (RunGroup, u64)> = BTreeMap::new();
         let mut token_counter = 0u64;
-        for ((&command_index, id), &delta) in
-            group.places_in_entry.iter().zip(&group.ids).zip(&group.token_counter_deltas)
+        for (item, ((&command_index, id), &delta)) in
+            group.places_in_entry.iter().zip(&group.ids).zip(&group.token_counter_deltas).enumerate()
         {
             let is_valid = (command_index as usize) < Generation::GENERATIONS_PER_ENTRY_MAX;
             let executor = executors.next().filter(|_| is_valid).ok_or_else(|| corrupt_row_error("run"))?;
@@ -189,6 +189,7 @@ impl TriggerDivider {
             token_counter = token_counter.wrapping_add_signed(delta);
             let (part, last_counter) = parts.entry(trigger.child).or_insert_with(|| (empty_group(), 0));
             part.push(position.generation, id, executor, token_counter, std::mem::replace(last_counter, token_counter));
+            part.record_last_delivery(due, group.delivered_at(item, due));
             move_completion_count(split, trigger)?;
             // If the completed trigger still has its row, `divide_trigger_rows` has moved its id row and counted it as
             // unfinished.

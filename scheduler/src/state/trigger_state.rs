@@ -140,6 +140,7 @@ pub(crate) fn run_receipt(position: Position, completing_index: u64, run: &Run) 
         executor: group.executor(item).to_owned(),
         attempt: 1,
         fencing_token: Some(group.fencing_token(item)),
+        delivered_at: group.delivered_at(item, position.due),
     })
 }
 
@@ -203,6 +204,7 @@ fn base_receipt(position: Position, decided: Timestamp) -> Receipt {
         executor: String::new(),
         attempt: 0,
         fencing_token: None,
+        delivered_at: None,
     }
 }
 
@@ -235,6 +237,7 @@ pub(crate) fn failed_attempt_receipt(position: Position, history: &AttemptHistor
         executor: history.executor.clone(),
         attempt: history.failed_attempts,
         fencing_token: history.fencing_token,
+        delivered_at: history.delivered_ms.map(Timestamp::from_millis),
     }
 }
 

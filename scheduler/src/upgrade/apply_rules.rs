@@ -110,5 +110,7 @@ crate::define_apply_rules! {
         MoveKeepsStrictSlot,
         /// A trigger's list of failures has whole errors, instead of their first 1,024 bytes.
         KeepWholeErrors,
+        /// Receipts and failures keep the time of their delivery, and a failure that of its requeue.
+        KeepAttemptTimes,
     }
 }

@@ -3,8 +3,8 @@
 use super::store::REFUSED;
 use super::world::*;
 use bytes::Bytes;
-use scheduler::command::{CommandKind, TopicSettings};
-use scheduler::dispatcher::{OutcomeReporterId, OutcomeVerdict, SessionId, WorkResult};
+use scheduler::command::{CommandKind, TopicSettings, run_codec};
+use scheduler::dispatcher::{Delivery, Hello, OutcomeReporterId, OutcomeVerdict, SessionId, WorkResult};
 use scheduler::lane::Class;
 use scheduler::time::{Delay, Timestamp, Uptime};
 
@@ -513,4 +513,45 @@ fn work_without_a_session_is_counted_as_unattended() {
     assert_eq!(of_now(&w), (4, 1, 0), "its outcome is known, and not decided yet");
     w.settle();
     assert_eq!(of_now(&w), (2, 1, 0));
+}
+
+/// Returns the delivery time that the proposed success of a job has. `meanwhile` runs while its executor holds it.
+fn proposed_delivery_time(level: u32, meanwhile: fn(&mut World, SessionId, &Delivery) -> SessionId) -> Option<u64> {
+    let (mut w, topic) = with_topic();
+    w.d.set_feature_level(level);
+    w.schedule(topic, Class::Normal, 2_000, "a", "");
+    let session = w.open("a", "shop", &["send"], 8);
+    w.advance(2_005);
+    let (_, delivery) = w.poll().remove(0);
+    w.wait(100);
+    let session = meanwhile(&mut w, session, &delivery);
+    w.report(session, &[delivery], success());
+    w.poll();
+    match &w.proposals[0].1 {
+        CommandKind::CompleteRun(run) => run_codec::decode(run).unwrap().next()?.delivered_at.map(Timestamp::as_millis),
+        CommandKind::Complete(complete) => complete.delivery.as_ref()?.delivered_ms,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_delivery_time_is_never_reset_or_guessed() {
+    assert_eq!(proposed_delivery_time(7, |_, session, _| session), Some(2_005));
+    assert_eq!(proposed_delivery_time(6, |_, session, _| session), None);
+    let start_late = |w: &mut World, session, delivery: &Delivery| {
+        w.d.restart_max_run_time(w.now(), &[held(delivery)]);
+        session
+    };
+    assert_eq!(proposed_delivery_time(7, start_late), Some(2_005));
+    fn reconnect(w: &mut World, _: SessionId, delivery: &Delivery) -> SessionId {
+        let hello = Hello { held_leases: vec![held(delivery)], ..w.hello("a", "shop", &["send"], 8) };
+        w.open_with(hello).session
+    }
+    assert_eq!(proposed_delivery_time(7, reconnect), Some(2_005));
+    let change_leader = |w: &mut World, session, delivery: &Delivery| {
+        w.new_term();
+        w.d.set_feature_level(7);
+        reconnect(w, session, delivery)
+    };
+    assert_eq!(proposed_delivery_time(7, change_leader), None);
 }

@@ -116,6 +116,7 @@ impl Store {
             executor: report.executor.clone(),
             attempt: report.attempt,
             fencing_token: report.fencing_token,
+            delivered_at: None,
         }
     }
 

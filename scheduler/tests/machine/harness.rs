@@ -105,6 +105,7 @@ pub fn report(id: &str, generation: Generation, attempt: u32) -> Option<Delivery
         fencing_token: token(attempt.into()),
         attempt,
         executor: "e1".into(),
+        delivered_ms: None,
     })
 }
 

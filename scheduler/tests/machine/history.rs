@@ -282,3 +282,78 @@ fn a_failure_from_before_the_upgrade_is_kept() {
     partition.at(5_000, vec![complete(ids[0], first, 2), retry(ids[1], second, 2), CommandKind::Requeue(requeue)]);
     assert_eq!(ids.map(|id| history(&partition, id).failures.len()), [1, 2, 1]);
 }
+
+/// Ends three jobs: by a run with one unknown time, and by a failure, a requeue and a success of its own.
+fn timed_jobs(level: u32) -> Partition {
+    let mut partition = Partition::default();
+    let mut apply = |time, commands| {
+        let index = partition.machine.applied_index() + 1;
+        partition.apply_bytes(index, entry_at_level(level, time, commands)).unwrap().replies
+    };
+    let scheduled = apply(10, (0..4).map(|number| job(&format!("j{number}"), number)).collect());
+    let generations: Vec<_> = scheduled.iter().map(|reply| receipt(reply).generation).collect();
+    let successes = [None, Some(15), None].map(|time| time.map(Timestamp::from_millis));
+    let successes = successes.into_iter().zip(&generations).map(|(delivered_at, generation)| run_codec::Success {
+        position: at(10, *generation),
+        executor: "e1".into(),
+        token_counter: 1,
+        delivered_at,
+    });
+    let run = run_codec::encode(LaneId::from_number(LANE).unwrap(), 1, 1, successes.collect::<Vec<_>>().iter());
+    let delivery = |generation, time| {
+        report("j3", generation, 1).map(|delivery| DeliveryRef { delivered_ms: Some(time), ..delivery })
+    };
+    let failure = Fail { delivery: delivery(generations[3], 12), error: "no".into() };
+    apply(20, vec![CommandKind::CompleteRun(run), CommandKind::Fail(failure)]);
+    let requeue = Requeue { namespace: NAMESPACE.into(), id: "j3".into(), ..Requeue::default() };
+    let requeued = receipt(&apply(30, vec![CommandKind::Requeue(requeue)])[0]).generation;
+    apply(40, vec![CommandKind::Complete(Complete { delivery: delivery(requeued, 33), ..Complete::default() })]);
+    partition
+}
+
+#[test]
+fn the_times_of_attempts_are_kept_from_level_7() {
+    for (level, deliveries, failure) in
+        [(7, [None, Some(15), None, Some(33)], (Some(12), Some(30))), (6, [None; 4], (None, None))]
+    {
+        let partition = timed_jobs(level);
+        let receipts = ["j0", "j1", "j2", "j3"].map(|id| partition.get(id).unwrap().receipt);
+        assert!(receipts.iter().all(|receipt| receipt.outcome == TriggerStatus::Completed));
+        assert_eq!(receipts.map(|receipt| receipt.delivered_at.map(Timestamp::as_millis)), deliveries);
+        let kept = history(&partition, "j3").failures.remove(0);
+        assert_eq!((kept.delivered_ms, kept.requeued_ms), failure);
+        children_match(&partition.store).unwrap();
+    }
+}
+
+#[test]
+fn a_drop_or_an_abort_is_not_the_outcome_of_an_attempt() {
+    let mut partition = Partition::default();
+    let positions = schedule_jobs(&mut partition, 0..2);
+    let delivery = |id, position: Position| {
+        report(id, position.generation, 1).map(|delivery| DeliveryRef { delivered_ms: Some(12), ..delivery })
+    };
+    let fail = CommandKind::Fail(Fail { delivery: delivery("j0", positions[0]), error: "no".into() });
+    let retry = CommandKind::Retry(Retry { delivery: delivery("j1", positions[1]), ..Retry::default() });
+    assert!(partition.at(20, vec![fail, retry]).iter().all(|reply| receipt(reply).delivered_at.is_some()));
+    let drop = CommandKind::Drop(Drop { namespace: NAMESPACE.into(), id: "j0".into(), ..Drop::default() });
+    let abort = CommandKind::Abort(Abort { namespace: NAMESPACE.into(), id: "j1".into(), ..Abort::default() });
+    partition.at(30, vec![drop, abort]);
+    assert_eq!(["j0", "j1"].map(|id| partition.get(id).unwrap().receipt.delivered_at), [None; 2]);
+}
+
+#[test]
+fn a_label_is_compared_in_encoded_rows_in_every_list() {
+    let mut partition = Partition::default();
+    schedule_jobs(&mut partition, 0..1_000);
+    let rows_read = |query: ListQuery| {
+        let page = read::list_by_time(&partition.store, &query, None, usize::MAX).unwrap();
+        assert_eq!(page.items.len(), 1);
+        page.rows_read
+    };
+    let not_ended = vec![TriggerStatus::Scheduled, TriggerStatus::Fired];
+    for history in [HistoryUse::Ignored, HistoryUse::Returned] {
+        let read = rows_read(ListQuery { states: not_ended.clone(), history, ..search(42) });
+        assert!(read < 100, "{read} rows were decoded");
+    }
+}

@@ -466,6 +466,7 @@ fn wild_command() -> impl Strategy<Value = CommandKind> {
                 fencing_token: token,
                 attempt,
                 executor: "e".into(),
+                delivered_ms: None,
             })
         })
         .boxed();

@@ -126,10 +126,11 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
             fencing_token: token,
             attempt: 1,
             executor: "e-1".into(),
+            delivered_ms: None,
         })
     };
     let run: Vec<_> = ["run-1", "run-2", "run-3"]
-        .map(|id| Success { position: position(id), executor: "e-2".into(), token_counter: 9 })
+        .map(|id| Success { position: position(id), executor: "e-2".into(), token_counter: 9, delivered_at: None })
         .into();
     let lane = LaneId::new(TopicId(0), Class::Normal);
     let floor = position("done");

@@ -346,7 +346,7 @@ fn run_of(world: &World, work: &Work) -> CompleteRun {
     let topic = topics.into_iter().find(|topic| topic.name == work.topic).expect("a topic");
     let position =
         Position { due: Timestamp::from_millis(world.now), generation: Generation::from_number(work.generation) };
-    let success = Success { position, executor: "e-1".into(), token_counter: 1 };
+    let success = Success { position, executor: "e-1".into(), token_counter: 1, delivered_at: None };
     run_codec::encode(LaneId::new(topic.id, Class::Low), 1, 1, [success].iter())
 }
 

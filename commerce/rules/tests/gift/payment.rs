@@ -56,6 +56,7 @@ fn a_provider_that_was_not_reached_leaves_nothing_and_the_id_is_free_at_once() {
             fencing_token: None,
             attempt: 1,
             executor: "e".into(),
+            delivered_ms: None,
         }),
         business_command: encoded(settle("g1", Outcome::NotReached, 0)),
         output: Default::default(),

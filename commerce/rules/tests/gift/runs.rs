@@ -28,8 +28,12 @@ impl World {
     /// Returns the run of triggers of one lane, which must be in order.
     pub fn run_command(&self, works: &[Work], result: impl Fn(&Work) -> CommandKind) -> Asked {
         assert!(works.iter().all(|work| self.may_join_run(work, &result(work))));
-        let success =
-            |work| Success { position: self.id_record(work).position, executor: "e-1".into(), token_counter: 1 };
+        let success = |work| Success {
+            position: self.id_record(work).position,
+            executor: "e-1".into(),
+            token_counter: 1,
+            delivered_at: None,
+        };
         let successes: Vec<_> = works.iter().map(success).collect();
         let mut run = run_codec::encode(self.id_record(&works[0]).lane, 1, 1, successes.iter());
         run.business_commands = works.iter().map(result).map(encoded).collect();

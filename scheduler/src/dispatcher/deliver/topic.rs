@@ -19,6 +19,7 @@ use crate::injected_bugs::{self, Bug};
 use crate::lane::{Generation, Position, TopicId};
 use crate::store::StoreError;
 use crate::time::{Now, Timestamp, Uptime};
+use crate::upgrade::ApplyRule;
 
 /// Maximum number of reads from a topic's lanes in one visit.
 const READS_MAX: u32 = 64;
@@ -296,6 +297,9 @@ impl Dispatcher {
             // The next poll schedules the withdrawal.
             self.delivery.wake_at = Some(now.uptime);
         }
+        // The leader's clock may be behind the time of the log.
+        let delivered_at =
+            ApplyRule::KeepAttemptTimes.applies_at(self.feature_level).then(|| now.time.max(row.firing_entry.time));
         let new_lease = Lease {
             token,
             session,
@@ -304,6 +308,7 @@ impl Dispatcher {
             is_offer,
             duration_sent_to_executor: lease_duration,
             started_at: now.uptime,
+            delivered_at,
             deadline,
             phase: LeasePhase::Working,
             was_counted_as_late: is_late,

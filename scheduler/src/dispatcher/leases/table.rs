@@ -11,7 +11,7 @@ use crate::dispatcher::Topics;
 use crate::dispatcher::types::{ExecutorLeaseRef, RowLocation, SessionId, TermStart, WorkProgress};
 use crate::lane::{Generation, LaneId, Position};
 use crate::reply::FiringEntry;
-use crate::time::{Delay, Uptime};
+use crate::time::{Delay, Timestamp, Uptime};
 
 /// A trigger's row whose outcome the log has not decided. It was dispatched, or is kept from dispatch while a proposed
 /// command ends it without an executor, such as an abort.
@@ -44,6 +44,8 @@ pub struct Lease {
     pub duration_sent_to_executor: Delay,
     /// The time from which the topic's maximum run time counts.
     pub started_at: Uptime,
+    /// Unlike `started_at`, this is never reset. It is `None` for an adopted lease, and below feature level 7.
+    pub delivered_at: Option<Timestamp>,
     pub deadline: Uptime,
     pub phase: LeasePhase,
     /// Whether this was a late first delivery, and has been counted as late.
@@ -72,6 +74,7 @@ impl Lease {
             is_offer: false,
             duration_sent_to_executor: Delay::ZERO,
             started_at: Uptime::MAX,
+            delivered_at: None,
             deadline: Uptime::MAX,
             phase: LeasePhase::AwaitingLogDecision,
             was_counted_as_late: false,
@@ -282,6 +285,7 @@ mod tests {
             is_offer: false,
             duration_sent_to_executor: Delay::ZERO,
             started_at: Uptime::default(),
+            delivered_at: None,
             deadline: Uptime::from_millis(deadline),
             phase: LeasePhase::Working,
             was_counted_as_late: false,

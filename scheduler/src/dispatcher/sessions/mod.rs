@@ -198,6 +198,7 @@ impl Dispatcher {
         let lists_offers = is_poll && self.sessions.get(session).is_some_and(|session| session.accepts_offers);
         let in_flight_lease = self.leases.find_in_flight(lease, &self.topics);
         let is_offer = in_flight_lease.map_or(lists_offers, |held| held.is_offer);
+        let delivered_at = in_flight_lease.and_then(|held| held.delivered_at);
         let progress = lease.progress.clone().or_else(|| in_flight_lease?.progress.clone());
         self.remove_lease(now, lease.generation);
         let deadline = self.lease_deadline(now, lane, started, lease_duration);
@@ -222,6 +223,7 @@ impl Dispatcher {
             is_offer,
             duration_sent_to_executor: lease_duration,
             started_at: started,
+            delivered_at,
             deadline,
             phase: LeasePhase::Working,
             progress,

@@ -70,8 +70,11 @@ impl ApplyContext<'_, '_> {
         if !request_id.is_empty() {
             // The deduplication window of a request id that contains no time begins at the time in the stored receipt,
             // so that must be the current time.
-            let receipt =
-                Receipt { decided_at: self.partition.now, ..self.partition.receipt_of_current_state(&lookup)? };
+            let receipt = Receipt {
+                decided_at: self.partition.now,
+                delivered_at: None,
+                ..self.partition.receipt_of_current_state(&lookup)?
+            };
             self.deduplication_window.store_reply_for_retries(
                 &mut lookup.record.extras,
                 request_id,

@@ -61,6 +61,7 @@ impl ApplyContext<'_, '_> {
             executor: String::new(),
             attempt,
             fencing_token: None,
+            delivered_at: None,
             ..old_receipt
         };
         let mut record = lookup.record;

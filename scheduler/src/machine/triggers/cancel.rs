@@ -60,5 +60,6 @@ pub(crate) fn cancellation_receipt(partition: &PartitionWriter<'_, '_>, record: 
         executor: String::new(),
         attempt: 0,
         fencing_token: None,
+        delivered_at: None,
     }
 }

@@ -41,6 +41,11 @@ impl ApplyContext<'_, '_> {
         };
         let DeadLetter { lookup, id, mut trigger, first_attempt_lane: lane, .. } = letter;
         history::list_earlier_failure(self.partition, &id, &lookup.record, &mut trigger)?;
+        if self.partition.has(ApplyRule::KeepAttemptTimes)
+            && let Some(failure) = trigger.failures.last_mut().filter(|failure| failure.is_dead_lettered)
+        {
+            failure.requeued_ms.get_or_insert(self.partition.now.as_millis());
+        }
         // The new due time is not the local date and time that the caller may once have requested.
         trigger.local_time = None;
         // The work is the same, so its deliveries must have the same idempotency key as before. The field keeps the
@@ -88,8 +93,12 @@ impl ApplyContext<'_, '_> {
         let mut record = lookup.record;
         let failure_receipt =
             trigger_state::failed_attempt_receipt(record.position, &progress, TriggerStatus::DeadLettered);
-        let receipt =
-            Receipt { log_index: self.partition.log_index, decided_at: self.partition.now, ..failure_receipt };
+        let receipt = Receipt {
+            log_index: self.partition.log_index,
+            decided_at: self.partition.now,
+            delivered_at: None,
+            ..failure_receipt
+        };
         // Stores the request id in the id row, so that a duplicate request gets the same receipt.
         self.deduplication_window.store_reply_for_retries(&mut record.extras, &request_id, RequestKind::Drop, &receipt);
         // "Individually" means outside a run. The trigger's row is removed, and its receipt is kept without further

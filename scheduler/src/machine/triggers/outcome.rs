@@ -30,6 +30,7 @@ struct AttemptFailure {
     error: String,
     executor: String,
     token: Option<FencingToken>,
+    delivered_ms: Option<u64>,
     /// Number of failed attempts, including this one.
     failed_attempts: u32,
     /// Whether it is known that neither this delivery nor an earlier one had a side effect.
@@ -43,6 +44,7 @@ impl AttemptFailure {
             error: error.to_owned(),
             executor: String::new(),
             token: None,
+            delivered_ms: None,
             failed_attempts: 0,
             no_effect: false,
         }
@@ -78,7 +80,7 @@ impl ApplyContext<'_, '_> {
     /// Completes one trigger. The first success of a generation wins, regardless of its fencing token. `hash` is the
     /// hash of the trigger's id, if the caller has already calculated it.
     pub(crate) fn complete(&mut self, command: Complete, hash: Option<IdHash>) -> Result<Reply, CommandError> {
-        let delivery = check::delivery_ref(command.delivery)?;
+        let delivery = self.checked_delivery(command.delivery)?;
         let output = if self.partition.has(ApplyRule::Outputs) { command.output } else { Bytes::new() };
         check::output(&output)?;
         let hash = hash.unwrap_or_else(|| IdHash::of(&delivery.namespace, &delivery.id));
@@ -107,6 +109,7 @@ impl ApplyContext<'_, '_> {
             executor: delivery.executor,
             attempt: delivery.attempt,
             fencing_token: delivery.fencing_token,
+            delivered_at: delivery.delivered_ms.map(Timestamp::from_millis),
         };
         self.partition.buffered_store.add_to_counter(&keys::completions_counter(first_attempt.lane), 1);
         self.end_individually(
@@ -124,7 +127,7 @@ impl ApplyContext<'_, '_> {
     /// Records a failed attempt. The trigger moves to a retry lane, or to the dead letters after its last attempt. A
     /// snooze moves it to a retry lane without using an attempt.
     pub(crate) fn retry(&mut self, command: Retry) -> Result<Reply, CommandError> {
-        let delivery = check::delivery_ref(command.delivery)?;
+        let delivery = self.checked_delivery(command.delivery)?;
         check::retry_after(command.retry_after_ms)?;
         let lookup = match find_current_attempt(self.partition, &delivery)? {
             Precheck::Proceed(lookup) => lookup,
@@ -153,6 +156,7 @@ impl ApplyContext<'_, '_> {
             error,
             executor: delivery.executor,
             token: delivery.fencing_token,
+            delivered_ms: delivery.delivered_ms,
             failed_attempts,
             no_effect,
         };
@@ -189,7 +193,7 @@ impl ApplyContext<'_, '_> {
 
     /// Dead-letters a trigger after a permanent failure.
     pub(crate) fn fail(&mut self, command: Fail) -> Result<Reply, CommandError> {
-        let delivery = check::delivery_ref(command.delivery)?;
+        let delivery = self.checked_delivery(command.delivery)?;
         let lookup = match find_current_attempt(self.partition, &delivery)? {
             Precheck::Proceed(lookup) => lookup,
             Precheck::ReplyEarly(reply) => return Ok(reply),
@@ -200,6 +204,7 @@ impl ApplyContext<'_, '_> {
             error,
             executor: delivery.executor,
             token: delivery.fencing_token,
+            delivered_ms: delivery.delivered_ms,
             failed_attempts: delivery.attempt,
             no_effect: false,
         };
@@ -262,6 +267,13 @@ impl ApplyContext<'_, '_> {
         self.move_to_dead_lane(&command.namespace, lookup, fired_trigger, failure).map(Reply::Ended)
     }
 
+    /// Validates the delivery of an outcome, and removes what the feature level does not keep.
+    fn checked_delivery(&self, delivery: Option<DeliveryRef>) -> Result<DeliveryRef, CommandError> {
+        let mut delivery = check::delivery_ref(delivery)?;
+        delivery.delivered_ms.take_if(|_| !self.partition.has(ApplyRule::KeepAttemptTimes));
+        Ok(delivery)
+    }
+
     fn move_to_dead_lane(
         &mut self,
         namespace: &str,
@@ -314,6 +326,7 @@ impl ApplyContext<'_, '_> {
             snoozes,
             expired_leases,
             no_effect: failure.no_effect,
+            delivered_ms: failure.delivered_ms,
         };
         let (class, outcome) = match stage {
             Stage::Dead => (Class::Dead, TriggerStatus::DeadLettered),

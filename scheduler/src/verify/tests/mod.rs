@@ -58,13 +58,19 @@ fn report(id: &str, position: Position) -> Option<DeliveryRef> {
         fencing_token: Some(FencingToken { epoch: 1, term: 1, counter: 9 }),
         attempt: 1,
         executor: "e1".into(),
+        delivered_ms: None,
     })
 }
 
 fn run(lane: LaneId, positions: &[Position]) -> CommandKind {
     let successes: Vec<_> = positions
         .iter()
-        .map(|&position| crate::command::run_codec::Success { position, executor: "e1".into(), token_counter: 1 })
+        .map(|&position| crate::command::run_codec::Success {
+            position,
+            executor: "e1".into(),
+            token_counter: 1,
+            delivered_at: None,
+        })
         .collect();
     CommandKind::CompleteRun(crate::command::run_codec::encode(lane, 1, 1, successes.iter()))
 }

@@ -125,6 +125,7 @@ impl Trigger {
             executor: String::new(),
             attempt: 0,
             fencing_token: None,
+            delivered_at: None,
         };
         match &self.state {
             State::Scheduled => scheduled,
@@ -443,6 +444,7 @@ impl Model {
                 executor: String::new(),
                 attempt: 0,
                 fencing_token: None,
+                delivered_at: None,
             },
             fingerprint: command.fingerprint,
             replacement: None,
@@ -575,6 +577,7 @@ impl Model {
             executor: report.executor.clone(),
             attempt: report.attempt,
             fencing_token: report.fencing_token,
+            delivered_at: None,
         };
         self.list_earlier_failure(&mut trigger);
         trigger.place = (class, Position { due: ms(due), generation: trigger.generation });

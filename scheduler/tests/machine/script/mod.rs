@@ -223,6 +223,7 @@ impl<'t> Words<'t> {
             fencing_token: Some(FencingToken { epoch: 1, term: 1, counter: self.number("token", 1) }),
             attempt: self.number("attempt", 1) as u32,
             executor: self.text("by", "e1"),
+            delivered_ms: None,
         })
     }
 

@@ -5,6 +5,7 @@ use scheduler::command::HistoryLevel;
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::read::{TriggerHistory, TriggerView};
 use scheduler::record::Trigger;
+use scheduler::record::history::FailedAttempt;
 use scheduler::record::links::TriggerLinks;
 use scheduler::reply::TriggerStatus;
 use scheduler::time::{Delay, Timestamp};
@@ -12,8 +13,8 @@ use scheduler::time::{Delay, Timestamp};
 use super::Partition;
 use crate::leadership::dispatch;
 use crate::wire::{
-    child_counts_to_proto, delay_to_proto, dependency_to_proto, local_time_to_proto, receipt_to_proto,
-    timestamp_to_proto, trigger_state_to_proto,
+    attempt_timing_to_proto, child_counts_to_proto, delay_to_proto, dependency_to_proto, local_time_to_proto,
+    receipt_to_proto, timestamp_to_proto, trigger_state_to_proto,
 };
 
 /// Converts a trigger, and decrypts its payload and outputs. `delivered` and `progress`, which a running handler
@@ -104,18 +105,24 @@ fn without_live_state(trigger: Trigger) -> Trigger {
 }
 
 fn history_to_proto(history: TriggerHistory) -> v1::TriggerHistory {
-    let failures = history.failures.into_iter().map(|failure| v1::FailedAttempt {
+    v1::TriggerHistory {
+        kept: history_level_to_proto(history.level).into(),
+        failures: history.failures.into_iter().map(failure_to_proto).collect(),
+        running: None,
+    }
+}
+
+fn failure_to_proto(failure: FailedAttempt) -> v1::FailedAttempt {
+    let time = Timestamp::from_millis(failure.time_ms);
+    v1::FailedAttempt {
         number: failure.number,
         attempt: failure.attempt,
-        time: Some(timestamp_to_proto(Timestamp::from_millis(failure.time_ms))),
+        time: Some(timestamp_to_proto(time)),
         executor: failure.executor,
         error: failure.error,
         dead_lettered: failure.is_dead_lettered,
-    });
-    v1::TriggerHistory {
-        kept: history_level_to_proto(history.level).into(),
-        failures: failures.collect(),
-        running: None,
+        timing: attempt_timing_to_proto(failure.delivered_ms.map(Timestamp::from_millis), time),
+        requeued: failure.requeued_ms.map(Timestamp::from_millis).map(timestamp_to_proto),
     }
 }
 

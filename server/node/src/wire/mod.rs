@@ -16,6 +16,6 @@ pub use scalars::{
     local_time_from_proto, timestamp_from_proto, timestamp_to_proto,
 };
 pub use views::{
-    child_counts_to_proto, dependency_to_proto, late_trigger_to_proto, local_time_to_proto, progress_to_proto,
-    receipt_to_proto, schedule_response, trigger_state_to_proto,
+    attempt_timing_to_proto, child_counts_to_proto, dependency_to_proto, late_trigger_to_proto, local_time_to_proto,
+    progress_to_proto, receipt_to_proto, schedule_response, trigger_state_to_proto,
 };

@@ -6,6 +6,7 @@ use scheduler::command;
 use scheduler::dispatcher::{LateCause, LateTrigger, WorkProgress};
 use scheduler::record::links::Dependency;
 use scheduler::reply::{ChildCounts, Receipt, Reply, TriggerStatus};
+use scheduler::time::Timestamp;
 
 use super::{delay_to_proto, fencing_token_to_proto, timestamp_to_proto};
 use crate::error::Error;
@@ -30,7 +31,17 @@ pub fn receipt_to_proto(partition: u32, receipt: &Receipt) -> v1::Receipt {
             (TriggerStatus::Aborted, _) => v1::Execution::MayHaveRun,
             _ => v1::Execution::Unspecified,
         } as i32,
+        timing: attempt_timing_to_proto(receipt.delivered_at, receipt.decided_at),
     }
+}
+
+/// Returns `None` if the delivery's time is unknown, or if a clock was set back before the outcome.
+pub fn attempt_timing_to_proto(delivered_at: Option<Timestamp>, decided_at: Timestamp) -> Option<v1::AttemptTiming> {
+    let delivered_at = delivered_at.filter(|delivered_at| *delivered_at <= decided_at)?;
+    Some(v1::AttemptTiming {
+        delivered: Some(timestamp_to_proto(delivered_at)),
+        until_outcome: Some(delay_to_proto(decided_at.saturating_since(delivered_at))),
+    })
 }
 
 /// Converts the counts of a parent's children. `closed` means that the caller has scheduled all of them.

@@ -383,6 +383,7 @@ async fn parse_request(
         }
         Some(Message::Drain(_)) => DispatchEvent::Drain(session),
         Some(Message::Outcomes(report)) => {
+            #[expect(clippy::result_large_err, reason = "the error is a response, which is sent next")]
             let (mut outcomes, mut results) = convert_each(report.outcomes, |outcome| {
                 let sequence = outcome.sequence;
                 convert::parse_outcome(handler.node.extension(), outcome, sequence)

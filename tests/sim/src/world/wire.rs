@@ -290,6 +290,7 @@ pub fn receipt(receipt: &Receipt) -> v1::Receipt {
         executor: receipt.executor.clone(),
         attempt: receipt.attempt,
         token: receipt.fencing_token.map(token),
+        timing: None,
     }
 }
 

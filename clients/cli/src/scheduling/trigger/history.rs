@@ -1,7 +1,7 @@
 //! Reads and describes the history of triggers: their failures, and the executors that hold them.
 
 use client::Client;
-use proto::v1::{FailedAttempt, GetRequest, HistoryLevel, RunningAttempt, Trigger, TriggerState};
+use proto::v1::{AttemptTiming, FailedAttempt, GetRequest, HistoryLevel, RunningAttempt, Trigger, TriggerState};
 
 use super::{format_exact_state, format_labels, format_payload_of, format_state};
 use crate::common::failure::none_if_not_found;
@@ -54,10 +54,27 @@ fn running_attempt(trigger: &Trigger) -> Option<&RunningAttempt> {
 }
 
 /// Describes a failure, starting with its number.
-pub fn describe_failure(FailedAttempt { number, time, executor, error, dead_lettered, .. }: &FailedAttempt) -> String {
+pub fn describe_failure(failure: &FailedAttempt) -> String {
+    let FailedAttempt { number, time, executor, error, dead_lettered, timing, requeued, .. } = failure;
     let place = if executor.is_empty() { String::new() } else { format!(" on {executor}") };
-    let effect = if *dead_lettered { " (dead-lettered)" } else { "" };
-    format!("{number} at {}{place}{effect}: {error}", timestamp::format(*time))
+    let duration = timing.map(|timing| format!(" after {}", format_time_until_outcome(timing))).unwrap_or_default();
+    let effect = match requeued {
+        Some(_) => format!(" (dead-lettered, requeued at {})", timestamp::format(*requeued)),
+        None if *dead_lettered => " (dead-lettered)".to_owned(),
+        None => String::new(),
+    };
+    format!("{number} at {}{place}{duration}{effect}: {error}", timestamp::format(*time))
+}
+
+fn format_time_until_outcome(timing: AttemptTiming) -> String {
+    input::duration::format(timing.until_outcome.and_then(|duration| duration.try_into().ok()).unwrap_or_default())
+}
+
+/// Describes how long the last attempt took, if that is known.
+fn describe_timing(trigger: &Trigger) -> Option<String> {
+    let timing = trigger.receipt.as_ref()?.timing?;
+    let delivered = timestamp::format(timing.delivered);
+    Some(format!("{} from the delivery at {delivered}, including any prefetching", format_time_until_outcome(timing)))
 }
 
 /// Names the executor that holds a trigger, and since when.
@@ -73,10 +90,14 @@ pub fn detail_rows(trigger: &Trigger) -> impl Iterator<Item = (&'static str, Str
         Some(HistoryLevel::Labels) => "payload",
         _ => "",
     };
-    [("HELD BY", describe_holder(trigger).unwrap_or_default()), ("NOT KEPT", not_kept.to_owned())]
-        .into_iter()
-        .chain(failures(trigger).iter().map(|failure| ("FAILURE", describe_failure(failure))))
-        .map(|(label, text)| (label, escape_controls(&text)))
+    [
+        ("HELD BY", describe_holder(trigger).unwrap_or_default()),
+        ("TOOK", describe_timing(trigger).unwrap_or_default()),
+        ("NOT KEPT", not_kept.to_owned()),
+    ]
+    .into_iter()
+    .chain(failures(trigger).iter().map(|failure| ("FAILURE", describe_failure(failure))))
+    .map(|(label, text)| (label, escape_controls(&text)))
 }
 
 pub fn table(triggers: &[Trigger]) -> Table {

@@ -59,6 +59,7 @@ fn receipt(receipt: &Receipt) -> String {
         executor,
         attempt,
         fencing_token: token,
+        delivered_at: _,
     } = receipt;
     let outcome = match outcome {
         TriggerStatus::Scheduled => "scheduled",

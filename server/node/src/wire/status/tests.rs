@@ -17,6 +17,7 @@ fn receipt() -> Receipt {
         executor: String::new(),
         attempt: 0,
         fencing_token: None,
+        delivered_at: None,
     }
 }
 
