@@ -95,7 +95,7 @@ pub fn list_by_time(
             let next = Some(if is_listed { first } else { direction.before(first) });
             return Ok(TimePage { items, next, rows_read });
         } else {
-            let begins_search = scan.is_search && scan.chunk_size == 0;
+            let begins_search = !query.labels.is_empty() && scan.chunk_size == 0;
             let chunk = scan.read_chunk(store, rows_wanted.min(rows_max))?;
             rows_wanted = even_share.max(rows_wanted / 2);
             // Each page of a search reads from every lane. Hundreds of topics must not leave it without a budget.

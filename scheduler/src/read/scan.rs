@@ -277,7 +277,7 @@ impl<'a> LaneScan<'a> {
             store,
             lane: self.lane,
             direction: self.query.direction,
-            labels: if self.is_search { &self.query.labels } else { &[] },
+            labels: &self.query.labels,
             rows_max: self.chunk_size,
             range: self.from..self.to,
             sources: BTreeMap::new(),
@@ -329,6 +329,10 @@ impl<'a> LaneScan<'a> {
             reader.read_runs(self.ended_range())?;
         }
 
+        if !self.is_search {
+            // The only label that an ended trigger can match is its parent's id, which is not in a kept row.
+            reader.labels = &[];
+        }
         // A history row at the position of a run's trigger means that its id was scheduled again. The history row must
         // replace the run's item, so it is read last.
         let history_rows =
