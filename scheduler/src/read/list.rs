@@ -38,6 +38,8 @@ pub struct ListQuery {
     pub direction: Direction,
     /// Matches only triggers in a blocked lane.
     pub only_blocked: bool,
+    /// Matches only triggers in a retry lane.
+    pub only_retrying: bool,
     /// Matches only the dead letters that meet these conditions, and have not been dropped.
     pub dead_letter_filter: Option<DeadLetterFilter>,
     /// Maximum number of triggers on a page.
@@ -127,6 +129,7 @@ impl Default for ListQuery {
             history: HistoryUse::Ignored,
             direction: Direction::Ascending,
             only_blocked: false,
+            only_retrying: false,
             dead_letter_filter: None,
             limit: 100,
             page_bytes_max: usize::MAX,
@@ -188,9 +191,10 @@ impl ListQuery {
     }
 
     pub(super) fn includes_state(&self, state: TriggerStatus) -> bool {
-        self.states.is_empty()
+        let is_named = self.states.is_empty()
             || self.states.contains(&state)
-            || state == TriggerStatus::Retrying && self.states.contains(&TriggerStatus::Fired)
+            || state == TriggerStatus::Retrying && self.states.contains(&TriggerStatus::Fired);
+        is_named && (!self.only_retrying || state == TriggerStatus::Retrying)
     }
 
     /// Returns whether a page with these items, whose total size is `bytes`, has no room for more.

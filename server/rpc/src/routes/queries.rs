@@ -41,6 +41,8 @@ pub struct ListTriggersQuery {
     pub with_history: Option<bool>,
     /// Only triggers that an executor holds now. It implies `withHistory`.
     pub running: Option<bool>,
+    /// Only triggers that have failed an attempt or were snoozed, and wait for the next one or are in it.
+    pub retrying: Option<bool>,
     /// The page size, from 1 to 1,000. Default: 100.
     pub page_size: Option<u32>,
     /// The `nextPageToken` of the previous page.

@@ -100,6 +100,7 @@ pub(crate) async fn list(
         with_total: query.with_total == Some(true),
         with_history: query.with_history == Some(true),
         running: query.running == Some(true),
+        retrying: query.retrying == Some(true),
         page_size: query.page_size.unwrap_or_default(),
         page_token: query.page_token.unwrap_or_default(),
     };

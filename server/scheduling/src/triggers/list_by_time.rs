@@ -51,13 +51,20 @@ pub(super) struct ListSelection {
     pub history: i32,
     #[prost(bool, tag = "4")]
     pub only_running: bool,
+    #[prost(bool, tag = "5")]
+    pub only_retrying: bool,
 }
 
 impl ListSelection {
     pub fn to_query(&self) -> ListQuery {
         // The filter is known to be valid, so violations are ignored. The empty namespace is replaced below.
         let query = filter_to_query(&mut Violations::new(), String::new(), self.filter.clone());
-        ListQuery { namespace: self.namespace.clone(), history: self.history(), ..query }
+        ListQuery {
+            namespace: self.namespace.clone(),
+            history: self.history(),
+            only_retrying: self.only_retrying,
+            ..query
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use scheduler::record::error_group;
 
 use super::TriggerHandler;
 use super::list_by_time::{ListSelection, SCANNED_ROWS_MAX};
-use super::running::read_running;
+use super::running::{read_running, running_triggers};
 
 /// The most groups in a summary.
 const GROUPS_MAX: usize = 100;
@@ -111,6 +111,12 @@ impl Query for MatchingTriggerCountQuery {
     async fn run(&self, replica: &Replica) -> Result<v1::ListTotal, Error> {
         let query = ListQuery { current_time: replica.current_time(), ..self.selection.to_query() };
         if self.selection.only_running {
+            let only_topic = v1::TriggerFilter { topic: self.selection.filter.topic.clone(), ..Default::default() };
+            if self.selection.filter == only_topic && !self.selection.only_retrying {
+                // The dispatcher knows the answer, so no row is read.
+                let count = running_triggers(replica, &query).await?.positions_and_ids.len() as u64;
+                return Ok(v1::ListTotal { count, at_least: false });
+            }
             let query = ListQuery { limit: usize::MAX, ..query };
             let page = read_running(replica, &query, None, self.scanned_rows_max as usize).await?;
             return Ok(v1::ListTotal { count: page.items.len() as u64, at_least: page.next.is_some() });

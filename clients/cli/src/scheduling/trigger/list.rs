@@ -47,6 +47,9 @@ pub struct ListOptions {
     /// Only triggers that an executor holds now, with its name and the time.
     #[arg(long, conflicts_with = "blocked")]
     running: bool,
+    /// Only triggers that have failed an attempt or were snoozed, and will run again. Shows their last errors.
+    #[arg(long, conflicts_with = "blocked")]
+    retrying: bool,
     /// Lets labels match ended triggers, and shows their labels and failures. The default order is then newest.
     #[arg(long)]
     history: bool,
@@ -173,6 +176,7 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
         page_token: options.page_token.clone(),
         with_history: options.history,
         running: options.running,
+        retrying: options.retrying,
         ..ListRequest::default()
     };
     let mut triggers: Vec<Trigger> = Vec::new();
@@ -225,7 +229,7 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
     } else if context.out.format == Format::Table {
         let table = if options.running {
             history::running_table(&triggers)
-        } else if options.history {
+        } else if options.history || options.retrying {
             history::table(&triggers)
         } else {
             table(&triggers)
