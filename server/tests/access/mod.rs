@@ -5,6 +5,7 @@ mod batches;
 mod erasure;
 mod gift_support;
 mod gzip;
+mod inspector;
 mod key_changes;
 mod limits;
 mod links;
@@ -40,6 +41,9 @@ const KEYS: &[(&str, &str, &str)] = &[
     ("root", "operator", ""),
     ("app", "service", ""),
     ("monitor", "reader", ""),
+    ("developer", "inspector", "namespaces = ['shop']"),
+    ("auditor", "inspector", ""),
+    ("helpdesk", "inspector", "deny = ['full-data']"),
     ("worker", "executor", ""),
     ("both", "application", "namespaces = ['shop']"),
     ("tenant", "operator", "namespaces = ['shop']"),

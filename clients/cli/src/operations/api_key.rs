@@ -33,7 +33,8 @@ pub enum ApiKeySubcommand {
         /// Binds a shop's key to this shop: it can use vouchers and redeem gifts only under that name.
         #[arg(long)]
         shop: Option<String>,
-        /// Denies these rights to a support key, separated by commas. Both are recommended.
+        /// Denies these rights to a support key, separated by commas. Both are recommended. An inspector can be denied
+        /// full-data.
         #[arg(long, value_enum, value_delimiter = ',', value_name = "RIGHTS")]
         deny: Vec<SupportRight>,
         /// A folder created by `bosingak setup`. Writes ID.access there, and adds the key to the keys file of every
@@ -65,6 +66,8 @@ pub enum Role {
     Shop,
     /// Reads the cluster status, forecast, topics, products, shops, ledger and metrics, but no personal data.
     Reader,
+    /// Reads what a reader can, and also triggers, dead letters, series and calendars. Changes nothing.
+    Inspector,
     /// Runs sales, and imports triggers into the topics of its key.
     Marketer,
     /// Finds, resends and refunds the gifts and orders of customers.
@@ -80,6 +83,7 @@ impl Role {
             Role::Application => "application",
             Role::Shop => "shop",
             Role::Reader => "reader",
+            Role::Inspector => "inspector",
             Role::Marketer => "marketer",
             Role::Support => "support",
         }
@@ -89,7 +93,8 @@ impl Role {
 /// A right that a support key has unless it is denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum SupportRight {
-    /// Reading names, addresses and messages without masks, and listing all gifts or orders.
+    /// Reading names, addresses and messages without masks, and listing all gifts or orders. For an inspector:
+    /// reading payloads, outputs and errors.
     FullData,
     /// Refunding a gift that was sent, and ignoring the terms when an order is cancelled.
     RefundsBeyondTerms,
@@ -187,9 +192,15 @@ fn list(out: &mut Output, path: &Path) -> Result<(), Failure> {
 fn validate_denied_rights(out: &Output, role: Role, deny: &[SupportRight]) -> Result<Vec<String>, Failure> {
     const DENY_BOTH: &str = "--deny full-data,refunds-beyond-terms";
     let is_support = matches!(role, Role::Support);
-    if !is_support && !deny.is_empty() {
+    let is_deniable =
+        |right: &SupportRight| is_support || (matches!(role, Role::Inspector) && *right == SupportRight::FullData);
+    if !deny.iter().all(is_deniable) {
         let hint = format!("bosingak api-key new park --role support {DENY_BOTH}");
-        return Err(Failure::usage("--deny", "expected only with --role support", hint));
+        return Err(Failure::usage(
+            "--deny",
+            "expected only with --role support, or as full-data with --role inspector",
+            hint,
+        ));
     }
     let (denied, granted): (Vec<SupportRight>, Vec<SupportRight>) =
         SupportRight::value_variants().iter().partition(|right| deny.contains(right));

@@ -38,6 +38,11 @@ pub const EXECUTOR_TOPICS_MAX: usize = 64;
 pub const INTERNAL_NAME_PREFIX: &str = "bosingak.";
 /// The prefixes of the ids that the server generates for callers' work: occurrences of series, and debounced calls.
 const GENERATED_ID_PREFIXES: [&str; 2] = [domain::series::WORK_ID_PREFIX, "bosingak.debounce."];
+
+/// Returns whether a trigger is a caller's work, and not that of a gift, an order or the server.
+pub fn is_application_trigger(id: &str) -> bool {
+    !id.starts_with(INTERNAL_NAME_PREFIX) || GENERATED_ID_PREFIXES.iter().any(|prefix| id.starts_with(prefix))
+}
 /// The namespace of the server's own triggers.
 pub const SERVER_INTERNAL_NAMESPACE: &str = "bosingak";
 
@@ -152,7 +157,7 @@ impl Violations {
     /// Checks the id of an existing trigger like [`reject_reserved_name`](Self::reject_reserved_name), but allows the
     /// ids that the server generates for callers' work.
     pub fn reject_internal_id(&mut self, field: &str, id: &str) {
-        if !GENERATED_ID_PREFIXES.iter().any(|prefix| id.starts_with(prefix)) {
+        if !is_application_trigger(id) {
             self.reject_reserved_name(field, id);
         }
     }

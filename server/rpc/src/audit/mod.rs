@@ -101,7 +101,7 @@ impl AuditClass {
 /// Returns whether this node audits a declared call.
 pub(crate) fn is_audited(declared: &proto::calls::Call, class: AuditClass, caller: &Caller, call: CallContext) -> bool {
     let is_audited_for_caller = match caller {
-        _ if caller.is_operator() => class != AuditClass::Frequent,
+        _ if caller.is_operator() || caller.is_inspector() => class != AuditClass::Frequent,
         // Staff are the roles `marketer` and `support`. Their imports call `Get` for every trigger.
         _ if caller.is_marketer_or_support() => !matches!(declared.name, "Get" | "Wait" | "PreviewBulk"),
         // The node that first received a forwarded call audits it.

@@ -23,12 +23,12 @@ use crate::auth::caller::Caller;
 #[derive(Clone, Copy)]
 pub(crate) struct HttpErrorReason(pub &'static str);
 
-/// Returns the method with this path, if it is not a declared call and must be audited. That is the case if an operator
-/// or a staff member calls a method that readers and executors may not call.
+/// Returns the method with this path, if it is not a declared call and must be audited. That is the case if an
+/// operator, an inspector or a staff member calls a method that readers and executors may not call.
 pub(crate) fn undeclared_method_to_audit(caller: &Caller, path: &str, is_http: bool) -> Option<MethodDescriptor> {
     // A declaration without a verb has no HTTP route, so an HTTP request for that method has a hand-written one.
     let is_declared = || CALLS.iter().any(|call| call.path == path && !(is_http && call.verb.is_empty()));
-    let is_person = caller.is_operator() || caller.is_marketer_or_support();
+    let is_person = caller.is_operator() || caller.is_inspector() || caller.is_marketer_or_support();
     if !is_person || is_declared() || Role::Reader.may_call(path) || Role::Executor.may_call(path) {
         return None;
     }

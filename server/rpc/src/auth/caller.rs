@@ -50,6 +50,10 @@ impl Caller {
         matches!(self, Caller::ApiKey(key) if key.role == Role::Operator)
     }
 
+    pub fn is_inspector(&self) -> bool {
+        self.role() == Some(Role::Inspector)
+    }
+
     /// Returns whether the caller is an end user's app or browser, and not a back-end service.
     pub fn is_end_user(&self) -> bool {
         matches!(self, Caller::User(_) | Caller::Public(_))

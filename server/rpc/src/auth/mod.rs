@@ -5,11 +5,13 @@
 //! - `host` checks the `Host` header of a development server, against DNS rebinding.
 //! - `staff` restricts the calls of the roles `marketer` and `support` by their content. `marketer_restarts` lets a
 //!   marketer restart cancelled triggers.
-//! - `reader_role` hides job errors from the role `reader`.
+//! - `reader_role` hides job errors from the role `reader`, and `inspector_role` the content of jobs from an
+//!   `inspector`.
 
 pub mod caller;
 pub mod host;
 pub mod http_routes;
+pub mod inspector_role;
 pub(crate) mod marketer_restarts;
 pub(crate) mod reader_role;
 pub mod session_token;

@@ -23,7 +23,7 @@ pub use hooks::CallHooks;
 
 use crate::audit::{self, AuditLog};
 use crate::auth::caller::Caller;
-use crate::auth::{marketer_restarts, reader_role, staff};
+use crate::auth::{inspector_role, marketer_restarts, reader_role, staff};
 use crate::calls::{CallHandler, Handler, ResponseFuture};
 
 /// Sits between the transports and the handlers, and applies the callers' rights and auditing. All calls on
@@ -141,6 +141,7 @@ impl Gateway {
         self.check_namespace_and_topic_access(caller, handler, message)?;
         match caller.role() {
             Some(Role::Reader) => reader_role::check_request(handler.declaration.name, message),
+            Some(Role::Inspector) => inspector_role::check_request(caller, handler.declaration.name, message),
             _ if caller.is_marketer_or_support() => staff::check_request(caller, handler.declaration, message),
             _ => Ok(()),
         }
@@ -150,6 +151,7 @@ impl Gateway {
     fn restrict_response(&self, caller: &Caller, handler: &CallHandler, response: Bytes) -> Result<Bytes, Error> {
         match caller.role() {
             Some(Role::Reader) => reader_role::restrict_response(handler.declaration.name, response),
+            Some(Role::Inspector) => inspector_role::restrict_response(caller, handler.declaration.name, response),
             _ if caller.is_marketer_or_support() => {
                 let mask = |message_type: &str, response| self.hooks.mask_personal_data(message_type, response);
                 staff::restrict_response(caller, handler.declaration, response, mask)

@@ -7,6 +7,7 @@ use node::call::CallContext;
 use node::validate::Violations;
 use proto::v1;
 use rpc::auth::caller::Caller;
+use rpc::auth::inspector_role;
 use rpc::calls::AnyNodeHandler;
 use rpc::http::exchange::RequestTimeout;
 use rpc::http::json::{JsonResponse, Path, Query};
@@ -104,18 +105,21 @@ pub(crate) async fn list(
         page_size: query.page_size.unwrap_or_default(),
         page_token: query.page_token.unwrap_or_default(),
     };
+    inspector_role::check_list_request(&caller, &message)?;
     let handler = api.handler.clone();
+    let key_id = caller.key_id();
     let handle = move |message: v1::ListRequest, call: CallContext| {
-        let call = call.with_api_key_id(caller.key_id());
+        let call = call.with_api_key_id(key_id);
         let reader = handler.node.reader(&namespace, call);
         let list = Box::pin(async move { handler.handle_on_any_node(&namespace, message, call).await });
         call.spawn_with_deadline(reader.run(list))
     };
     // The metrics count this call under the name of the gRPC method, "List".
-    let page = api
+    let mut page = api
         .answer_within_deadline("List", request_timeout, message, handle)
         .await
         .map_err(|problem| problem.with_renamed_fields(query_parameter_for_field))?;
+    inspector_role::restrict_triggers(&caller, &mut page.triggers);
     JsonResponse::from_message(&page)
 }
 

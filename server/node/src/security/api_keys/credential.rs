@@ -8,7 +8,7 @@ use subtle::ConstantTimeEq;
 use super::{ApiKey, ApiKeys, Role};
 
 /// The roles that may sign in to the console.
-pub const CONSOLE_ROLES: &[Role] = &[Role::Operator, Role::Reader, Role::Marketer, Role::Support];
+pub const CONSOLE_ROLES: &[Role] = &[Role::Operator, Role::Reader, Role::Inspector, Role::Marketer, Role::Support];
 
 /// The proof that a caller is the owner of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ impl Credential {
                 .map(Credential::SecretHash)
                 .map_err(|_| "sha256: expected 64 hexadecimal digits"),
             (None, Some(_)) if !CONSOLE_ROLES.contains(&role) => {
-                Err("subject: expected only with the role operator, reader, marketer or support")
+                Err("subject: expected only with the role operator, reader, inspector, marketer or support")
             }
             (None, Some(subject)) if subject.is_empty() || subject.trim() != subject => {
                 Err("subject: expected the person's id at the provider, without surrounding spaces")

@@ -1,4 +1,4 @@
-//! The rights that a key of the role `support` can be denied.
+//! The rights that a key of the role `support` or `inspector` can be denied.
 //!
 //! The node that receives a call enforces the denials, so they apply even if the partition's leader runs an older
 //! release.
@@ -11,7 +11,8 @@ use super::Role;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DeniableRight {
-    /// Reading personal data without masks, and listing the records of more than one customer.
+    /// Reading personal data without masks, and listing the records of more than one customer. For an
+    /// inspector: reading the payloads, outputs and errors of jobs.
     FullData,
     /// Refunding a gift that was sent, or ignoring the terms when an order is cancelled.
     RefundsBeyondTerms,
@@ -29,8 +30,10 @@ impl DeniableRight {
 
 /// Checks the field `deny` of a key's entry, and sorts it. The calls of other roles do not enforce denials.
 pub(super) fn validate_denied_rights(role: Role, mut denied: Vec<DeniableRight>) -> Result<Vec<DeniableRight>, String> {
-    if !denied.is_empty() && role != Role::Support {
-        return Err("deny: expected only with the role support".into());
+    let is_deniable =
+        |right: &DeniableRight| role == Role::Support || (role == Role::Inspector && *right == DeniableRight::FullData);
+    if !denied.iter().all(is_deniable) {
+        return Err("deny: expected only with the role support, or as full-data with the role inspector".into());
     }
     denied.sort();
     denied.dedup();

@@ -22,6 +22,8 @@ pub enum Role {
     Shop,
     /// Reads data that is not personal: states, counts and topics.
     Reader,
+    /// A reader who also reads triggers, dead letters, series and calendars, and changes nothing.
+    Inspector,
     /// Runs sales, and imports triggers into the topics of its key.
     Marketer,
     /// Finds, resends and refunds the gifts and orders of customers.
@@ -40,6 +42,7 @@ impl Role {
             Role::Application => "application",
             Role::Shop => "shop",
             Role::Reader => "reader",
+            Role::Inspector => "inspector",
             Role::Marketer => "marketer",
             Role::Support => "support",
             Role::Node => "node",
@@ -52,6 +55,7 @@ impl Role {
             Role::Node => true,
             Role::Operator => !is_role_listed_for_call("node", path),
             Role::Application => Service.may_call(path) || Executor.may_call(path),
+            Role::Inspector => Reader.may_call(path) || is_role_listed_for_call(self.name(), path),
             _ => {
                 is_role_listed_for_call(self.name(), path)
                     || roles_of_undeclared_method(path).is_some_and(|roles| roles.contains(&self))
