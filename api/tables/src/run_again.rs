@@ -56,7 +56,7 @@ pub fn check(trigger: &Trigger) -> Result<(), RunAgainError> {
         message!("the trigger has not ended yet", "아직 종료되지 않은 트리거입니다")
     } else if trigger.state() == TriggerState::DeadLettered && !trigger.dropped {
         // A later requeue would do the work a second time.
-        message!("the trigger is a dead letter: requeue it instead", "데드 레터입니다. 대신 ‘다시 실행’을 사용하세요")
+        message!("the trigger is a dead letter: requeue it instead", "데드 레터입니다. 대신 ‘재처리’를 사용하세요")
     } else if trigger.history.as_ref().is_none_or(|history| history.kept() != HistoryLevel::Full) {
         message!(
             "the payload was not kept: that needs a topic with the history level full",

@@ -20,6 +20,12 @@ pub enum Tab {
     Audit,
 }
 
+impl Tab {
+    pub fn is_about_commerce(self) -> bool {
+        matches!(self, Tab::Sales | Tab::Customers)
+    }
+}
+
 /// The tabs, each with its first screen and its Korean and English names.
 pub const TABS: [(Tab, &str, &str, &str); 10] = [
     (Tab::Tonight, "tonight", "오늘 밤", "Tonight"),
@@ -34,7 +40,8 @@ pub const TABS: [(Tab, &str, &str, &str); 10] = [
     (Tab::Audit, "audit", "감사 로그", "Audit log"),
 ];
 
-/// The names of the screens, with their tab and the roles that may open them in addition to operators.
+/// The names of the screens, with their tab and the roles that may open them in addition to operators. An
+/// inspector also opens those of a reader.
 ///
 /// `selected` acts on the selected rows of a list, `settle` resolves a manual review, and `campaign` creates a coupon
 /// sale. `rate` sets a topic's rate limit and lateness target. `header` is a page without content, only with the
@@ -43,10 +50,13 @@ const SCREENS: &[(Option<Tab>, &[Role], &[&str])] = &[
     (None, CONSOLE_ROLES, &["sign-in", "sign-out", "settings", "header"]),
     (Some(Tab::Tonight), &[Role::Reader], &["tonight", "topic", "gifts-today"]),
     (Some(Tab::Tonight), &[], &["pause", "resume", "rate"]),
-    (Some(Tab::Triggers), &[], &["triggers", "trigger", "trigger-change", "run-again", "selected"]),
-    (Some(Tab::Series), &[], &["series", "series-change", "series-run", "calendars"]),
+    (Some(Tab::Triggers), &[Role::Inspector], &["search", "triggers", "trigger"]),
+    (Some(Tab::Triggers), &[], &["trigger-change", "run-again", "selected"]),
+    (Some(Tab::Series), &[Role::Inspector], &["series", "series-results", "calendars"]),
+    (Some(Tab::Series), &[], &["series-change", "series-run"]),
     (Some(Tab::Triggers), &[Role::Marketer], &["bulk"]),
-    (Some(Tab::Attention), &[], &["attention", "dead-letters", "settle"]),
+    (Some(Tab::Attention), &[Role::Inspector], &["attention", "dead-letters"]),
+    (Some(Tab::Attention), &[], &["settle"]),
     (Some(Tab::Cluster), &[Role::Reader], &["cluster"]),
     (Some(Tab::Audit), &[], &["audit"]),
     (Some(Tab::Sales), &[Role::Reader, Role::Marketer], &["sales", "sale"]),
@@ -59,7 +69,8 @@ const SCREENS: &[(Option<Tab>, &[Role], &[&str])] = &[
 
 /// Returns whether a screen is about gifts or sales. `console.commerce = false` hides these.
 pub fn is_commerce_screen(name: &str) -> bool {
-    matches!(find_screen_and_tab(name), Some(("gifts-today" | "settle", _) | (_, Some(Tab::Sales | Tab::Customers))))
+    let tab = find_screen_and_tab(name).and_then(|(_, tab)| tab);
+    matches!(name, "gifts-today" | "settle") || tab.is_some_and(Tab::is_about_commerce)
 }
 
 /// Returns the screen with this name, and its tab.
@@ -72,7 +83,8 @@ pub fn may_open_screen(caller: &Caller, name: &str) -> bool {
     let role = caller.role().unwrap_or(Role::Operator);
     SCREENS.iter().filter(|(_, _, names)| names.contains(&name)).any(|(tab, roles, _)| {
         let is_about_cluster = matches!(tab, Some(Tab::Cluster | Tab::Audit));
-        (role == Role::Operator || roles.contains(&role)) && (!is_about_cluster || sees_all_namespaces(caller))
+        let is_listed = roles.contains(&role) || (role == Role::Inspector && roles.contains(&Role::Reader));
+        (role == Role::Operator || is_listed) && (!is_about_cluster || sees_all_namespaces(caller))
     })
 }
 

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use node::call::CallContext;
 use node::error::Error;
+use node::security::api_keys::DeniableRight;
 use node::wire::RetryHorizon;
 use prost::Message;
 use proto::admin::v1::AuditEntry;
@@ -44,7 +45,7 @@ impl Cx {
         decode(self.send(R::CALL.path, self.fill_and_encode(request), false).await?)
     }
 
-    /// Makes the call of a live panel. The response is cached briefly, for all callers with the same role.
+    /// Makes the call of a live panel. The response is cached briefly, for all callers with the same rights.
     pub async fn call_cached<R: Request>(&self, request: R) -> Result<R::Response, Error> {
         // Only the calls that the role `reader` may make are exempt from the audit log.
         assert!(R::CALL.roles.contains(&"reader"), "{} is audited", R::CALL.name);
@@ -64,7 +65,7 @@ impl Cx {
         let mut items = Vec::new();
         let began = Instant::now();
         let mut is_audited = !self.is_post;
-        let is_search = self.is_post || self.has_non_empty_param("label") || self.has_non_empty_param("words");
+        let is_search = self.is_post || self.searches_by_label() || self.has_non_empty_param("words");
         let time_limit = if is_search { SEARCH_TIME_MAX } else { LIST_TIME_MAX };
         loop {
             let message = self.fill_and_encode(build_request(token, count - items.len() as u32));
@@ -144,9 +145,10 @@ impl Cx {
         let gateway = self.console.gateway.clone();
         let caller = self.caller()?.clone();
         gateway.find_handler_if_authorized(path, &caller, &message)?;
-        // The response depends on the role: the role `reader` does not get the error texts of jobs.
+        // The response depends on the key: a reader, or one without `full-data`, does not get the error texts of jobs.
         let role = caller.role().map_or("", |role| role.name());
-        let cache_key = cache::hash_parts([path.as_bytes(), role.as_bytes(), &message]);
+        let has_full_data = [u8::from(self.has_right(DeniableRight::FullData))];
+        let cache_key = cache::hash_parts([path.as_bytes(), role.as_bytes(), &has_full_data, &message]);
         let work = async move {
             let handler = gateway.find_handler_if_authorized(path, &caller, &message)?;
             let call = CallContext::with_timeout(PANEL_TIMEOUT);

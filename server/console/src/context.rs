@@ -34,6 +34,8 @@ pub struct Console {
     /// The auto-refreshing pages that each sign-in has opened with an audit entry. Their refreshes are not audited
     /// again.
     pub audited_pages: ExpiringSet,
+    /// Whether each namespace has neither products nor sales.
+    pub is_without_commerce: SingleFlightCache<bool>,
     /// A node runs one import at a time.
     pub import_thread: tokio::sync::Mutex<ImportThread>,
     /// One permit for each uploaded file that the node may hold at once.
@@ -49,6 +51,7 @@ impl Console {
             panel_responses: SingleFlightCache::new(Duration::from_millis(1_500)),
             submitted_forms: SingleFlightCache::new(Duration::from_secs(600)),
             audited_pages: ExpiringSet::new(Duration::from_secs(3_600)),
+            is_without_commerce: SingleFlightCache::new(Duration::from_secs(60)),
             import_thread: tokio::sync::Mutex::default(),
             upload_permits: Arc::new(Semaphore::new(UPLOADS_MAX)),
         }
@@ -121,6 +124,11 @@ impl Cx {
         !self.param(name).is_empty()
     }
 
+    /// Returns whether the screen searches by label. Labels have no index, so that may read many rows.
+    pub fn searches_by_label(&self) -> bool {
+        self.param_values("label").iter().any(|label| !label.is_empty()) || self.screen == "series-results"
+    }
+
     /// Returns the named parameters, for a link or a form that keeps them.
     pub fn current_params_named<'a>(&'a self, names: &[&'a str]) -> Vec<(&'a str, &'a str)> {
         names.iter().flat_map(|name| self.param_values(name).into_iter().map(move |value| (*name, value))).collect()
@@ -159,7 +167,9 @@ impl Cx {
     /// Returns the relative URL of a screen. It keeps the request's namespace, unless `params` sets another with `ns`.
     pub fn url(&self, screen: &str, params: &[(&str, &str)]) -> String {
         let mut query = form_urlencoded::Serializer::new(String::new());
-        if self.namespace != "default" && !params.iter().any(|(name, _)| *name == "ns") {
+        // A URL without a namespace opens the first one of the key, which is what a sign-in should lead to.
+        let has_namespace = self.signed_in_caller.is_some() || self.namespace != "default";
+        if has_namespace && !params.iter().any(|(name, _)| *name == "ns") {
             query.append_pair("ns", &self.namespace);
         }
         let query = query.extend_pairs(params.iter().filter(|(_, value)| !value.is_empty())).finish();
@@ -188,7 +198,8 @@ impl Cx {
 
     /// Returns the URL of this GET, without the choices that are stored in cookies.
     pub fn current_url(&self) -> String {
-        let params = self.params.iter().filter(|(name, _)| !["lang", "zone", "ns"].contains(&name.as_str()));
+        let params =
+            self.params.iter().filter(|(name, _)| !["lang", "zone", "ns", "remember"].contains(&name.as_str()));
         self.url(self.screen, &params.map(|(name, value)| (name.as_str(), value.as_str())).collect::<Vec<_>>())
     }
 

@@ -7,11 +7,16 @@ use proto::v1::{ListNamespacesRequest, ListTopicsRequest, Namespace, Topic, Topi
 
 use crate::access::{self, TABS, Tab};
 use crate::context::Cx;
-use crate::view::{Form, Link, Notice, NoticeLine, Page, Section, Tone};
-use crate::{session, unused_scope};
+use crate::view::{Block, Form, Link, Notice, NoticeLine, Page, Section, Tone};
+use crate::{commerce_use, namespaces, search_text, session, unused_scope};
 
 pub struct NavigationFrame {
     tabs: Vec<NavigationEntry>,
+    /// The tabs under "More".
+    folded_tabs: Vec<NavigationEntry>,
+    namespace_links: Vec<Link>,
+    /// The text in the search box, or `None` if the person may not search.
+    search_text: Option<String>,
     /// An id of the sign-in, by which the page's script notices that the sign-in has ended.
     session: String,
     cluster: String,
@@ -33,6 +38,7 @@ pub struct NavigationFrame {
 struct NavigationEntry {
     link: Link,
     is_current: bool,
+    is_folded: bool,
     /// The badge beside the link: a formatted count that is not zero, its tone and its description.
     count: Option<(String, Tone, String)>,
 }
@@ -53,10 +59,9 @@ pub fn render(
     mut page: Page,
     notice: Option<Notice>,
 ) -> askama::Result<String> {
-    if let Some(section) = frame.as_ref().and_then(|frame| frame.unused_scope.clone())
-        && page.has_no_result()
-    {
-        page.sections.insert(0, section);
+    if let Some(frame) = frame.as_ref().filter(|_| page.has_no_result()) {
+        page.sections.splice(..0, frame.unused_scope.clone());
+        page.sections.extend(search_elsewhere_section(cx, frame));
     }
     // The form of a POST may hold a secret or a search text, which must not get into a URL.
     let kept = cx.params.iter().filter(|(name, _)| !cx.is_post && name != "lang");
@@ -65,6 +70,14 @@ pub fn render(
     params.push(("lang", cx.t("en", "ko")));
     let other_language_url = cx.url(if cx.is_post { "./" } else { cx.screen }, &params);
     Layout { cx, frame, page, notice, other_language_url }.render()
+}
+
+/// Offers to repeat a search in the person's other namespaces.
+fn search_elsewhere_section(cx: &Cx, frame: &NavigationFrame) -> Option<Section> {
+    let others: Vec<_> = frame.namespace_links.iter().filter(|link| link.text != cx.namespace).cloned().collect();
+    let is_search = frame.search_text.as_ref().is_some_and(|text| !text.is_empty());
+    let title = cx.t("다른 네임스페이스에서 찾기", "Search another namespace");
+    (is_search && !others.is_empty()).then(|| Section::new(title, vec![Block::Links(others)]))
 }
 
 /// Returns the frame, or `None` before the sign-in.
@@ -81,19 +94,33 @@ pub async fn load_navigation_frame(cx: &Cx) -> Option<NavigationFrame> {
             false => Ok(Vec::new()),
         }
     };
-    let (namespaces, topics, unused_scope) =
-        tokio::join!(namespaces, cx.call_cached(ListTopicsRequest::default()), unused_scope::section(cx));
+    let (namespaces, topics, unused_scope, is_commerce_unused) = tokio::join!(
+        namespaces,
+        cx.call_cached(ListTopicsRequest::default()),
+        unused_scope::section(cx),
+        commerce_use::is_unused(cx),
+    );
     let topics = topics.ok().map(|list| list.topics);
     let tabs = TABS.iter().filter_map(|(tab, screen, korean, english)| {
         let link = cx.link_if_permitted(cx.t(korean, english), screen, &[])?;
         Some(NavigationEntry {
             link,
             is_current: current_tab == Some(*tab),
+            is_folded: is_commerce_unused && tab.is_about_commerce() && current_tab != Some(*tab),
             count: tab_count_badge(cx, *tab, topics.as_deref().unwrap_or(&[])),
         })
     });
+    let (folded_tabs, tabs) = tabs.partition(|entry| entry.is_folded);
+    let search_text = match cx.screen {
+        "search" => cx.param("q").to_owned(),
+        "triggers" => search_text::format_labels(&cx.param_values("label")),
+        _ => String::new(),
+    };
     Some(NavigationFrame {
-        tabs: tabs.collect(),
+        tabs,
+        folded_tabs,
+        namespace_links: namespaces::menu_links(cx, namespaces.as_deref().unwrap_or_default()),
+        search_text: cx.may_open_screen("search").then_some(search_text),
         // A caller without a role has no API key: this is local access, which needs no sign-in.
         session: if caller.role().is_some() { session::short_hash(&cx.csrf_token) } else { "local".to_owned() },
         pauses: namespaces.ok().zip(topics).map(|(namespaces, topics)| pause_notices(cx, namespaces, topics)),
@@ -102,6 +129,7 @@ pub async fn load_navigation_frame(cx: &Cx) -> Option<NavigationFrame> {
         person: if caller.role().is_some() { caller.key_id() } else { cx.t("로컬 접속", "Local access") },
         role: match caller.role() {
             Some(Role::Reader) => cx.t("조회", "reader"),
+            Some(Role::Inspector) => cx.t("작업 조회", "inspector"),
             Some(Role::Marketer) => cx.t("마케터", "marketer"),
             Some(Role::Support) => cx.t("고객 지원", "support"),
             _ => cx.t("운영자", "operator"),

@@ -9,6 +9,7 @@
 //!   would deny.
 //! - A GET changes nothing in the cluster. A POST has a CSRF token, and is idempotent.
 //! - All pages are in one folder and all links are relative, so a proxy may add a path prefix.
+//! - Every link names its namespace. A cookie decides only which one the bare address opens.
 //! - A live page, which refreshes itself, is audited when it is opened, and then once an hour on each node.
 //!
 //! # Modules, in reading order
@@ -18,6 +19,8 @@
 //! - `context`: `Cx`, one request with its caller, language and parameters. `calls`, `forms`, `format`, `labels` and
 //!   `failure` add the methods that screens use. `cache` shares results between requests.
 //! - `upload`: the uploaded files that a node holds. `import_thread`: the thread that reads them.
+//! - `search_text`: the labels in the search box. `namespaces`: the choice of a namespace. `commerce_use`: whether it
+//!   has sales or gifts.
 //! - `screens`: one file for each screen or group of forms.
 //! - `session`: cookies and sign-in. `oidc`: the client of a company's sign-in provider.
 //! - `layout`: the frame around a screen. `unused_scope`: its notice above an empty result.
@@ -36,6 +39,7 @@ macro_rules! tr {
 mod access;
 mod cache;
 mod calls;
+mod commerce_use;
 mod context;
 mod failure;
 mod format;
@@ -43,8 +47,10 @@ mod forms;
 mod import_thread;
 mod labels;
 mod layout;
+mod namespaces;
 mod oidc;
 mod screens;
+mod search_text;
 mod serve;
 mod session;
 mod unused_scope;

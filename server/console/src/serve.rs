@@ -29,7 +29,7 @@ use crate::screens::sign_in::NewSession;
 use crate::session::SignIn;
 use crate::upload::{self, FORM_BYTES_MAX, Upload};
 use crate::view::{Block, Form, Link, Notice, NoticeLine, Page, Reply, Section, Tone};
-use crate::{access, cache, calls, failure, screens, session};
+use crate::{access, cache, calls, failure, namespaces, screens, session};
 
 const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 /// The name, content type and content of each static file.
@@ -175,6 +175,10 @@ impl<'a> RequestHandler<'a> {
         }
         let home = cx.home_screen();
         if screen_name.is_empty() || screen_name == "sign-in" && cx.signed_in_caller.is_some() && !cx.is_post {
+            if cx.signed_in_caller.is_some() && !cx.has_non_empty_param("ns") {
+                let last_choice = session::cookie(head, session::NAMESPACE_COOKIE);
+                cx.namespace = namespaces::opening_namespace(cx, last_choice).await;
+            }
             return Ok(Some(cx.url(home, &[])));
         }
         // If the screen is not found, the error page uses the navigation of the home screen.
@@ -235,7 +239,7 @@ impl<'a> RequestHandler<'a> {
     }
 
     /// Reads the namespace, language and zone from the parameters. Stores the language in a cookie, and on a GET also
-    /// the zone. After an error, the request is in the person's first namespace.
+    /// the zone, and a namespace that was chosen in the menu. After an error, the request is in the person's first namespace.
     fn read_preferences(&mut self) -> Result<(), Error> {
         let cx = &mut self.cx;
         if let Some(language) = pages::Language::from_tag(cx.param("lang")) {
@@ -274,6 +278,9 @@ impl<'a> RequestHandler<'a> {
                 ),
             }
             .translated());
+        }
+        if cx.has_non_empty_param("remember") {
+            self.response_cookies.push(session::set_cookie_header(self.head, session::NAMESPACE_COOKIE, &name, YEAR_S));
         }
         cx.namespace = name;
         Ok(())
@@ -409,6 +416,7 @@ impl<'a> RequestHandler<'a> {
             let result = screens::submit(&cx).await;
             // The form may have changed what the live panels show, so drop their cached data.
             cx.console.panel_responses.clear();
+            cx.console.is_without_commerce.clear();
             if screens::TOGGLE_FORMS.contains(&cx.screen) || !matches!(result, Ok(Reply::Redirect { .. })) {
                 cx.console.submitted_forms.remove(&key);
             }

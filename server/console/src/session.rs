@@ -26,6 +26,7 @@ use crate::cache;
 pub const SESSION_COOKIE: &str = "bosingak-console";
 pub const LANGUAGE_COOKIE: &str = "bosingak-language";
 pub const ZONE_COOKIE: &str = "bosingak-zone";
+pub const NAMESPACE_COOKIE: &str = "bosingak-namespace";
 pub const SIGN_IN_LIFETIME_S: u64 = 12 * 3_600;
 
 /// A valid session cookie.

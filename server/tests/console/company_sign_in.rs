@@ -122,7 +122,7 @@ async fn a_person_has_the_role_of_their_entry_until_it_or_the_issuer_changes() {
 async fn the_requests_have_pkce_and_the_secret_in_a_form_that_the_provider_supports() {
     let company = Company::start().await;
     let attempt = company.begin("sign-in?next=//other.example").await;
-    assert_eq!(attempt.assert_accepted().await.url, "customers");
+    assert_eq!(attempt.assert_accepted().await.url, "customers?ns=default");
     let query = parse_form(attempt.authorization_url.split_once('?').unwrap().1);
     let (headers, body) = company.provider.requests.lock().pop().unwrap();
     let verifier = parse_form(&body)["code_verifier"].clone();
@@ -135,7 +135,7 @@ async fn the_requests_have_pkce_and_the_secret_in_a_form_that_the_provider_suppo
     company.provider.set(DISCOVERY, Answer::json(&changed(&company.provider.metadata(), &methods)));
     std::fs::write(company.provider.dir.path().join("secret"), "changed").unwrap();
     let too_long = format!("settings?{}", "a".repeat(2_000));
-    assert_eq!(company.begin(&too_long).await.assert_accepted().await.url, "customers");
+    assert_eq!(company.begin(&too_long).await.assert_accepted().await.url, "customers?ns=default");
     let (headers, body) = company.provider.requests.lock().pop().unwrap();
     assert!(!headers.contains_key("authorization") && body.ends_with("client_id=console&client_secret=changed"));
 }

@@ -13,7 +13,7 @@ async fn errors_name_their_cause_and_keep_the_input() {
     let tenant = shop.person("tenant").await;
     for screen in ["tonight", "sales", "import", "campaign", "pause"] {
         let page = tenant.open(&format!("{screen}?ns=other")).await;
-        assert_eq!((page.status, page.forms.len()), (403, 1), "{screen} has only the form that signs out");
+        assert_eq!((page.status, page.forms.len()), (403, 2), "{screen} has only the sign-out and the search");
         page.assert_shows(&["in the namespace other", "these namespaces: mall"], &["did not answer", "PERMISSION"]);
         assert_eq!(tenant.open(page.href("Go to the first screen")).await.status, 200);
     }
@@ -85,9 +85,10 @@ async fn the_menu_has_the_screens_of_the_role_with_their_counts() {
     shop.schedule("now", 2, json!({ "topic": "mail", "when": { "after": "0s" } })).await;
     shop.work("mail", 2, json!({ "fail": { "error": "no balance" } })).await;
     for (key, expected) in [
-        ("operator", "Tonight Triggers3 Series Attention2 Sales Import Campaigns Customers Cluster Audit log"),
-        ("tenant", "Tonight Triggers Series Attention Sales Import Campaigns Customers"),
-        ("reader", "Tonight Sales Campaigns Cluster"),
+        ("operator", "Tonight Triggers3 Series Attention2 Import Campaigns Cluster Audit log Sales Customers"),
+        ("tenant", "Tonight Triggers Series Attention Import Campaigns Sales Customers"),
+        ("reader", "Tonight Campaigns Cluster Sales"),
+        ("inspector", "Tonight Triggers3 Series Attention2 Campaigns Cluster Sales"),
         ("marketer", "Sales Import Campaigns"),
         ("support", "Customers"),
     ] {
@@ -183,7 +184,10 @@ async fn a_refresh_skips_the_audit_log_only_for_a_page_that_is_in_it() {
     let mut jar = Jar::default();
     jar.post(&shop, "sign-in", "id=operator&secret=s").await;
     let page = jar.get(&shop, "trigger?id=mail-0&lang=en&ns=default").await;
-    assert!(page.contains("data-refresh=\"trigger?id=mail-0\"") && page.contains("id=\"refreshes\""), "{page}");
+    assert!(
+        page.contains("data-refresh=\"trigger?ns=default&#38;id=mail-0\"") && page.contains("id=\"refreshes\""),
+        "{page}"
+    );
     assert!(!jar.get(&shop, "settings").await.contains("id=\"refreshes\""));
     for id in ["mail-0", "mail-0", "mail-1", "mail-1"] {
         jar.send(client().get(url_of(&shop, &format!("trigger?id={id}"))).header("console-refresh", "1")).await;

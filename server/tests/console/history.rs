@@ -32,16 +32,16 @@ async fn a_search_by_label_finds_ended_triggers_and_names_what_it_has_not_search
     let pending = operator.open("triggers?label=customer%3D%3Cb%3E42").await;
     assert_eq!(prefixes(&pending), ["future"]);
 
-    let first = operator.open(pending.href("Search them")).await;
+    let first = operator.open(pending.href("All")).await;
     assert_eq!(prefixes(&first), [vec!["new"; 2], vec!["old"; 48]].concat());
-    first.assert_shows(&["52 triggers, newest first", "Page 1 has searched as far as 2027-02-13 12:00"], &[]);
+    first.assert_shows(&["At least 50 triggers", "Page 1 has searched as far as 2027-02-13 12:00"], &[]);
     let last = operator.open(first.href("Next page")).await;
     assert_eq!(prefixes(&last), ["old"; 2]);
     last.assert_shows(&["customer=<b>42", "future were not searched"], &["unfinished", "may be missing", "Change all"]);
     assert!(!last.html.contains("<b>"));
     assert_eq!(prefixes(&operator.open(first.href("Search them")).await), ["future"]);
     let with_end = operator.open(&format!("{}&to=2028-01-01+00:00", first.url)).await;
-    with_end.assert_shows(&["53 triggers, newest first", "future-0"], &["not searched"]);
+    with_end.assert_shows(&["future-0"], &["not searched"]);
     let bulk = operator.open(with_end.href("Change all")).await.get_form("bulk").with("action", "abort");
     operator.submit(&bulk).await.assert_shows(&["This changes 1 trigger"], &["old-", "new-"]);
 
@@ -78,10 +78,11 @@ async fn failures_outlast_a_requeue_and_running_work_names_its_executor() {
 
     let operator = shop.person("operator").await;
     let list = operator.open("triggers?topic=mail&state=RUNNING").await;
-    list.assert_shows(&["job-0 Running", "mailer-7, since 2027-02-13 12:12"], &["waiting-0", "Change all"]);
+    list.assert_shows(&["job-0 Running", "mailer-7, at least since 2027-02-13 12:12"], &["waiting-0", "Change all"]);
     let page = operator.open(list.href("job-0")).await;
-    let first = "12:00 KST Dead letter 1 test <b>error 1. 2027-02-13 12:03 KST Dead letter 1 test <b>error 4.";
-    let last = "error 12. 2027-02-13 12:12 KST Fired 2027-02-13 12:12 KST Running 1 mailer-7 Failures not kept 2";
+    let first = "12:00 KST Dead letter 1 test 0 ms <b>error 1. 2027-02-13 12:01 KST Requeued 2027-02-13 12:03 KST Dead";
+    let last =
+        "12:12 KST Requeued 2027-02-13 12:12 KST Fired 2027-02-13 12:12 KST Running 1 mailer-7 Failures not kept 2";
     page.assert_shows(&[first, last], &["Run again"]);
     assert!(!page.html.contains("<b>"));
 }

@@ -96,7 +96,7 @@ async fn a_corrected_file_replaces_only_the_rows_that_were_not_sent() {
 
     let page = person.submit(&corrected().await.with("checked", &all)).await;
     page.assert_shows(&["Scheduled 2 triggers."], &[]);
-    assert_eq!(page.href("Show progress"), "campaigns?name=again&topic=campaign.mms");
+    assert_eq!(page.href("Show progress"), "campaigns?ns=default&name=again&topic=campaign.mms");
     assert_eq!(states(&shop, &ids).await, ["COMPLETED", "SCHEDULED again", "SCHEDULED again", "SCHEDULED again"]);
     let restarted = shop.api("GET triggers/a", Null).await;
     assert_eq!([&restarted["topic"], &restarted["due"]], ["campaign.mms", "2027-03-01T01:00:00Z"]);

@@ -11,9 +11,12 @@ use crate::support::{http_client, within};
 use crate::world::{NOON_BEFORE, World};
 
 /// The id, role and further fields of each key. Every key has the secret `s`.
-const KEYS: [(&str, &str, &str); 6] = [
+const KEYS: [(&str, &str, &str); 9] = [
     ("operator", "operator", ""),
     ("reader", "reader", ""),
+    ("inspector", "inspector", ""),
+    ("helpdesk", "inspector", "deny = ['full-data']"),
+    ("mixed", "operator", "namespaces = ['mall', 'default']"),
     ("marketer", "marketer", "topics = ['campaign.*']"),
     ("support", "support", ""),
     ("tenant", "operator", "namespaces = ['mall']"),

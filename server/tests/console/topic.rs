@@ -26,8 +26,8 @@ async fn a_topic_shows_its_work_and_forgets_it_after_six_hours() {
     }
 
     let tonight = operator.until_shows("tonight", "Dead letters 3").await;
-    assert_eq!(tonight.href("Dead letters 3"), "dead-letters");
-    assert!(tonight.links.contains(&("mail".into(), "topic?topic=mail".into())));
+    assert_eq!(tonight.href("Dead letters 3"), "dead-letters?ns=default");
+    assert!(tonight.links.contains(&("mail".into(), "topic?ns=default&topic=mail".into())));
     let page = operator.until_shows("topic?topic=mail", "<b>no order * 3").await;
     page.assert_shows(
         &["Completed 7", "Failed attempts 3", "Waiting 2", "Rate limit No limit", "Lease 30 seconds"],
@@ -71,7 +71,7 @@ async fn a_repeated_form_never_undoes_a_later_change() {
 
     // The topic was never configured, so it has no version yet.
     let rate = operator.open("rate?topic=mail&back=topic").await.post_form("rate").with("rate_per_second", "10");
-    assert_eq!(operator.submit(&rate).await.url, "topic?topic=mail");
+    assert_eq!(operator.submit(&rate).await.url, "topic?ns=default&topic=mail");
     operator.submit(&repeated(&rate)).await.assert_shows(&["limited to 10"], &[]);
     shop.api("PATCH topics/mail", json!({ "limits": { "ratePerSecond": 25 } })).await;
     let rejected = operator.submit(&rate).await;

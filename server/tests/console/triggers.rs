@@ -47,7 +47,7 @@ async fn the_list_is_in_due_order_and_pages_in_both_directions() {
     shop.schedule("morning", 90, due("a.points", "18h")).await;
     shop.schedule("tonight", 20, due("z.coupon", "12h")).await;
     let operator = shop.person("operator").await;
-    let first = operator.open("triggers").await;
+    let first = operator.open("triggers?ns=default").await;
     assert_eq!(prefixes(&first), [vec!["tonight"; 20], vec!["morning"; 30]].concat());
     first.assert_shows(&["110 triggers, earliest first"], &["Previous page", "First page", "Change all"]);
     assert!(first.html.contains("<option value=\"z.coupon\""), "{}", first.html);
@@ -68,8 +68,8 @@ async fn the_list_is_in_due_order_and_pages_in_both_directions() {
 
     shop.api("POST triggers/tonight-0/cancel", json!({})).await;
     for (query, bulk) in [
-        ("topic=z.coupon", Some("bulk?topic=z.coupon&state=OPEN")),
-        ("topic=z.coupon&state=SCHEDULED", Some("bulk?topic=z.coupon&state=SCHEDULED")),
+        ("topic=z.coupon", Some("bulk?ns=default&topic=z.coupon&state=OPEN")),
+        ("topic=z.coupon&state=SCHEDULED", Some("bulk?ns=default&topic=z.coupon&state=SCHEDULED")),
         ("topic=z.coupon&state=CANCELLED", None),
         ("topic=typo", None),
     ] {
@@ -97,7 +97,7 @@ async fn an_action_on_selected_rows_spares_what_has_changed_and_is_safe_to_repea
     postpone("job-1").await;
     let results = operator.submit(&confirmation.post_form("selected")).await;
     results.assert_shows(&["Cancelled 1 trigger.", "job-1 Not changed", "job-2 Changed"], &["Send again"]);
-    assert_eq!(results.href("Back to the list"), "triggers?topic=mail");
+    assert_eq!(results.href("Back to the list"), "triggers?ns=default&topic=mail");
     for (id, expected) in [("job-0", "SCHEDULED"), ("job-1", "SCHEDULED"), ("job-2", "CANCELLED"), ("slow-0", "FIRED")]
     {
         assert_eq!(state(&shop, id).await, expected, "{id}");
@@ -113,7 +113,11 @@ async fn an_action_on_selected_rows_spares_what_has_changed_and_is_safe_to_repea
         // A further field makes the node run the form again, as another node would.
         for form in [form.clone(), form.and("again", "yes")] {
             let done = operator.submit(&form).await;
-            assert!(done.url == "triggers?topic=mail" && done.text.contains(notice), "{action}: {}", done.text);
+            assert!(
+                done.url == "triggers?ns=default&topic=mail" && done.text.contains(notice),
+                "{action}: {}",
+                done.text
+            );
         }
     }
     shop.advance_between_polls("mail", 1).await;
@@ -185,7 +189,7 @@ async fn a_dead_payment_has_a_remedy_instead_of_a_requeue() {
     list.assert_shows(&["Some cannot be requeued", "Drop all"], &["Requeue"]);
     let page = operator.open(list.href("bosingak.gift")).await;
     page.assert_shows(&["Settle its gift or order"], &["Requeue"]);
-    assert_eq!(page.href("Gift g1"), "gift?id=g1");
+    assert_eq!(page.href("Gift g1"), "gift?ns=default&id=g1");
     let drop = page.href("Drop dead letter");
     let requeue = operator.open(&drop.replace("action=drop", "action=requeue")).await;
     assert!(requeue.text.contains("Settle its gift") && requeue.forms.iter().all(|it| it.action != "trigger-change"));
@@ -203,14 +207,20 @@ async fn a_triggers_page_shows_its_timeline_its_json_and_its_campaign() {
     let operator = shop.person("operator").await;
     let page = operator.open("trigger?id=job-0").await;
     page.assert_shows(&[r#"{ "z": 9007199254740993, "a": [ "<b>" ] }"#], &["Failed"]);
-    assert_eq!([page.href("spring"), page.href("mail")], ["campaigns?name=spring&topic=mail", "topic?topic=mail"]);
+    assert_eq!(
+        [page.href("spring"), page.href("mail")],
+        ["campaigns?ns=default&name=spring&topic=mail", "topic?ns=default&topic=mail"]
+    );
 
     let retry = |error: &str| json!({ "retry": { "error": error, "retryAfter": "600s" } });
     for (outcome, shown) in [
-        (retry("one"), "12:00 KST Failed 1 test one 2027-02-13 12:10 KST Waiting 2"),
-        (retry("two"), "Failed 1 test one 2027-02-13 12:20 KST Failed 2 test two 2027-02-13 12:30 KST Waiting 3"),
-        (json!({ "snooze": { "after": "600s" } }), "Failed 2 test two 2027-02-13 12:50 KST Waiting 3 Snoozes 1"),
-        (json!({ "success": {} }), "Failed 2 test two 2027-02-13 13:00 KST Completed 3 test"),
+        (retry("one"), "12:00 KST Failed 1 test 0 ms one 2027-02-13 12:10 KST Waiting 2"),
+        (
+            retry("two"),
+            "Failed 1 test 0 ms one 2027-02-13 12:20 KST Failed 2 test 0 ms two 2027-02-13 12:30 KST Waiting 3",
+        ),
+        (json!({ "snooze": { "after": "600s" } }), "Failed 2 test 0 ms two 2027-02-13 12:50 KST Waiting 3 Snoozes 1"),
+        (json!({ "success": {} }), "Failed 2 test 0 ms two 2027-02-13 13:00 KST Completed 3 test"),
     ] {
         shop.work("mail", 1, outcome).await;
         operator.open("trigger?id=job-0").await.assert_shows(&[shown], &[]);
@@ -233,7 +243,7 @@ async fn a_triggers_page_counts_its_expired_leases() {
     assert_eq!(shop.api("GET triggers/job-0", Value::Null).await["expiredLeases"], 1);
     let page = operator.open("trigger?id=job-0").await;
     page.assert_shows(
-        &["Failed 1 doomed", "Dead letter 2 test gone Expired leases 1", "It is empty."],
+        &["Failed 1 doomed", "Dead letter 2 test 0 ms gone Expired leases 1", "It is empty."],
         &["Snoozes", "not kept"],
     );
 }
@@ -254,7 +264,7 @@ async fn a_late_repeat_does_not_undo_a_later_pause_or_resume_of_a_series() {
         // An occurrence is not a change.
         shop.world.advance(3_600).await;
         for form in [form.clone(), form.clone().and("again", "soon")] {
-            assert_eq!(operator.submit(&form).await.url, "series");
+            assert_eq!(operator.submit(&form).await.url, "series?ns=default");
             assert_eq!(state().await, wanted);
         }
         shop.api(&format!("POST series/{id}/{opposite}"), json!({})).await;

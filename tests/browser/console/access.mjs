@@ -13,7 +13,7 @@ await check('sign-in and a pause work behind a proxy with a path prefix', async 
   await page.getByLabel('Reason').fill('behind a proxy');
   await button(page, 'Pause topic points.expire').click();
   await shows(page, '#pauses', 'behind a proxy');
-  assert.equal(page.url(), `${base}/console/tonight`);
+  assert.equal(page.url(), `${base}/console/tonight?ns=default`);
   const cookies = await page.context().cookies();
   assert.deepEqual(cookies.map(({ path, httpOnly, sameSite }) => [path, httpOnly, sameSite]), Array(2).fill(['/ops/console', true, 'Lax']));
   assert(!JSON.stringify(cookies).includes(secretOf('operator')));
@@ -62,7 +62,7 @@ await check('a role cannot post the forms of another, and no other site can post
     return async (screen, form = { csrf }, headers = {}) =>
       (await page.request.post(urlOf(screen), { form: { ...fields, ...form, ...(form.csrf === true && { csrf }) }, headers })).status();
   };
-  for (const role of ['reader', 'marketer', 'support']) {
+  for (const role of ['reader', 'inspector', 'marketer', 'support']) {
     const post = await poster(role);
     for (const screen of Object.entries(forms).flatMap(([owner, screens]) => (owner === role ? [] : screens))) {
       assert.equal(await post(screen), 403, `${role} posts ${screen}`);

@@ -50,8 +50,8 @@ await check('a refresh keeps what is typed, checked, focused or pointed at, and 
   const rowsAre = (...ids) => refreshed(ids, async () => String(await page.locator('tbody td:nth-child(2)').allInnerTexts()) === String(ids));
   const box = (id) => page.locator('tr', { hasText: id }).getByRole('checkbox');
 
-  await page.getByText('Open by id').click();
-  await page.getByLabel('Trigger id').fill('half typed');
+  await page.getByText('More filters').click();
+  await page.getByLabel('Label', { exact: true }).fill('half typed');
   await box('live-c').check();
   await link(page, 'live-b').hover();
   await add('live-a', 1);
@@ -61,8 +61,8 @@ await check('a refresh keeps what is typed, checked, focused or pointed at, and 
   await rowsAre('live-a', 'live-b', 'live-c');
   assert.deepEqual(await Promise.all(['live-a', 'live-b', 'live-c'].map((id) => box(id).isChecked())), [false, false, true]);
   assert(await box('live-c').evaluate((node) => node === document.activeElement));
-  assert(await page.getByLabel('Trigger id').isVisible());
-  assert.equal(await page.getByLabel('Trigger id').inputValue(), 'half typed');
+  assert(await page.getByLabel('Label', { exact: true }).isVisible());
+  assert.equal(await page.getByLabel('Label', { exact: true }).inputValue(), 'half typed');
 
   await link(page, 'live-a').focus();
   await api('POST', 'triggers/live-a/cancel', {});

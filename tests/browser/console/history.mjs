@@ -6,8 +6,8 @@ import { PHONE, api, button, check, inspect, link, schedule, shows, signIn, unti
 
 const ERROR = '<img src=x> 503 from the mail provider';
 const LANGUAGES = [
-  ['en', {}, { runNow: 'Run now', dead: 'Dead letter', again: 'Run again', running: 'Running', missing: 'Triggers may be missing' }],
-  ['ko', { ...PHONE, colorScheme: 'dark' }, { runNow: '지금 실행', dead: '데드 레터', again: '한 번 더 실행', running: '실행 중', missing: '빠진 트리거' }],
+  ['en', {}, { all: 'All runs', runNow: 'Run now', dead: 'Dead letter', again: 'Run again', running: 'Running', missing: 'Triggers may be missing' }],
+  ['ko', { ...PHONE, colorScheme: 'dark' }, { all: '모든 실행', runNow: '지금 실행', dead: '데드 레터', again: '복제해서 실행', running: '실행 중', missing: '빠진 트리거' }],
 ];
 
 const hiddenTableWidth = (page) => page.locator('.scroll').evaluate((box) => box.scrollWidth - box.clientWidth);
@@ -38,6 +38,9 @@ for (const [locale, options, words] of LANGUAGES) {
     await api('POST', `dead-letters/${encodeURIComponent(id)}/requeue`, {});
     await until('the success', () => work(topic));
     await link(page, series).click();
+    await shows(page, 'tbody', ERROR);
+    await inspect(page, `${locale}-history-results`);
+    await link(page, words.all).click();
     await shows(page, 'tbody', 'customer=<b>42');
     await shows(page, 'section .notice', words.missing);
     await inspect(page, `${locale}-history-runs`);

@@ -38,7 +38,7 @@ await check('the pages of links are accessible, and lead to the dead letter that
   await api('POST', 'work/complete', { executor: 'test', outcomes: [{ id, generation, attempt, token, partition, success: {} }] });
   await page.goto(urlOf(screenOf('{c9}-ship')));
   await byKeyboard(page, link(page, 'Open {c9}-charge'));
-  await shows(page, '.facts', 'card declined');
+  await shows(page, '#error', 'card declined');
 });
 
 await check('a parent is closed by keyboard', async () => {

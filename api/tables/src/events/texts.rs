@@ -249,7 +249,7 @@ pub(super) const TEXTS: &[[&str; 3]] = &[
     [
         "it may have been sent before a restore: requeue its dead letter, or cancel it",
         "It may have been sent before a restore: requeue its dead letter, or cancel it",
-        "복원 전에 발송되었을 수 있음: 데드 레터를 다시 실행하거나 선물을 취소하세요",
+        "복원 전에 발송되었을 수 있음: 데드 레터를 재처리하거나 선물을 취소하세요",
     ],
     ["it got a new link and code", "New link and code generated", "새 링크와 코드 생성됨"],
     ["cancelled after a restore", "Cancelled after a restore", "복원 후 취소됨"],

@@ -13,7 +13,9 @@ use futures::future::BoxFuture;
 use self::campaigns::{import, progress};
 use self::commerce::{customers, gift, manual_review, order, sale_edit, sale_forms, sales};
 use self::overview::{cluster, delivery_controls, tonight, topic};
-use self::triggers::{attention, bulk, dead_letters, list, run_again, selected_rows, series, trigger};
+use self::triggers::{
+    attention, bulk, dead_letters, list, run_again, search, selected_rows, series, series_results, trigger,
+};
 use crate::context::Cx;
 use crate::failure::no_such_error;
 use crate::view::{Page, ScreenResult};
@@ -22,7 +24,7 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
     let ready = |answer: ScreenResult| std::future::ready(answer).boxed();
     match cx.screen {
         "sign-in" => ready(Ok(sign_in::show(cx))),
-        "settings" => settings::show(cx).boxed(),
+        "settings" => ready(settings::show(cx)),
         // An empty page, from which other pages refresh the time and the pauses in their header.
         "header" => ready(Ok(Page::new("Bosingak", Vec::new()).into())),
         // The overview page, with the verdict on the next 24 hours.
@@ -33,6 +35,7 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         "rate" => delivery_controls::rate_and_target_form(cx).boxed(),
         "cluster" => cluster::show(cx).boxed(),
         "audit" => cluster::show_audit_log(cx).boxed(),
+        "search" => search::show(cx).boxed(),
         "triggers" => list::show(cx).boxed(),
         "dead-letters" => dead_letters::show(cx).boxed(),
         "selected" => selected_rows::show(cx).boxed(),
@@ -43,6 +46,7 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         "run-again" => run_again::show(cx).boxed(),
         "bulk" => bulk::show(cx).boxed(),
         "series" => series::show(cx).boxed(),
+        "series-results" => series_results::show(cx).boxed(),
         "calendars" => series::show_calendars(cx).boxed(),
         "series-run" => ready(Ok(series::run_now_form(cx))),
         "series-change" => series::pause_or_resume_form(cx).boxed(),

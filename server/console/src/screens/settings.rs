@@ -1,29 +1,11 @@
-//! The choice of namespace and time zone. `cx.t` selects the Korean or the English text.
+//! The choice of the time zone. `cx.t` selects the Korean or the English text.
 
 use node::error::Error;
-use proto::v1::ListNamespacesRequest;
 
 use crate::context::Cx;
-use crate::view::{Block, Field, Page, ScreenResult, Section};
+use crate::view::{Field, Page, ScreenResult, Section};
 
-pub async fn show(cx: &Cx) -> ScreenResult {
-    let caller = cx.caller()?;
-    let allowed = caller.api_key_scope().map(|scope| scope.namespaces.clone()).filter(|names| !names.is_empty());
-    let names = match allowed {
-        Some(names) => Ok(names),
-        None => cx.call_cached(ListNamespacesRequest::default()).await.map(|list| {
-            // `*` stands for all namespaces, and cannot be chosen.
-            let others = list
-                .namespaces
-                .into_iter()
-                .map(|namespace| namespace.name)
-                .filter(|name| name != "default" && name != "*");
-            ["default".to_owned()].into_iter().chain(others).collect()
-        }),
-    };
-    let link = |name: &String| cx.link_if_permitted(name, cx.home_screen(), &[("ns", name)]);
-    let namespaces = names.map(|names| vec![Block::links(names.iter().map(link))]);
-
+pub fn show(cx: &Cx) -> ScreenResult {
     let expected = cx.t("Asia/Seoul과 같은 시간대 이름을 입력하세요.", "Enter the name of a zone, such as Asia/Seoul.");
     // `form_error` is set when the form is shown again with an error, and must not fail a second time.
     if cx.form_error.is_none() && cx.has_non_empty_param("zone") && input::time::find_zone(cx.param("zone")).is_none() {
@@ -36,9 +18,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         "이 브라우저에서 모든 시각을 이 시간대로 표시하고 입력합니다.",
         "In this browser, all times are shown and read in this zone.",
     );
-    let sections = vec![
-        cx.section_or_error(cx.t("네임스페이스", "Namespace"), namespaces),
-        Section { is_narrow: true, ..Section::new(cx.t("시간", "Time"), vec![form.into()]).note(note) },
-    ];
+    let sections =
+        vec![Section { is_narrow: true, ..Section::new(cx.t("시간", "Time"), vec![form.into()]).note(note) }];
     Ok(Page::new(cx.t("설정", "Settings"), sections).into())
 }

@@ -68,6 +68,8 @@ pub struct Field {
     pub hint: String,
     pub error: String,
     pub is_required: bool,
+    /// The number of fields before it that have the same name.
+    pub repetition: usize,
 }
 
 #[derive(Clone, Default)]
@@ -105,6 +107,7 @@ impl Field {
     fn id(&self) -> String {
         match self.input {
             Input::Checkbox(_) => format!("field-{}-{}", self.name, self.value),
+            _ if self.repetition > 0 => format!("field-{}-{}", self.name, self.repetition),
             _ => format!("field-{}", self.name),
         }
     }

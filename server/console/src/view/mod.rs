@@ -152,8 +152,9 @@ pub enum Block {
     Chart(Chart),
     Form(Form),
     Links(Vec<Link>),
+    Tabs(Vec<ListTab>),
     /// A heading, and the blocks that are collapsed below it until it is clicked.
-    Details(&'static str, Vec<Block>),
+    Details(String, Vec<Block>),
     /// A button that submits the form of a screen again, to confirm a dry run.
     Resubmit {
         screen: &'static str,
@@ -198,6 +199,15 @@ impl Block {
     }
 }
 
+/// One of the lists between which a screen switches.
+#[derive(Clone)]
+pub struct ListTab {
+    pub link: Link,
+    pub is_current: bool,
+    /// The formatted length of the list, if it is known.
+    pub count: Option<String>,
+}
+
 /// A large number with its name and a remark.
 #[derive(Clone)]
 pub struct Figure {
@@ -236,8 +246,10 @@ pub enum Cell {
     NumberLink(Link),
     Badge(Tone, String),
     /// A red badge, followed by a text.
-    Flagged(&'static str, String),
+    Flagged(String, String),
     Link(Link),
+    /// Links in a line of text.
+    Links(Vec<Link>),
     /// Links that are shown as buttons.
     Actions(Vec<Link>),
     /// A bar with its text.
@@ -267,6 +279,7 @@ impl Cell {
             Cell::Number(..) | Cell::NumberLink(_) | Cell::Actions(_) => "right",
             Cell::Text(text) | Cell::Flagged(_, text) if text.len() > 30 => "long",
             Cell::Id(text) | Cell::Link(Link { text, .. }) if text.len() > 40 => "long",
+            Cell::Links(_) => "long",
             _ => "",
         }
     }

@@ -15,7 +15,7 @@ use tools::Tools;
 /// Writes a keys file with a key for each role, named after it. Returns its path and the keys.
 fn write_keys(folder: &Path) -> (PathBuf, Vec<String>) {
     let key = tls::ApiKey::new;
-    let mut keys = ["operator", "reader", "support", "service"].map(|role| key(role, role)).to_vec();
+    let mut keys = ["operator", "reader", "inspector", "support", "service"].map(|role| key(role, role)).to_vec();
     keys.push(key("leaver", "operator"));
     keys.push(tls::ApiKey { topics: vec!["campaign.*".into()], ..key("marketer", "marketer") });
     keys.push(tls::ApiKey { namespaces: vec!["mall".into()], ..key("tenant", "operator") });
@@ -69,6 +69,19 @@ async fn a_node_without_a_quorum_shows_the_outage_in_a_browser() -> anyhow::Resu
     let nodes: Vec<String> = cluster.nodes().iter().map(|node| format!("http://{}", node.client)).collect();
     let pids = [1, 2].map(|id| cluster.node(id).pid().expect("it runs"));
     browse(tools, "console/outage.mjs", json!({ "pids": pids, "cluster": { "nodes": nodes, "keys": keys } })).await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ten_questions_are_answered_within_their_clicks_in_a_browser() -> anyhow::Result<()> {
+    let tools = Tools::find();
+    let folder = tempfile::tempdir()?;
+    let (keys_file, keys) = write_keys(folder.path());
+    let options = harness::cluster::Options::default().with("api.keys_file", &format!("{keys_file:?}"));
+    let cluster = Cluster::start(options.with("api.anonymous", "true")).await?;
+    let nodes: Vec<String> = cluster.nodes().iter().map(|node| format!("http://{}", node.client)).collect();
+    assert_eq!(nodes.len(), 3);
+    browse(tools, "console/questions.mjs", json!({ "cluster": { "nodes": nodes, "keys": keys } })).await;
     Ok(())
 }
 

@@ -108,7 +108,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     }
     if sections.len() == 1 {
         let text = cx.t(
-            "여기서 기록할 내용이 없습니다. 원인이 실패한 트리거라면 그 데드 레터를 다시 실행하세요.",
+            "여기서 기록할 내용이 없습니다. 원인이 실패한 트리거라면 그 데드 레터를 재처리하세요.",
             "There is nothing to record here. If the problem is a failed trigger, requeue its dead letter.",
         );
         sections.push(Section::new(

@@ -38,8 +38,7 @@ impl CountKind {
             CountKind::Scheduled => ("triggers", ("state", "SCHEDULED")),
             CountKind::Blocked => ("triggers", ("blocked", "yes")),
             CountKind::Waiting => ("triggers", ("to", &*due_range_end)),
-            // A trigger stays fired between its attempts.
-            CountKind::Retrying => ("triggers", ("state", "FIRED")),
+            CountKind::Retrying => ("triggers", ("state", "RETRYING")),
             // This screen needs no filter.
             CountKind::DeadLetters => ("dead-letters", ("", "")),
         };

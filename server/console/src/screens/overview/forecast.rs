@@ -78,5 +78,5 @@ pub fn chart_and_table(cx: &Cx, forecast: &ForecastResponse, resolution: Resolut
     let counts = forecast.cells.iter().filter_map(|cell| Some((from_proto_time(cell.start)?, cell.count))).collect();
     let timeline =
         TimeAxis { start: cx.now(), span_s: resolution as i64 * BARS_PER_CHART, time_format: resolution.time_format() };
-    vec![timeline.bar_chart(cx, unit, Tone::Plain, counts), Block::Details(label, vec![table])]
+    vec![timeline.bar_chart(cx, unit, Tone::Plain, counts), Block::Details(label.into(), vec![table])]
 }

@@ -18,6 +18,7 @@ use proto::v1::{
 use super::counts::{self, CountKind};
 use super::forecast::{self, Resolution};
 use super::{topic, verdict};
+use crate::commerce_use;
 use crate::context::Cx;
 use crate::format::{duration_ms, from_proto_time, join_details, to_proto_time};
 use crate::view::{Block, Cell, Figure, Link, Page, ScreenResult, Section, Tone};
@@ -28,7 +29,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let sees_all_namespaces = cx.sees_all_namespaces();
     // `*` means all namespaces, and an empty one means that of the page.
     let scope = if sees_all_namespaces { "*" } else { "" };
-    let (verdict, status, by_minute, by_second, late, backlog, topics) = tokio::join!(
+    let (verdict, status, by_minute, by_second, late, backlog, topics, is_commerce_unused) = tokio::join!(
         cx.call_cached(GetVerdictRequest { namespace: scope.into() }),
         OptionFuture::from(sees_all_namespaces.then(|| cx.call_cached(StatusRequest {}))),
         OptionFuture::from(sees_all_namespaces.then(|| cx.call_cached(Resolution::Minute.forecast_request()))),
@@ -43,6 +44,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         ),
         cx.call_cached(ListBacklogRequest { namespace: scope.into(), ..Default::default() }),
         cx.call_cached(ListTopicsRequest::default()),
+        commerce_use::is_unused(cx),
     );
     // `unconfirmed` lists the partitions that did not answer. Without them, the sums would be too low.
     let backlog = backlog.and_then(|backlog| match backlog.unconfirmed.first() {
@@ -90,7 +92,8 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         sections.push(cx.section_or_error(cx.t("최근 지연", "Recently late"), table).refresh_id("late"));
     }
     let page = Page::new(cx.t("오늘 밤", "Tonight"), sections).actions([
-        cx.link_if_permitted(cx.t("오늘과 내일의 선물", "Gifts of today and tomorrow"), "gifts-today", &[]),
+        cx.link_if_permitted(cx.t("오늘과 내일의 선물", "Gifts of today and tomorrow"), "gifts-today", &[])
+            .filter(|_| !is_commerce_unused),
         cx.link_if_permitted(cx.t("네임스페이스 중지", "Pause namespace"), "pause", &[]).map(Link::with_bad_tone),
         cx.link_if_permitted(cx.t("전체 중지", "Pause all"), "pause", &[("all", "yes")])
             .map(Link::with_bad_tone)

@@ -6,6 +6,7 @@ use std::time::Duration;
 use input::number::format_with_commas;
 use jiff::SignedDuration;
 use node::concurrent::join_all;
+use node::security::api_keys::DeniableRight;
 use proto::v1::{
     ActivityStep, ErrorGroup, Finding, FindingKind, GetRequest, GetTopicActivityRequest, GetTopicActivityResponse,
     GetTopicRequest, GetVerdictRequest, HistoryLevel, ListBacklogRequest, Topic, TopicBacklog, TopicExecutor,
@@ -62,13 +63,13 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let settings = topic.as_ref().map(|topic| vec![setting_facts(cx, topic)]).map_err(Clone::clone);
     let sections = vec![
         cx.section_or_error("", status).without_border().refresh_id("now"),
+        activity_section("executors", cx.t("실행기", "Executors"), &|activity| vec![executor_table(cx, activity)]),
         activity_section("errors", cx.t("오류", "Errors"), &|activity| error_blocks(cx, activity, &executors))
             .note(&since),
         activity_section("work", cx.t("처리 현황", "Recent work"), &|activity| {
             recent_work_blocks(cx, name, activity)
         })
         .note(&since),
-        activity_section("executors", cx.t("실행기", "Executors"), &|activity| vec![executor_table(cx, activity)]),
         cx.section_or_error(cx.t("설정", "Settings"), settings).refresh_id("settings"),
     ];
     // `back` names the screen to which a form returns.
@@ -191,7 +192,8 @@ async fn latest_executor(cx: &Cx, group: &ErrorGroup) -> Option<String> {
 
 fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse, executors: &[Option<String>]) -> Vec<Block> {
     let row = |(group, executor): (&ErrorGroup, &Option<String>)| {
-        let params = [("topic", &*group.topic), ("group", &*group.error)];
+        let error = if cx.has_right(DeniableRight::FullData) { &group.error } else { "" };
+        let params = [("topic", &*group.topic), ("group", error)];
         let dead_letters = cx.link_if_permitted(cx.t("데드 레터", "Dead letters"), "dead-letters", &params);
         let cells = [
             Cell::text(&group.error),
@@ -279,7 +281,7 @@ fn recent_work_blocks(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) 
         chart(cx.t("분당 완료한 트리거", "Triggers completed per minute"), Tone::Good, |step| step.completed),
         chart(cx.t("분당 실패한 시도", "Failed attempts per minute"), Tone::Bad, |step| step.failed),
         chart(cx.t("대기 중인 트리거", "Triggers waiting"), Tone::Plain, |step| step.waiting),
-        Block::Details(label, vec![Block::table(label, headers, rows.values().rev().map(row), "")]),
+        Block::Details(label.into(), vec![Block::table(label, headers, rows.values().rev().map(row), "")]),
     ]
 }
 

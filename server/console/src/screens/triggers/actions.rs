@@ -2,7 +2,7 @@
 
 use commerce_rules::triggers::{self as business, OwningRecordKind};
 use node::error::Error;
-use node::validate::{INTERNAL_NAME_PREFIX, Violations};
+use node::validate::{INTERNAL_NAME_PREFIX, is_application_trigger};
 use proto::v1::{
     AbortRequest, CancelRequest, CloseChildrenRequest, DropDeadLetterRequest, RequeueDeadLetterRequest,
     RescheduleRequest, RetryNowRequest, RunNowRequest, Trigger, TriggerState, When, when,
@@ -55,7 +55,7 @@ impl TriggerAction {
             TriggerAction::Reschedule => cx.t("트리거 옮기기", "Move trigger"),
             TriggerAction::RunNow => cx.t("지금 실행", "Run now"),
             TriggerAction::RetryNow => cx.t("지금 재시도", "Retry now"),
-            TriggerAction::Requeue => cx.t("다시 실행", "Requeue"),
+            TriggerAction::Requeue => cx.t("재처리", "Requeue"),
             TriggerAction::Cancel => cx.t("트리거 취소", "Cancel trigger"),
             TriggerAction::Abort => cx.t("트리거 중단", "Abort trigger"),
             TriggerAction::DropDeadLetter => cx.t("데드 레터 폐기", "Drop dead letter"),
@@ -139,14 +139,14 @@ impl TriggerAction {
             }
             TriggerAction::Requeue if OwningRecordKind::from_trigger_id(&trigger.id).is_some() => (
                 cx.t(
-                    "다시 실행하면 결제, 환불, 발송이 두 번 될 수 있습니다. 선물이나 주문에서 처리한 뒤 폐기하세요.",
+                    "재처리하면 결제, 환불, 발송이 두 번 될 수 있습니다. 선물이나 주문에서 처리한 뒤 폐기하세요.",
                     "A requeue could charge, refund or send twice. Settle its gift or order, and then drop it.",
                 ),
                 record_link,
             ),
             TriggerAction::DropDeadLetter => (
                 cx.t(
-                    "폐기하면 선물이나 대기 순번이 끝나지 않습니다. 다시 실행하세요.",
+                    "폐기하면 선물이나 대기 순번이 끝나지 않습니다. 재처리하세요.",
                     "Without it, its gift or its place in a queue would never end. Requeue it instead.",
                 ),
                 record_link,
@@ -199,12 +199,6 @@ impl TriggerAction {
             }
         }
     }
-}
-
-/// Returns whether a trigger is a caller's work, and not that of a gift, an order or the server.
-pub fn is_application_trigger(id: &str) -> bool {
-    // Unlike a test for `INTERNAL_NAME_PREFIX`, this accepts the ids that the server generates for callers' work.
-    Violations::run_checks(|v| v.reject_internal_id("id", id)).is_ok()
 }
 
 /// Returns the link to the gift, order or sale that a trigger belongs to.

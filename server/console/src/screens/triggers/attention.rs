@@ -96,8 +96,7 @@ async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
     let lookups: Vec<_> = ids.iter().map(|id| trigger_links::find_trigger(cx, id)).collect();
     let parents = try_join_all(lookups).await?;
     let row = |parent: &Trigger| {
-        let counts = parent.child_counts?;
-        let close = trigger_links::close_parent_link(cx, parent)?;
+        let counts = parent.child_counts.filter(|counts| !counts.closed)?;
         let pending = cx.url("triggers", &[("label", &format!("parent={}", parent.id))]);
         Some([
             trigger_links::linked_id_cell(cx, &parent.id),
@@ -105,7 +104,7 @@ async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
             Cell::NoWrap(cx.format_relative_time(parent.created)),
             Cell::number(counts.total),
             Cell::NumberLink(Link::new(format_with_commas(counts.pending.into()), pending)),
-            Cell::row_action_buttons(&parent.id, [Some(close)]),
+            Cell::row_action_buttons(&parent.id, [trigger_links::close_parent_link(cx, parent)]),
         ])
     };
     let headers = [

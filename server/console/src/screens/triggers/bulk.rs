@@ -23,7 +23,7 @@ const ACTIONS: [(&str, BulkAction, &str, &str); 7] = [
     ("earlier", BulkAction::Shift, "앞당기기", "Shift to earlier"),
     ("abort", BulkAction::Abort, "중단 (발동된 작업 포함)", "Abort, including fired work"),
     ("skip", BulkAction::Skip, "중지된 토픽의 밀린 작업 건너뛰기", "Skip what is due in paused topics"),
-    ("requeue", BulkAction::Requeue, "데드 레터 다시 실행", "Requeue dead letters"),
+    ("requeue", BulkAction::Requeue, "데드 레터 재처리", "Requeue dead letters"),
     ("drop", BulkAction::Drop, "데드 레터 폐기", "Drop dead letters"),
 ];
 
@@ -237,7 +237,7 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
         BulkAction::Shift => tr!(cx, "{count} 옮기기", "Shift {count}"),
         BulkAction::Abort => tr!(cx, "{count} 중단", "Abort {count}"),
         BulkAction::Skip => tr!(cx, "{count} 건너뛰기", "Skip {count}"),
-        BulkAction::Requeue => tr!(cx, "{count} 다시 실행", "Requeue {count}"),
+        BulkAction::Requeue => tr!(cx, "{count} 재처리", "Requeue {count}"),
         BulkAction::Drop => tr!(cx, "{count} 폐기", "Drop {count}"),
         _ => tr!(cx, "{count} 취소", "Cancel {count}"),
     };

@@ -3,6 +3,7 @@
 
 use input::number::format_with_commas;
 use node::error::Error;
+use node::security::api_keys::DeniableRight;
 use proto::v1::{
     DeadLetterFilter, ErrorGroup, ListDeadLettersRequest, ListDeadLettersResponse, ListOrder, ListResponse,
     SummarizeDeadLettersRequest, Trigger,
@@ -10,33 +11,42 @@ use proto::v1::{
 
 use super::actions::TriggerAction;
 use super::pager::{self, Paging, TriggerPage};
-use super::{filter, selected_rows, trigger_links};
+use super::{cells, filter, selected_rows, state_tabs, trigger_links};
 use crate::context::Cx;
 use crate::view::{Block, Cell, Link, Notice, Page, ScreenResult, Section, Tone};
 
 /// The parameters of this screen's filter.
 const FILTER_PARAMS: [&str; 5] = ["topic", "error", "group", "died-from", "died-to"];
-const ERROR_CHARS_SHOWN: usize = 200;
 
 pub async fn show(cx: &Cx) -> ScreenResult {
-    let (topic, results) = tokio::join!(filter::topic_field(cx), results(cx));
+    let (tabs, topic, results) =
+        tokio::join!(state_tabs::block(cx, filter::DEAD_LETTERED), filter::topic_field(cx), results(cx));
+    let Results { sections, is_on_one_page } = results?;
     let fields = [topic].into_iter().chain(filter::dead_letter_fields(cx));
     // The form keeps the selected error group in a hidden field. Its section has no title.
-    let form = cx
-        .new_filter_form("dead-letters", &cx.current_params_named(&["group"]), cx.t("조회", "Filter"))
-        .fields(fields)
-        .with_fields_in_row();
-    let sections = [Section::new("", vec![form.into()])].into_iter().chain(results?).collect();
-    Ok(cx.auto_refreshing_page(Page::new(cx.t("데드 레터", "Dead letters"), sections)))
+    let form =
+        cx.new_filter_form("dead-letters", &cx.current_params_named(&["group"]), cx.t("조회", "Filter")).fields(fields);
+    let filters = Section::new("", vec![tabs, filter::folded_form(cx, form)]);
+    let page = Page::new(cx.t("데드 레터", "Dead letters"), [vec![filters], sections].concat());
+    // The groups, like a search by error, read all dead letters. A refresh must not read more than a page.
+    let is_search = cx.has_non_empty_param("error") || cx.has_non_empty_param("group");
+    Ok(if is_on_one_page && !is_search { cx.auto_refreshing_page(page) } else { page.into() })
 }
 
-async fn results(cx: &Cx) -> Result<Vec<Section>, Error> {
+#[derive(Default)]
+struct Results {
+    sections: Vec<Section>,
+    is_on_one_page: bool,
+}
+
+async fn results(cx: &Cx) -> Result<Results, Error> {
     if cx.form_error.is_some() {
-        return Ok(Vec::new());
+        return Ok(Results::default());
     }
     let conditions = filter::dead_letter_filter(cx)?;
-    let (groups, list) = tokio::join!(error_groups_section(cx, &conditions), list_section(cx, &conditions));
-    Ok(vec![groups, list?])
+    let (groups, page) = tokio::join!(error_groups_section(cx, &conditions), read_page(cx, &conditions));
+    let page = page?;
+    Ok(Results { sections: vec![groups, list_section(cx, &page)], is_on_one_page: page.is_only_page(cx) })
 }
 
 async fn error_groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section {
@@ -79,6 +89,8 @@ async fn error_groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section
             "{count}개만 집계했습니다. 토픽이나 시각으로 범위를 좁히세요.",
             "Only {count} were counted. Narrow the list by topic or time."
         )
+    } else if !cx.has_right(DeniableRight::FullData) {
+        tr!(cx, "이 키로는 오류 내용을 볼 수 없습니다.", "This key cannot read errors.")
     } else if summary.groups.iter().map(|group| group.count).sum::<u64>() < total.count {
         tr!(cx, "가장 많은 오류만 표시합니다.", "Only the most frequent errors are shown.")
     } else {
@@ -97,10 +109,15 @@ fn group_row(cx: &Cx, group: &ErrorGroup) -> (String, [Cell; 6]) {
     let params = [group_params, cx.current_params_named(&["error", "died-from", "died-to"])].concat();
     let list_url = cx.url("dead-letters", &params);
     let [requeue, drop] = filter::requeue_and_drop_links(cx, &params);
+    let count = format_with_commas(group.count);
     let cells = [
         Cell::text(&group.error),
         cx.topic_cell(&group.topic),
-        Cell::NumberLink(Link::new(format_with_commas(group.count), list_url.clone())),
+        // The list selects by the error, which this key may not read.
+        match cx.has_right(DeniableRight::FullData) {
+            true => Cell::NumberLink(Link::new(count, list_url.clone())),
+            false => Cell::Number(Tone::Plain, count),
+        },
         cx.time_cell(group.first),
         cx.time_cell(group.last),
         // The text names the row for screen readers.
@@ -109,8 +126,7 @@ fn group_row(cx: &Cx, group: &ErrorGroup) -> (String, [Cell; 6]) {
     (list_url, cells)
 }
 
-async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section, Error> {
-    let title = cx.t("결과", "Results");
+async fn read_page(cx: &Cx, conditions: &DeadLetterFilter) -> Result<TriggerPage, Error> {
     let request = |Paging { page_token, page_size, with_total }| ListDeadLettersRequest {
         topic: filter::selected_topic(cx),
         error_contains: conditions.error_contains.clone(),
@@ -129,9 +145,13 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
         total,
         ..Default::default()
     };
-    let trigger_page = TriggerPage::read(cx, request, to_list_response).await?;
+    TriggerPage::read(cx, request, to_list_response).await
+}
+
+fn list_section(cx: &Cx, trigger_page: &TriggerPage) -> Section {
+    let title = cx.t("결과", "Results");
     let row = |trigger: &Trigger| {
-        let error = input::text::truncate_to_code_points(&trigger.last_error, ERROR_CHARS_SHOWN).to_owned();
+        let error = cells::first_line(&trigger.last_error);
         let cells = [
             trigger_links::linked_id_cell(cx, &trigger.id),
             cx.topic_cell(&trigger.topic),
@@ -140,7 +160,7 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
             // Other triggers wait for this dead letter until it is requeued or dropped.
             match trigger.blocks_others {
                 // `Flagged` shows a red badge before the error.
-                true => Cell::Flagged(cx.t("다른 작업 차단", "Blocks others"), error),
+                true => Cell::Flagged(cx.t("다른 작업 차단", "Blocks others").into(), error),
                 false => Cell::Text(error),
             },
         ];
@@ -155,7 +175,7 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
     ];
     // A trigger's id shows whether a business, such as gifts, created it.
     if trigger_page.triggers.iter().any(|trigger| !TriggerAction::Requeue.is_allowed_for_id(&trigger.id)) {
-        let title = cx.t("다시 실행할 수 없는 것이 있습니다", "Some cannot be requeued");
+        let title = cx.t("재처리할 수 없는 것이 있습니다", "Some cannot be requeued");
         let line = tr!(
             cx,
             "결제, 환불, 선물 발송이 여기에 해당합니다. 각 트리거의 페이지에서 처리 방법을 안내합니다.",
@@ -165,5 +185,5 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
     }
     let bulk_links = filter::requeue_and_drop_links(cx, &cx.current_params_named(&FILTER_PARAMS))
         .map(|link| link.filter(|_| !trigger_page.is_whole_list_empty(cx)));
-    Ok(Section::new(title, blocks).note(trigger_page.total_count_text(cx, ListOrder::Time)).actions(bulk_links))
+    Section::new(title, blocks).note(trigger_page.total_count_text(cx, ListOrder::Time)).actions(bulk_links)
 }

@@ -5,13 +5,15 @@ use commerce_rules::triggers::{
     GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC, PARTIAL_REFUND_TOPIC, PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC,
     PAYMENT_REFUND_TOPIC,
 };
+use input::text::normalize_single_line;
 use node::error::Error;
+use node::security::api_keys::DeniableRight;
 use node::validate::INTERNAL_NAME_PREFIX;
 use proto::v1::{DeadLetterFilter, ListTopicsRequest, TriggerFilter, TriggerState};
 
 use crate::context::Cx;
-use crate::format::{OptionalTime, from_proto_time};
-use crate::view::{Field, Link};
+use crate::format::{OptionalTime, from_proto_time, join_details};
+use crate::view::{Block, Field, Form, Link};
 
 /// The URL parameters of a filter. `from` and `to` limit the due time, and `died-from` and `died-to` the time of
 /// dead-lettering. `order` only sorts the list.
@@ -23,7 +25,11 @@ const DEAD_LETTER_PARAMS: [&str; 4] = ["error", "group", "died-from", "died-to"]
 pub const NOT_ENDED: &str = "OPEN";
 /// The value of `state` for the triggers that executors hold.
 pub const RUNNING: &str = "RUNNING";
-const DEAD_LETTERED: &str = "DEAD_LETTERED";
+/// The value of `state` for the triggers that wait for another attempt, or are in it.
+pub const RETRYING: &str = "RETRYING";
+pub const DEAD_LETTERED: &str = "DEAD_LETTERED";
+pub const COMPLETED: &str = "COMPLETED";
+pub const ANY_STATE: &str = "UNSPECIFIED";
 const ERROR_CHARS_MAX: usize = 1_024;
 /// The topics whose dead letters cannot be requeued, because they move money or send a gift.
 const RUN_ONCE_TOPICS: [&str; 6] = [
@@ -47,16 +53,32 @@ pub fn from_request(cx: &Cx) -> Result<TriggerFilter, Error> {
         dead_letters: has_dead_letter_params(cx).then(|| dead_letter_filter(cx)).transpose()?,
         ..Default::default()
     };
-    if cx.has_non_empty_param("label") {
-        let expected = cx.t("campaign=spring과 같이 입력하세요.", "Enter a label such as campaign=spring.");
-        let (key, value) = cx
-            .param("label")
-            .split_once('=')
-            .filter(|(_, value)| !value.is_empty())
-            .ok_or_else(|| Error::invalid("label", expected).translated())?;
-        filter.labels.insert(input::text::normalize_single_line(key), input::text::normalize_single_line(value));
+    for label in labels(cx) {
+        let invalid = || {
+            cx.invalid_field(
+                "label",
+                "campaign=spring과 같이 키마다 값을 하나씩 입력하세요.",
+                "Enter a label such as campaign=spring, with one value for each key.",
+            )
+        };
+        let (key, value) = label.split_once('=').filter(|(_, value)| !value.is_empty()).ok_or_else(invalid)?;
+        let value = normalize_single_line(value);
+        if filter.labels.insert(normalize_single_line(key), value.clone()).is_some_and(|other| other != value) {
+            return Err(invalid());
+        }
     }
     Ok(filter)
+}
+
+/// Returns the labels of the request, which must all match.
+pub fn labels(cx: &Cx) -> Vec<&str> {
+    cx.param_values("label").into_iter().filter(|label| !label.is_empty()).collect()
+}
+
+/// Returns the URL that lists the triggers with these labels in any state, newest first.
+pub fn label_search_url(cx: &Cx, labels: &[impl AsRef<str>]) -> String {
+    let labels = labels.iter().map(|label| ("label", label.as_ref()));
+    cx.url("triggers", &labels.chain([("state", ANY_STATE), ("order", "newest")]).collect::<Vec<_>>())
 }
 
 pub fn selected_topic(cx: &Cx) -> String {
@@ -70,12 +92,12 @@ pub fn selected_state(cx: &Cx) -> Result<Option<TriggerState>, Error> {
         "" | "UNSPECIFIED" | DEAD_LETTERED if has_dead_letter_params(cx) => Ok(Some(TriggerState::DeadLettered)),
         _ if has_dead_letter_params(cx) => Err(invalid()),
         "" | "UNSPECIFIED" | NOT_ENDED => Ok(None),
-        RUNNING => Ok(Some(TriggerState::Fired)),
+        RUNNING | RETRYING => Ok(Some(TriggerState::Fired)),
         name => TriggerState::from_str_name(&format!("TRIGGER_STATE_{name}")).map(Some).ok_or_else(invalid),
     }
 }
 
-fn has_dead_letter_params(cx: &Cx) -> bool {
+pub fn has_dead_letter_params(cx: &Cx) -> bool {
     DEAD_LETTER_PARAMS.iter().any(|name| cx.has_non_empty_param(name))
 }
 
@@ -108,7 +130,10 @@ pub fn applicable_bulk_actions(cx: &Cx) -> &'static [&'static str] {
 
 fn bulk_actions_for(params: &[(&str, &str)]) -> &'static [&'static str] {
     let selects_dead_letters = DEAD_LETTER_PARAMS.iter().any(|name| !param_value(params, name).is_empty());
+    let label_count = params.iter().filter(|(name, value)| *name == "label" && !value.is_empty()).count();
     match param_value(params, "state") {
+        // A node of an earlier release could get the form, and would read only the first label.
+        _ if label_count > 1 => &[],
         "" | "UNSPECIFIED" if !selects_dead_letters => {
             &["cancel", "later", "earlier", "abort", "skip", "requeue", "drop"]
         }
@@ -147,7 +172,7 @@ pub fn requeue_and_drop_links(cx: &Cx, params: &[(&str, &str)]) -> [Option<Link>
     let link =
         |text, action| bulk_change_link(cx, text, &[params, &[("state", DEAD_LETTERED), ("action", action)]].concat());
     [
-        link(cx.t("모두 다시 실행", "Requeue all"), "requeue"),
+        link(cx.t("모두 재처리", "Requeue all"), "requeue"),
         link(cx.t("모두 폐기", "Drop all"), "drop").map(Link::with_bad_tone),
     ]
 }
@@ -155,14 +180,18 @@ pub fn requeue_and_drop_links(cx: &Cx, params: &[(&str, &str)]) -> [Option<Link>
 /// Returns the fields of a filter, without the state and the conditions on dead letters.
 pub async fn form_fields(cx: &Cx) -> Vec<Field> {
     let blocked = [("", cx.t("전체", "Any")), ("yes", cx.t("차단된 것만", "Only blocked"))];
-    vec![
-        topic_field(cx).await,
-        cx.field("label", cx.t("레이블", "Label")).with_placeholder("campaign=spring"),
+    let label = cx.field("label", cx.t("레이블", "Label")).with_placeholder("campaign=spring");
+    let mut fields = vec![topic_field(cx).await, label.clone()];
+    for (repetition, value) in cx.param_values("label").into_iter().enumerate().skip(1) {
+        fields.push(Field { value: value.to_owned(), repetition, ..label.clone() });
+    }
+    fields.extend([
         // `None`: the field has no initial time.
         cx.time_field("from", cx.t("이 시각부터", "Due from"), None),
         cx.time_field("to", cx.t("이 시각 전까지", "Due before"), None),
         cx.select_field("blocked", cx.t("차단 여부", "Blocked"), &blocked),
-    ]
+    ]);
+    fields
 }
 
 /// Returns a choice of the namespace's topics, or a text field if they cannot be listed.
@@ -178,10 +207,23 @@ pub async fn topic_field(cx: &Cx) -> Field {
     cx.select_field("topic", label, &[("", cx.t("전체", "Any"))].into_iter().chain(topics).collect::<Vec<_>>())
 }
 
-pub fn dead_letter_fields(cx: &Cx) -> [Field; 3] {
-    [
-        cx.field("error", cx.t("오류에 포함된 글", "Error contains")),
+pub fn dead_letter_fields(cx: &Cx) -> impl Iterator<Item = Field> {
+    let error = cx.field("error", cx.t("오류에 포함된 글", "Error contains"));
+    cx.has_right(DeniableRight::FullData).then_some(error).into_iter().chain([
         cx.time_field("died-from", cx.t("실패 시각: 이 시각부터", "Died from"), None),
         cx.time_field("died-to", cx.t("실패 시각: 이 시각 전까지", "Died before"), None),
-    ]
+    ])
+}
+
+/// Returns the form of a list's filter, folded below a summary of the conditions that are set.
+pub fn folded_form(cx: &Cx, form: Form) -> Block {
+    let form = form.with_fields_in_row();
+    if cx.form_error.is_some() {
+        return form.into();
+    }
+    // The tabs show the state, and the list its order.
+    let is_shown = |field: &&Field| !field.value.is_empty() && !["state", "order"].contains(&field.name.as_str());
+    let conditions = form.fields.iter().filter(is_shown).map(|field| format!("{}: {}", field.label, field.value));
+    let summary = join_details([tr!(cx, "상세 조건", "More filters")].into_iter().chain(conditions));
+    Block::Details(summary, vec![form.into()])
 }

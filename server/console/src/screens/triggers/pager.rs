@@ -57,7 +57,8 @@ pub struct Paging {
 pub struct TriggerPage {
     pub triggers: Vec<Trigger>,
     pub next_page_token: String,
-    total: ListTotal,
+    /// `None` if the list was not counted.
+    total: Option<ListTotal>,
     coverage: ListCoverage,
 }
 
@@ -75,13 +76,13 @@ impl TriggerPage {
         let mut coverage = ListCoverage::default();
         let split_response = |response| {
             let page = to_list_response(response);
-            total.get_or_init(|| page.total.unwrap_or_default());
+            total.get_or_init(|| page.total);
             coverage = page.coverage.unwrap_or_default();
             (page.triggers, page.next_page_token)
         };
         let (triggers, next_page_token) =
             cx.read_items_across_pages((token, PAGE_SIZE), request, split_response).await?;
-        Ok(TriggerPage { triggers, next_page_token, total: total.into_inner().unwrap_or_default(), coverage })
+        Ok(TriggerPage { triggers, next_page_token, total: total.into_inner().flatten(), coverage })
     }
 
     /// Returns whether triggers may match that no page of the list has.
@@ -91,7 +92,7 @@ impl TriggerPage {
 
     /// Returns the progress of an unfinished search by label, or the reasons why triggers may be missing.
     pub fn coverage_notice(&self, cx: &Cx) -> Option<Block> {
-        if !self.next_page_token.is_empty() && cx.has_non_empty_param("label") {
+        if !self.next_page_token.is_empty() && cx.searches_by_label() {
             // The time stands still within a burst, so the page number shows progress too.
             let page = match cx.param_values("before").len() {
                 earlier @ ..EARLIER_PAGES_MAX => (earlier + 1).to_string(),
@@ -107,6 +108,11 @@ impl TriggerPage {
                 Notice::new(Tone::Info, cx.t("검색이 끝나지 않았습니다", "The search is unfinished"), [line]).into(),
             );
         }
+        self.gaps_notice(cx)
+    }
+
+    /// Returns the reasons why triggers may be missing.
+    pub fn gaps_notice(&self, cx: &Cx) -> Option<Block> {
         let new_leader = self.coverage.new_leader.then(|| {
             tr!(cx, "새 리더가 실행 중인 작업을 파악하고 있습니다.", "A new leader is still learning what is running.")
         });
@@ -119,15 +125,19 @@ impl TriggerPage {
         self.may_miss_triggers().then(|| Notice::new(Tone::Warning, title, lines).into())
     }
 
+    pub fn is_only_page(&self, cx: &Cx) -> bool {
+        self.next_page_token.is_empty() && !cx.has_non_empty_param("page")
+    }
+
     pub fn is_whole_list_empty(&self, cx: &Cx) -> bool {
-        self.triggers.is_empty() && self.next_page_token.is_empty() && !cx.has_non_empty_param("page")
+        self.triggers.is_empty() && self.is_only_page(cx)
     }
 
     /// Returns a text with the length of the whole list.
     pub fn total_count_text(&self, cx: &Cx, order: ListOrder) -> String {
-        let count = cx.format_trigger_count(self.total.count.max(self.triggers.len() as u64));
-        let is_only_page = self.next_page_token.is_empty() && !cx.has_non_empty_param("page");
-        match self.total.at_least && !is_only_page || self.may_miss_triggers() {
+        let total = self.total.unwrap_or(ListTotal { count: 0, at_least: true });
+        let count = cx.format_trigger_count(total.count.max(self.triggers.len() as u64));
+        match total.at_least && !self.is_only_page(cx) || self.may_miss_triggers() {
             true if self.triggers.is_empty() => String::new(),
             true => tr!(cx, "{count} 이상 (끝까지 세지 않음)", "At least {count}; the rest were not counted"),
             false if order == ListOrder::TimeDescending => tr!(cx, "{count}, 최신순", "{count}, newest first"),

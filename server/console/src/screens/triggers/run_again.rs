@@ -10,7 +10,7 @@ use crate::context::Cx;
 use crate::view::{Block, Link, ScreenResult};
 
 fn title(cx: &Cx) -> &'static str {
-    cx.t("한 번 더 실행", "Run again")
+    cx.t("복제해서 실행", "Run again")
 }
 
 /// Returns the link to the form, if the trigger can run again. A dead letter is requeued instead.

@@ -6,11 +6,12 @@ use node::concurrent::join_all;
 use node::error::Error;
 use node::peers::series_revision::{self, SeriesRevision};
 use proto::series::v1::{
-    GetCalendarRequest, ListSeriesRequest, PauseSeriesRequest, ResumeSeriesRequest, RunNowResult, RunSeriesNowRequest,
-    Series, SeriesState,
+    GetCalendarRequest, ListSeriesRequest, NotRunReason, PauseSeriesRequest, ResumeSeriesRequest, RunNowResult,
+    RunSeriesNowRequest, Series, SeriesState, SeriesStatus,
 };
+use proto::v1::{ListTopicsRequest, Topic};
 
-use super::{list, pager, trigger_links};
+use super::{pager, trigger_links};
 use crate::context::Cx;
 use crate::labels::BadgeState;
 use crate::view::{Block, Cell, Link, Notice, NoticeLine, PAGE_SIZE, Page, Reply, ScreenResult, Section, Tone};
@@ -26,12 +27,14 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         })
         .await?;
     let lookups: Vec<_> = series.iter().map(|series| last_result(cx, series)).collect();
-    let last_results = join_all(lookups).await;
+    let (last_results, topics) = tokio::join!(join_all(lookups), cx.call_cached(ListTopicsRequest::default()));
+    let topics = topics.unwrap_or_default().topics;
     let headers = [
         "ID",
         cx.t("상태", "State"),
         cx.t("최근 결과", "Last result"),
         cx.t("토픽", "Topic"),
+        cx.t("토픽의 데드 레터", "Its dead letters"),
         cx.t("규칙", "Rule"),
         cx.t("다음 실행", "Next"),
         cx.t("정기 실행", "Scheduled runs"),
@@ -42,7 +45,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let table = Block::table(
         title,
         headers,
-        series.iter().zip(last_results).map(|(series, last_result)| series_row(cx, series, last_result)),
+        series.iter().zip(last_results).map(|(series, last_result)| series_row(cx, series, last_result, &topics)),
         cx.t("시리즈가 없습니다.", "There are no series."),
     );
     // The links to other pages keep no filter parameters.
@@ -68,57 +71,93 @@ async fn last_result(cx: &Cx, series: &Series) -> Cell {
     }
 }
 
-fn series_row(cx: &Cx, series: &Series, last_result: Cell) -> [Cell; 9] {
+fn series_row(cx: &Cx, series: &Series, last_result: Cell, topics: &[Topic]) -> [Cell; 10] {
     let id = series.id.as_str();
     let status = series.status.clone().unwrap_or_default();
-    let change = |text, action| cx.link_if_permitted(text, "series-change", &[("id", id), ("action", action)]);
-    let (state, action) = match status.state() {
-        SeriesState::Active => (cx.badge(Tone::Good, "활성", "Active"), change(cx.t("중지", "Pause"), "pause")),
-        SeriesState::Paused => {
-            (cx.badge(Tone::Warning, "일시 중지", "Paused"), change(cx.t("재개", "Resume"), "resume"))
-        }
-        _ => (cx.badge(Tone::Muted, "종료", "Ended"), None),
-    };
     let counts = status.counts.unwrap_or_default();
-    // The dates that did not run, by reason. `clock_change`: a change of the zone's offset skipped or repeated the
-    // local time. `refused`: the date's trigger could not be scheduled.
     let skipped = [
-        (counts.missed, cx.t("놓침", "missed")),
-        (counts.overlap, cx.t("이전 실행과 겹침", "overlapped")),
-        (counts.excluded, cx.t("제외", "excluded")),
-        (counts.clock_change, cx.t("시각 변경", "clock change")),
-        (counts.refused, cx.t("거부", "rejected")),
-        (counts.day_off, cx.t("휴일", "day off")),
+        (counts.missed, NotRunReason::Missed),
+        (counts.overlap, NotRunReason::Overlap),
+        (counts.excluded, NotRunReason::Excluded),
+        (counts.clock_change, NotRunReason::ClockChange),
+        (counts.refused, NotRunReason::Refused),
+        (counts.day_off, NotRunReason::DayOff),
     ];
     let skipped: Vec<_> = skipped
         .iter()
         .filter(|(count, _)| *count > 0)
-        .map(|(count, why)| format!("{why} {}", format_with_commas(*count)))
+        .map(|(count, why)| format!("{} {}", not_run_reason_name(cx, *why), format_with_commas(*count)))
         .collect();
-    let label = format!("series={id}");
-    let runs_url = cx.url("triggers", &[&[("label", label.as_str())][..], &list::HISTORY_PARAMS].concat());
-    let rule = format!("{} {}", status.description, series.time_zone);
-    let calendars: Vec<_> = series.calendars.iter().map(|id| ("id", id.as_str())).collect();
-    let run_now = cx.link_if_permitted(cx.t("지금 실행", "Run now"), "series-run", &[("id", id)]);
+    let results_url = cx.url("series-results", &[("id", id)]);
+    let topic = series.trigger.as_ref().map_or("", |template| &template.topic);
     [
-        Cell::Link(Link::new(id, runs_url.clone())),
-        state,
+        Cell::Link(Link::new(id, results_url.clone())),
+        state_badge(cx, series),
         last_result,
-        cx.topic_cell(series.trigger.as_ref().map_or("", |template| &template.topic)),
-        if calendars.is_empty() {
-            Cell::Text(rule)
-        } else {
-            Cell::Link(Link::new(rule, cx.url("calendars", &calendars)))
-        },
+        cx.topic_cell(topic),
+        dead_letters_cell(cx, topics.iter().find(|known| known.name == topic)),
+        rule_cell(cx, series),
         cx.time_cell(status.next.and_then(|next| next.due)),
-        Cell::NumberLink(Link::new(format_with_commas(counts.ran), runs_url)),
+        Cell::NumberLink(Link::new(format_with_commas(counts.ran), results_url)),
         Cell::Text(skipped.join(", ")),
-        Cell::row_action_buttons(id, [run_now, action]),
+        Cell::row_action_buttons(id, action_links(cx, series)),
     ]
 }
 
+fn dead_letters_cell(cx: &Cx, topic: Option<&Topic>) -> Cell {
+    let link = topic.filter(|topic| topic.unconfirmed.is_empty()).and_then(|topic| {
+        let count = Some(topic.counts?.dead_lettered).filter(|count| *count > 0)?;
+        cx.link_if_permitted(format_with_commas(count), "dead-letters", &[("topic", &topic.name)])
+    });
+    link.map_or_else(|| Cell::Number(Tone::Muted, String::new()), |link| Cell::NumberLink(link.with_bad_tone()))
+}
+
+fn state_of(series: &Series) -> SeriesState {
+    series.status.as_ref().map(SeriesStatus::state).unwrap_or_default()
+}
+
+pub fn state_badge(cx: &Cx, series: &Series) -> Cell {
+    match state_of(series) {
+        SeriesState::Active => cx.badge(Tone::Good, "활성", "Active"),
+        SeriesState::Paused => cx.badge(Tone::Warning, "일시 중지", "Paused"),
+        _ => cx.badge(Tone::Muted, "종료", "Ended"),
+    }
+}
+
+/// Returns the rule in words, which links to the series' calendars.
+pub fn rule_cell(cx: &Cx, series: &Series) -> Cell {
+    let description = series.status.as_ref().map_or("", |status| &status.description);
+    let rule = format!("{description} {}", series.time_zone);
+    let calendars: Vec<_> = series.calendars.iter().map(|id| ("id", id.as_str())).collect();
+    if calendars.is_empty() { Cell::Text(rule) } else { Cell::Link(Link::new(rule, cx.url("calendars", &calendars))) }
+}
+
+pub fn action_links(cx: &Cx, series: &Series) -> [Option<Link>; 2] {
+    let id = series.id.as_str();
+    let change = |text, action| cx.link_if_permitted(text, "series-change", &[("id", id), ("action", action)]);
+    let pause_or_resume = match state_of(series) {
+        SeriesState::Active => change(cx.t("중지", "Pause"), "pause"),
+        SeriesState::Paused => change(cx.t("재개", "Resume"), "resume"),
+        _ => None,
+    };
+    [cx.link_if_permitted(cx.t("지금 실행", "Run now"), "series-run", &[("id", id)]), pause_or_resume]
+}
+
+pub fn not_run_reason_name(cx: &Cx, reason: NotRunReason) -> &'static str {
+    match reason {
+        NotRunReason::Missed | NotRunReason::Unspecified => cx.t("놓침", "missed"),
+        NotRunReason::Overlap => cx.t("이전 실행과 겹침", "overlapped"),
+        NotRunReason::Excluded => cx.t("제외", "excluded"),
+        // A change of the zone's offset skipped or repeated the local time.
+        NotRunReason::ClockChange => cx.t("시각 변경", "clock change"),
+        // The date's trigger could not be scheduled.
+        NotRunReason::Refused => cx.t("거부", "rejected"),
+        NotRunReason::DayOff => cx.t("휴일", "day off"),
+    }
+}
+
 /// Returns a notice with the warnings of these series, if they have any.
-fn warnings(cx: &Cx, all: &[Series]) -> Option<Block> {
+pub fn warnings(cx: &Cx, all: &[Series]) -> Option<Block> {
     let mut lines = Vec::new();
     for series in all {
         let warnings = series.status.iter().flat_map(|status| &status.warnings);

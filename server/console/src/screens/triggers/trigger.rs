@@ -2,13 +2,15 @@
 
 use input::number::format_with_commas;
 use node::error::Error;
+use node::security::api_keys::DeniableRight;
+use node::validate::is_application_trigger;
 use proto::v1::{GetRequest, GetTopicRequest, HistoryLevel, ListBacklogRequest, Progress, Trigger, TriggerState};
 
-use super::actions::{TriggerAction, is_application_trigger, owning_record_link};
-use super::list::labels_text;
-use super::{run_again, timeline, trigger_links};
+use super::actions::{TriggerAction, owning_record_link};
+use super::{cells, run_again, timeline, trigger_links};
 use crate::context::Cx;
 use crate::format::from_proto_time;
+use crate::labels::BadgeState;
 use crate::view::{Block, Cell, Link, Notice, NoticeLine, Page, ScreenResult, Section, Tone};
 
 /// Returns the trigger that the request names, with its history.
@@ -19,12 +21,12 @@ pub async fn get_trigger(cx: &Cx) -> Result<Trigger, Error> {
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let trigger = get_trigger(cx).await?;
-    let mut sections = Vec::new();
+    let mut sections = Vec::from_iter(error_section(cx, &trigger));
     // This section has no title, so it needs an id by which a page refresh can match it.
     let explanation = |blocks| cx.section_or_error("", blocks).without_border().refresh_id("why");
     if trigger.blocked.is_some() {
-        sections =
-            trigger_links::explain_blocking(cx, &trigger).await.unwrap_or_else(|error| vec![explanation(Err(error))]);
+        let causes = trigger_links::explain_blocking(cx, &trigger).await;
+        sections.extend(causes.unwrap_or_else(|error| vec![explanation(Err(error))]));
     } else if matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired) {
         sections.push(explanation(explain_waiting(cx, &trigger).await.map(|notice| vec![notice.into()])));
     } else if trigger.state() == TriggerState::DeadLettered && !trigger.dropped {
@@ -33,6 +35,8 @@ pub async fn show(cx: &Cx) -> ScreenResult {
             .or_else(|| TriggerAction::DropDeadLetter.why_not_applicable(cx, &trigger));
         let title = cx.t("저절로 다시 실행되지 않습니다", "It will not run again by itself");
         sections.push(explanation(Ok(vec![Notice::new(Tone::Bad, title, remedy).into()])));
+    } else {
+        sections.push(explanation(Ok(vec![ending_notice(cx, &trigger).into()])));
     }
     if let Some(Progress { done, total, message }) = trigger.progress.clone() {
         let amount = if total > 0 {
@@ -44,7 +48,6 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         sections.push(Section::new(cx.t("진행 상황", "Progress"), vec![Block::Progress { text, done, total }]));
     }
     sections.extend(trigger_links::sections(cx, &trigger));
-    sections.push(Section::new(cx.t("상세", "Details"), vec![details(cx, &trigger)]));
     sections.push(timeline::section(cx, &trigger));
     sections.push(Section::new(cx.t("페이로드", "Payload"), vec![payload_block(cx, &trigger)]));
     // `unreadable` means that the output is encrypted, and this node lacks the key.
@@ -52,12 +55,39 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         sections
             .push(Section::new(cx.t("출력", "Output"), vec![payload_or_output_block(cx, &trigger, &trigger.output)]));
     }
+    sections.push(Section::new(cx.t("상세", "Details"), vec![details(cx, &trigger)]));
     let actions = [TriggerAction::Reschedule]
         .into_iter()
         .chain(TriggerAction::MULTI_ROW_ACTIONS)
         .map(|action| action.form_link_if_applicable(cx, &trigger))
         .chain([run_again::link(cx, &trigger)]);
     Ok(cx.auto_refreshing_page(Page::new(&trigger.id, sections).actions(actions)))
+}
+
+/// Returns the last error, with its line breaks. The errors of a trigger that has succeeded are only in its timeline.
+fn error_section(cx: &Cx, trigger: &Trigger) -> Option<Section> {
+    let error = cells::last_error(trigger);
+    if error.is_empty() || trigger.state() == TriggerState::Completed {
+        return None;
+    }
+    let is_snooze = trigger.snoozes > 0 && cells::last_failure(trigger).is_none_or(|failure| failure.error != error);
+    let title = if is_snooze {
+        cx.t("최근 오류 또는 미룬 이유", "Last error or reason to wait")
+    } else {
+        cx.t("최근 오류", "Last error")
+    };
+    let text = if cx.has_right(DeniableRight::FullData) { Block::Code(error.into()) } else { hidden_block(cx) };
+    Some(Section::new(title, vec![text]).refresh_id("error"))
+}
+
+fn hidden_block(cx: &Cx) -> Block {
+    Block::Text(tr!(cx, "이 키로는 볼 수 없습니다.", "This key cannot read it."))
+}
+
+fn ending_notice(cx: &Cx, trigger: &Trigger) -> Notice {
+    let (tone, ..) = trigger.tone_and_names();
+    let ended = cx.format_relative_time(trigger.receipt.as_ref().and_then(|receipt| receipt.decided));
+    Notice::new(tone, format!("{}, {ended}", cx.state_name(trigger)), Vec::<NoticeLine>::new())
 }
 
 fn details(cx: &Cx, trigger: &Trigger) -> Block {
@@ -74,8 +104,7 @@ fn details(cx: &Cx, trigger: &Trigger) -> Block {
         (cx.t("예정 시각", "Due"), Cell::Text(cx.format_long_time(trigger.due))),
         // Set only if `due` is later than requested: the time had passed, or links delayed the trigger.
         (cx.t("요청한 시각", "Requested time"), cx.time_cell(trigger.requested_due)),
-        (cx.t("레이블", "Labels"), Cell::Id(labels_text(cx, trigger))),
-        (cx.t("최근 오류", "Last error"), Cell::text(&trigger.last_error)),
+        (cx.t("레이블", "Labels"), cells::labels(cx, trigger)),
         (cx.t("최근 결정", "Last decision"), cx.time_cell(receipt.decided)),
         (
             cx.t("영수증", "Receipt"),
@@ -107,6 +136,7 @@ fn payload_or_output_block(cx: &Cx, trigger: &Trigger, bytes: &[u8]) -> Block {
             "선물과 주문의 페이로드는 개인정보가 있어 표시하지 않습니다.",
             "The payloads of gifts and orders are not shown, because they hold personal data.",
         ),
+        _ if !cx.has_right(DeniableRight::FullData) => return hidden_block(cx),
         Ok("") if trigger.unreadable => {
             cx.t("암호화되어 있고, 이 노드에 키가 없습니다.", "It is encrypted, and this node lacks the key.")
         }

@@ -134,7 +134,7 @@ fn root_cause_text(cx: &Cx, trigger: &Trigger) -> String {
     match (trigger.state(), trigger.child_counts.filter(|_| trigger.blocked.is_some())) {
         (TriggerState::DeadLettered, _) => tr!(
             cx,
-            "{id}: 데드 레터입니다. 다시 실행하거나 폐기해야 합니다.",
+            "{id}: 데드 레터입니다. 재처리하거나 폐기해야 합니다.",
             "{id} is a dead letter. It must be requeued or dropped."
         ),
         (_, Some(counts)) if !counts.closed => {
@@ -193,7 +193,7 @@ pub fn sections(cx: &Cx, trigger: &Trigger) -> Vec<Section> {
         facts.push((cx.t("부모", "Parent"), linked_id_cell(cx, &trigger.parent)));
     }
     if trigger.children.is_some_and(|children| children.wait_for_dead_letters) {
-        let text = cx.t("다시 실행하거나 폐기할 때까지 대기", "It waits for a requeue or a drop");
+        let text = cx.t("재처리하거나 폐기할 때까지 대기", "It waits for a requeue or a drop");
         facts.push((cx.t("자식 실패 시", "If a child fails"), Cell::text(text)));
     }
     if let Some(concurrency) = &trigger.concurrency {

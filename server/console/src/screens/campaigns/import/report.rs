@@ -148,7 +148,7 @@ fn dead_letters_warning(cx: &Cx, rows: &ImportRows) -> Option<Notice> {
     let count = cx.format_count_with_unit(rows.dead_letter_count, "개", "row");
     let advice = tr!(
         cx,
-        "같은 파일을 다시 가져와도 발송되지 않습니다. 운영자에게 다시 실행을 요청하거나, 파일에 그 행만 남기고 ‘ID 접두사’를 \
+        "같은 파일을 다시 가져와도 발송되지 않습니다. 운영자에게 재처리를 요청하거나, 파일에 그 행만 남기고 ‘ID 접두사’를 \
          입력하세요. 어느 행인지는 결과 파일에 있습니다.",
         "Importing the same file does not send them. Ask an operator to requeue them, or keep only those rows in the \
          file and enter a ‘Prefix for ids’. The result file shows which they are.",
