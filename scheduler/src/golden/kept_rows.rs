@@ -72,10 +72,17 @@ pub(super) fn attempt_times(golden: &mut Golden) {
         |kept| decode_id_and_trigger(&kept).unwrap(),
     );
 
-    let timed = StoredReceipt { delivered_ms: Some(5_100), ..receipt(2) };
-    golden.value("receipt-with-delivery-time", timed, StoredReceipt::encode_to_vec, |kept: Bytes| {
-        StoredReceipt::decode(kept).unwrap()
-    });
+    let final_receipt = Some(StoredReceipt { delivered_ms: Some(5_100), ..receipt(2) });
+    let record = IdRecord {
+        stage: Stage::Ended,
+        lane: LaneId::new(TopicId(7), Class::Low),
+        position: position(),
+        fingerprint: 8,
+        first_scheduled_at: at(1_000),
+        visible_until: at(9_000),
+        extras: IdExtras { final_receipt, ..IdExtras::default() },
+    };
+    golden.value("id-with-delivery-time", record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
 
     let mut group = RunGroup::default();
     for (place, delivered_at) in [None, Some(at(5_100)), None].into_iter().enumerate() {

@@ -357,3 +357,17 @@ fn a_label_is_compared_in_encoded_rows_in_every_list() {
         assert!(read < 100, "{read} rows were decoded");
     }
 }
+
+#[test]
+fn a_list_of_pending_triggers_by_label_has_bounded_pages() {
+    let mut partition = Partition::default();
+    schedule_jobs(&mut partition, 0..4_000);
+    let query = ListQuery { history: HistoryUse::Ignored, ..search(42) };
+    let mut pages = vec![read::list_by_time(&partition.store, &query, None, 1).unwrap()];
+    while let Some(after) = pages.last().unwrap().next {
+        pages.push(read::list_by_time(&partition.store, &query, Some(after), 1).unwrap());
+    }
+    let ids: Vec<_> = pages.iter().flat_map(|page| &page.items).map(|view| view.id.as_str()).collect();
+    assert_eq!(ids, ["j3042", "j2042", "j1042", "j42"]);
+    assert!(pages.len() > 1);
+}

@@ -40,7 +40,7 @@ async fn a_topic_shows_its_work_and_forgets_it_after_six_hours() {
     operator.open(page.href("due-")).await.assert_shows(&["no order 5555555"], &[]);
     operator.open(page.href("Completed 7")).await.assert_shows(&["due-"], &["later-"]);
     for (_, href) in page.links.iter().filter(|(_, href)| href.starts_with("triggers?")) {
-        operator.open(href).await.assert_shows(&["Results"], &["Check your input"]);
+        operator.open(href).await.assert_shows(&["More filters"], &["Check your input"]);
     }
     reader.open("topic?topic=mail").await.assert_shows(&["Completed 7", "*** 3"], &["Change rate", "no order"]);
     operator.open("topic?topic=mail").await.assert_shows(&["no order"], &["***"]);

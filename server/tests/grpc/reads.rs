@@ -77,13 +77,14 @@ async fn a_slow_watcher_misses_nothing_and_a_page_reads_a_bounded_number_of_rows
     let page = within(one.scheduler().list(v1::ListRequest { filter, ..Default::default() })).await.unwrap();
     assert_eq!(page.get_ref().triggers.iter().map(|trigger| &trigger.id).collect::<Vec<_>>(), ["0", "other-21999"]);
 
-    // A label needs every row, so the first page ends before the last topic.
-    let labels = [("rare".to_owned(), "yes".to_owned())];
+    // Only its row has the requested time of an overdue trigger, so the first page ends before the last topic.
+    let time = |seconds| prost_types::Timestamp { seconds, nanos: 0 };
+    let overdue = |id: &str, topic, seconds| crate::support::schedule(id, topic, v1::when::When::At(time(seconds)));
+    schedule(&one, 21, |id| overdue(&format!("overdue-{id}"), "topic-1", 200)).await;
     for (id, topic) in [("first", "topic-0"), ("last", "newest")] {
-        let request = v1::ScheduleRequest { labels: labels.clone().into(), ..after(id, topic, HOUR) };
-        one.scheduler().schedule(request).await.unwrap();
+        one.scheduler().schedule(overdue(id, topic, 100)).await.unwrap();
     }
-    let filter = Some(v1::TriggerFilter { labels: labels.into(), ..Default::default() });
+    let filter = Some(v1::TriggerFilter { due_to: Some(time(150)), ..Default::default() });
     let mut request = v1::ListRequest { filter, ..Default::default() };
     for id in ["first", "last"] {
         let page = within(one.scheduler().list(request.clone())).await.unwrap().into_inner();

@@ -66,13 +66,15 @@ async fn pages_are_in_order_and_have_every_trigger_once() {
     world.advance(3_600).await;
     until(async || (total(&http, &format!("{TRIGGERS}?state=fired")).await[0] == "40").then_some(())).await;
 
-    // One partition has more rows at one millisecond than a page may read, and few of them match.
-    let item = |number: u32| v1::ScheduleRequest {
-        labels: [("rare".to_owned(), number.is_multiple_of(3_999).to_string())].into(),
-        ..after(&format!("{{one}}{number}"), "peak", HOUR)
+    // One partition has more rows at one millisecond than a page may read, and few of them match. They are overdue, so
+    // only their rows have the requested time.
+    let item = |number: u32| {
+        let seconds = if number.is_multiple_of(3_999) { 86_400 } else { 2 * 86_400 };
+        let when = v1::when::When::At(prost_types::Timestamp { seconds, nanos: 0 });
+        crate::support::schedule(&format!("{{one}}{number}"), "peak", when)
     };
     let ids = schedule(&world.one, (0..12_000).map(item).collect()).await;
-    let rare = format!("{TRIGGERS}?order=time&label=rare=true");
+    let rare = format!("{TRIGGERS}?order=time&dueTo=1970-01-02T12:00:00Z");
     let (found, count) = pages(&http, &rare).await;
     assert!(found.iter().eq(ids.iter().step_by(3_999)) && count > 1, "{found:?} on {count} pages");
     assert_eq!(total(&http, &rare).await[1], true);

@@ -16,11 +16,11 @@ async fn a_setting_hides_the_commerce_screens() {
             (response.status().as_u16(), within(response.text()).await.expect("a page"))
         };
         for (screen, parts) in [
-            ("tonight", &["href=\"sales\"", "href=\"customers\"", "href=\"gifts-today\""][..]),
+            ("tonight", &["href=\"sales?", "href=\"customers?"][..]),
             ("attention", &["Gifts that need review", "Orders that need review"]),
         ] {
             let (status, page) = open(Method::GET, screen).await;
-            assert!(status == 200 && page.contains("href=\"import\""), "{status} {page}");
+            assert!(status == 200 && page.contains("href=\"import?"), "{status} {page}");
             assert!(parts.iter().all(|part| page.contains(part) == is_shown), "{page}");
         }
         for screen in ["sales", "campaign", "customers", "gifts-today"] {

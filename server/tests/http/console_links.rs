@@ -128,7 +128,11 @@ async fn a_strict_dead_letter_is_named_as_the_cause_and_raises_no_lateness_alarm
     assert_eq!(scene.series("bosingak_unserved_triggers", "").await, [0.0; 0]);
     assert_eq!(scene.series("bosingak_topic_triggers", "topic=\"last\"").await, [0.0; 3]);
     let tonight = scene.page("tonight", &[]).await;
-    assert_shows(&tonight, &["triggers?topic=last&#38;blocked=yes"], &["and has no executor", "blocked for a day"]);
+    assert_shows(
+        &tonight,
+        &["triggers?ns=default&#38;topic=last&#38;blocked=yes"],
+        &["and has no executor", "blocked for a day"],
+    );
     assert_eq!(tonight.matches(">No executor<").count(), 1, "only the topic `plain` needs one: {tonight}");
     let delete = v1::DeleteTopicRequest { name: "last".into(), ..Default::default() };
     let refusal = scene.world.one.topics().delete_topic(delete).await.unwrap_err();
@@ -137,7 +141,7 @@ async fn a_strict_dead_letter_is_named_as_the_cause_and_raises_no_lateness_alarm
     let cause = "{k}-2 is a dead letter";
     let absent = ["Run now", "has no executor"];
     assert_shows(&scene.trigger_page("{k}-3").await, &[cause, "Holds the concurrency key", "1 at a time"], &absent);
-    assert_shows(&scene.trigger_page("{k}-4").await, &[cause, "href=\"trigger?id=%7Bk%7D-3\""], &absent);
+    assert_shows(&scene.trigger_page("{k}-4").await, &[cause, "href=\"trigger?ns=default&#38;id=%7Bk%7D-3\""], &absent);
     assert_shows(&scene.page("dead-letters", &[]).await, &["Blocks others"], &[]);
     let change = async |id, action| scene.page("trigger-change", &[("id", id), ("action", action)]).await;
     assert_shows(&change("{k}-3", "move").await, &["it still waits"], &[]);
@@ -146,9 +150,9 @@ async fn a_strict_dead_letter_is_named_as_the_cause_and_raises_no_lateness_alarm
     let drop_all = scene.page("bulk", &[("topic", "sync"), ("action", "drop")]).await;
     assert_shows(&drop_all, &["depend on them are cancelled"], &[]);
     let list = scene.page("triggers", &[("blocked", "yes")]).await;
-    assert_shows(&list, &[">{k}-3<", ">{k}-4<"], &["trigger?id=plain"]);
+    assert_shows(&list, &[">{k}-3<", ">{k}-4<"], &["trigger?ns=default&#38;id=plain"]);
     let of_topic = scene.page("triggers", &[("topic", "last"), ("blocked", "yes")]).await;
-    assert_shows(&of_topic, &["bulk?topic=last&#38;blocked=yes"], &[]);
+    assert_shows(&of_topic, &["bulk?ns=default&#38;topic=last&#38;blocked=yes"], &[]);
     assert_shows(&scene.page("triggers", &[("label", "concurrency-key=k")]).await, &[">{k}-3<"], &[">{k}-4<"]);
 
     scene.world.advance(24 * HOUR_S - 601).await;
@@ -187,7 +191,7 @@ async fn the_console_shows_parents_progress_and_outputs() {
     scene.world.advance(2).await;
     let unlisted = ["{q}-closed", "{p}-young", "{p}-elsewhere"];
     assert_shows(&scene.page("attention", &[]).await, &[">{p}-open<", "action=close"], &unlisted);
-    let open = ["is not closed yet", "action=close", "triggers?label=parent%3D%7Bp%7D-open"];
+    let open = ["is not closed yet", "action=close", "triggers?ns=default&#38;label=parent%3D%7Bp%7D-open"];
     assert_shows(&scene.trigger_page("{p}-open").await, &open, &[]);
     let closed = ["{q}-child is a dead letter", "waits for 1 of 1 children"];
     assert_shows(&scene.trigger_page("{q}-closed").await, &closed, &["action=close"]);

@@ -90,6 +90,7 @@ pub enum NodeEvent {
 
 /// An event of a caller.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "every call has an answer, so a box would only add an allocation")]
 pub enum CallerEvent {
     /// The caller makes its next call.
     Next,
@@ -168,6 +169,7 @@ pub enum Rpc {
 
 /// The response to a call.
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "most responses are replies")]
 pub enum Response {
     /// The state machine's reply to a command.
     Decided(Reply),
