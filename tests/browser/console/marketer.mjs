@@ -62,7 +62,7 @@ await check('a sale is watched live, exported and changed', async () => {
   const entries = (await audit()).length;
   await operator.fill('[name=stock-coupon]', '25');
   for (const _ of range(10)) {
-    const [response] = await Promise.all([operator.waitForResponse(/sale\?id=spring/), operator.clock.runFor(2000)]);
+    const [response] = await Promise.all([operator.waitForResponse(/sale\?ns=default&id=spring/), operator.clock.runFor(2000)]);
     await response.finished();
   }
   await operator.keyboard.type('0');

@@ -28,6 +28,7 @@ async fn the_cli_shows_what_happened_to_jobs() {
     tokio::join!(
         jobs_of_a_customer(&scene),
         failures_across_a_requeue(&scene),
+        a_retry_behind_a_backlog(&scene),
         a_dropped_dead_letter(&scene),
         a_running_job(&scene),
         runs_of_a_series(&scene),
@@ -74,10 +75,22 @@ async fn failures_across_a_requeue(scene: &Scene) {
 
     let failures = ["full-1", "full-2", "full-3", "on flaky-worker (dead-lettered)"];
     expect(scene, "trigger get flaky", 0, &[&failures[..], &["COMPLETED", "NOT KEPT     payload"]].concat()).await;
+    expect(scene, "trigger get flaky", 0, &["including any prefetching", "FAILED IN    1: ", "REQUEUED     3: 2"])
+        .await;
     expect(scene, "trigger explain flaky", 0, &failures).await;
     assert_eq!(json(scene, "trigger explain flaky").await["findings"].as_array().unwrap().len(), 1);
     expect(scene, "trigger list --topic flaky --history", 0, &["  3  ", "full-3"]).await;
     expect(scene, "trigger run-again flaky", 4, &["the payload was not kept"]).await;
+}
+
+async fn a_retry_behind_a_backlog(scene: &Scene) {
+    run(scene, "topic update patient --initial-backoff 1h --max-backoff 1h").await;
+    run(scene, "trigger schedule --topic patient --id failed-once --in 0s").await;
+    work(scene, "patient", 1, "echo try-later >&2; false").await;
+    run(scene, "trigger schedule --topic patient --id untried --in 0s").await;
+
+    assert_eq!(run(scene, "trigger list --topic patient --retrying -q").await.out, "failed-once\n");
+    expect(scene, "trigger list --topic patient --retrying", 0, &["LAST ERROR", "try-later"]).await;
 }
 
 async fn a_dropped_dead_letter(scene: &Scene) {

@@ -54,16 +54,10 @@ fn running_attempt(trigger: &Trigger) -> Option<&RunningAttempt> {
 }
 
 /// Describes a failure, starting with its number.
-pub fn describe_failure(failure: &FailedAttempt) -> String {
-    let FailedAttempt { number, time, executor, error, dead_lettered, timing, requeued, .. } = failure;
+pub fn describe_failure(FailedAttempt { number, time, executor, error, dead_lettered, .. }: &FailedAttempt) -> String {
     let place = if executor.is_empty() { String::new() } else { format!(" on {executor}") };
-    let duration = timing.map(|timing| format!(" after {}", format_time_until_outcome(timing))).unwrap_or_default();
-    let effect = match requeued {
-        Some(_) => format!(" (dead-lettered, requeued at {})", timestamp::format(*requeued)),
-        None if *dead_lettered => " (dead-lettered)".to_owned(),
-        None => String::new(),
-    };
-    format!("{number} at {}{place}{duration}{effect}: {error}", timestamp::format(*time))
+    let effect = if *dead_lettered { " (dead-lettered)" } else { "" };
+    format!("{number} at {}{place}{effect}: {error}", timestamp::format(*time))
 }
 
 fn format_time_until_outcome(timing: AttemptTiming) -> String {
@@ -75,6 +69,12 @@ fn describe_timing(trigger: &Trigger) -> Option<String> {
     let timing = trigger.receipt.as_ref()?.timing?;
     let delivered = timestamp::format(timing.delivered);
     Some(format!("{} from the delivery at {delivered}, including any prefetching", format_time_until_outcome(timing)))
+}
+
+/// Describes each failure for which `describe` has a text, after its number.
+fn describe_each_failure(trigger: &Trigger, describe: impl Fn(&FailedAttempt) -> Option<String>) -> String {
+    let numbered = |failure: &FailedAttempt| Some(format!("{}: {}", failure.number, describe(failure)?));
+    failures(trigger).iter().filter_map(numbered).collect::<Vec<_>>().join(", ")
 }
 
 /// Names the executor that holds a trigger, and since when.
@@ -97,6 +97,10 @@ pub fn detail_rows(trigger: &Trigger) -> impl Iterator<Item = (&'static str, Str
     ]
     .into_iter()
     .chain(failures(trigger).iter().map(|failure| ("FAILURE", describe_failure(failure))))
+    .chain([
+        ("FAILED IN", describe_each_failure(trigger, |failure| failure.timing.map(format_time_until_outcome))),
+        ("REQUEUED", describe_each_failure(trigger, |failure| Some(timestamp::format(Some(failure.requeued?))))),
+    ])
     .map(|(label, text)| (label, escape_controls(&text)))
 }
 

@@ -64,7 +64,7 @@ class RecordsTest {
             Map.entry(Order.Result.class, "receipt"),
             Map.entry(Payment.class, "orderId paymentKey refundedAt refundedManually"),
             Map.entry(Place.class, "availability earliestReturn free held priority saleOpensAt saleTitle"),
-            Map.entry(Receipt.class, "firedIndex"),
+            Map.entry(Receipt.class, "firedIndex timing"),
             Map.entry(Sale.class, "closesAtLocal keepDays line opensAtLocal unknownPayments unknownSince warnings"),
             Map.entry(
                     Sale.Item.class,
@@ -78,6 +78,7 @@ class RecordsTest {
                     "dropped expiredLeases firstGeneration formerParent outputJson outputText"
                             + " payloadJson payloadText snoozes"),
             Map.entry(Trigger.Dependency.class, "outputJson outputText"),
+            Map.entry(Trigger.FailedAttempt.class, "requeued timing"),
             Map.entry(Voucher.class, "forfeitedWon refundedWon"),
             Map.entry(Voucher.Owned.class, "number startsAt"),
             Map.entry(Voucher.Result.class, "receipt"),
