@@ -33,8 +33,8 @@ def handle(job):
         child.terminate()
         child.join()
     if (pid := os.fork()) == 0:
-        sys.exit()
-    os.waitpid(pid, 0)
+        sys.exit(3)
+    assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 3
 """
 
 OWN_SIGNAL_HANDLER = """

@@ -3,6 +3,7 @@
 import os
 import queue
 import threading
+import traceback
 from collections.abc import Callable
 
 # A task may return a last step that does not block.
@@ -17,6 +18,32 @@ def spawn(task: Callable[[], None], name: str) -> threading.Thread:
 
 def is_main_thread() -> bool:
     return threading.current_thread() is threading.main_thread()
+
+
+def _run_and_end_forked_child(task: Task) -> Callable[[], None] | None:
+    """Runs a task. A child that it has forked ends with it, and skips the exit handlers of C libraries.
+
+    That of OpenSSL would wait forever for a lock that another thread of the parent held at the fork.
+    """
+    pid = os.getpid()
+    exit_status = 0
+    try:
+        return task()
+    except BaseException as error:
+        if os.getpid() != pid:
+            exit_status = _report_exit(error)
+        raise
+    finally:
+        if os.getpid() != pid:
+            os._exit(exit_status)
+
+
+def _report_exit(error: BaseException) -> int:
+    """Prints the exception that ends a process, unless it only has an exit status. Returns that status."""
+    if isinstance(error, SystemExit) and isinstance(error.code, int | None):
+        return error.code or 0
+    traceback.print_exception(error)
+    return 1
 
 
 class Threads:
@@ -49,12 +76,8 @@ class Threads:
             self._idle = 0
 
     def _serve(self) -> None:
-        pid = os.getpid()
         while task := self._tasks.get():
-            last_step = task()
-            # A child that the task has forked ends with this thread, which is its only one.
-            if os.getpid() != pid:
-                return
+            last_step = _run_and_end_forked_child(task)
             with self._lock:
                 if self._is_closed:
                     self._tasks.put(None)
