@@ -18,11 +18,13 @@ class History(unittest.TestCase):
         client.call("PATCH", "topics/erased", {"limits": {"history": "none"}})
         worker = Worker(client, name="mailer")
         running: list[Trigger] = []
+        retrying: list[Trigger] = []
 
         @worker.handler("kept")
         def handle(job: Delivery) -> None:
             if job.attempt == 1:
                 raise Retry("busy", after="1ms")
+            retrying.extend(client.list(retrying=True))
             # The leaders of a test cluster may be new.
             with contextlib.suppress(IncompleteListError):
                 running.extend(client.list(running=True))
@@ -40,6 +42,7 @@ class History(unittest.TestCase):
         [attempt] = [one.history.running for one in running]
         self.assertEqual((failure.number, failure.executor, failure.error), (1, "mailer", "busy"))
         self.assertEqual((attempt.attempt, attempt.executor), (2, "mailer"))
+        self.assertEqual([one.id for one in retrying], ["sent"])
 
         reached: list[datetime | None] = []
         search = client.list(

@@ -122,6 +122,8 @@ export const LIST = {
   withHistory: onlyIfTrue,
   /** Selects the triggers that a worker holds now, in order of time. It implies `withHistory`. */
   running: onlyIfTrue,
+  /** Selects the triggers that have failed or were snoozed, and will run again, in order of time. */
+  retrying: onlyIfTrue,
   /** Orders by time, with the latest first. */
   newestFirst: check.flag,
   /** Is called between pages. A list with history in order of time passes the time that it has reached. */

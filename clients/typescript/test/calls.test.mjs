@@ -209,9 +209,11 @@ test('history has failures and running jobs, and a search reports its progress a
     await own.cancel((await own.schedule(topic, { id: topic, after: '1h', labels })).id);
   }
   let running;
+  let retrying;
   const worker = new bosingak.Worker(own, { name: 'mailer' }).handle('kept', async ({ attempt }) => {
     if (attempt === 1) throw new bosingak.Retry('busy', { after: '1ms' });
     running = (await own.list({ running: true, newestFirst: true }).next()).value;
+    retrying = await idsOf(own.list({ retrying: true }));
   });
   worker.start();
   t.after(() => worker.stop());
@@ -222,6 +224,7 @@ test('history has failures and running jobs, and a search reports its progress a
   assert.deepEqual([sent.labels, sent.text(), sent.history.kept], [labels, 'hello', 'full']);
   has(sent.history.failures[0], { number: 1, executor: 'mailer', error: 'busy' });
   has(running.history.running, { attempt: 2, executor: 'mailer' });
+  assert.deepEqual(retrying, ['sent']);
 
   const onProgress = t.mock.fn();
   const search = own.list({ labels, withHistory: true, newestFirst: true, pageSize: 1, onProgress });

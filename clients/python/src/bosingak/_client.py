@@ -172,6 +172,7 @@ class Client:
         page_size: int = 100,
         with_history: bool = False,
         running: bool = False,
+        retrying: bool = False,
         newest_first: bool = False,
         on_progress: Callable[[datetime | None], object] | None = None,
         **filter: Unpack[Filter],
@@ -182,6 +183,7 @@ class Client:
             with_history: As for `get`. Labels then match ended triggers too. If the list may lack a match, it raises
                 `IncompleteListError` after its last trigger.
             running: Selects the triggers that a worker holds now, in order of time. It implies `with_history`.
+            retrying: Selects the triggers that have failed or were snoozed, and will run again, in order of time.
             newest_first: Orders by time, with the latest first.
             on_progress: Is called between pages. A list with history in order of time passes the time that it has
                 reached, and others pass None.
@@ -190,6 +192,7 @@ class Client:
             "pageSize": page_size,
             "withHistory": _requests.flag(with_history),
             "running": _requests.flag(running),
+            "retrying": _requests.flag(retrying),
             "order": "time_descending" if newest_first else None,
             **_requests.query(filter),
         }

@@ -75,6 +75,11 @@ public final class TriggerQuery {
         return withHistory().set("running", true);
     }
 
+    /** Selects the triggers that have failed or were snoozed, and will run again, in order of time. */
+    public TriggerQuery retrying() {
+        return set("retrying", true);
+    }
+
     /** Orders by time, with the latest first. */
     public TriggerQuery newestFirst() {
         return set("order", "time_descending");

@@ -46,12 +46,14 @@ class HistoryTest {
                 .payload("hello")
                 .send();
         AtomicReference<Trigger> running = new AtomicReference<>();
+        AtomicReference<List<String>> retrying = new AtomicReference<>();
         Worker.Builder mailer = Worker.builder(client).name("mailer").pollWait(Duration.ofMillis(50));
         mailer.handler("kept", delivery -> {
             if (delivery.attempt() == 1) {
                 throw new RetryException("busy", Duration.ofMillis(1));
             }
             client.list().running().newestFirst().stream().findFirst().ifPresent(running::set);
+            retrying.set(client.list().retrying().stream().map(Trigger::id).toList());
         });
         try (Worker worker = mailer.build()) {
             worker.start();
@@ -63,6 +65,7 @@ class HistoryTest {
         assertEquals(Trigger.HistoryLevel.FULL, sent.history().kept());
         assertContains(sent.history().failures().get(0).error(), "busy");
         assertEquals("mailer", running.get().history().running().executor());
+        assertEquals(List.of("sent"), retrying.get());
 
         List<Instant> reached = new ArrayList<>();
         TriggerQuery query = client.list().label("customer", "42").withHistory().newestFirst();
