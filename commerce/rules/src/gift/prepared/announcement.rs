@@ -14,8 +14,8 @@ use crate::notification::{self, Notification, NotificationKind};
 
 /// Senders must hear within 30 seconds, which includes the sending of the notification.
 const NOTIFICATION_DELAY_MAX: Delay = Delay::from_secs(20);
-/// Due times are rounded down to this. With a longer step, thousands of notifications reach an executor at once, and
-/// the payments of customers wait behind them.
+/// Due times are rounded down to this. A shorter step needs more log entries. A longer one hands thousands of
+/// notifications at once to executors that also confirm payments.
 const DUE_STEP_MS: u64 = 100;
 
 /// Returns when the sender's notification is due. It competes with the remaining gifts for the nodes and the provider,
