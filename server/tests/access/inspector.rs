@@ -148,13 +148,14 @@ async fn hidden_errors_cannot_be_guessed(nodes: &Guarded) {
 }
 
 async fn reads_are_audited(nodes: &Guarded) {
-    for path in ["triggers/done", "series/nightly", "topics"] {
+    for path in ["triggers/done", "series/nightly", "topics", "triggers?label=customer%3D77"] {
         nodes.ok("developer.s", &format!("GET {path}"), Null).await;
     }
     let expected = ["Get", "GetSeries", "List", "ListDeadLetters"];
     until(async || {
         let log = nodes.ok("root.s", "GET /v1/audit?pageSize=1000", Null).await;
         let entries = log["entries"].as_array()?.iter().filter(|entry| entry["keyId"] == "developer");
+        entries.clone().find(|entry| entry["subject"].to_string().contains("filter.labels[customer]=77"))?;
         let methods: BTreeSet<_> = entries.filter_map(|entry| entry["method"].as_str()).collect();
         methods.into_iter().eq(expected).then_some(())
     })

@@ -75,9 +75,10 @@ impl AuditLog {
             self.clone(),
             self.entry_with_caller_and_node(&Caller::from_extensions(&head.extensions), address, details),
         );
-        // The handler of an HTTP request with a body writes the entry, once it has read that body. `&[]` adds nothing
-        // to the entry's subject.
-        if !(is_http && head.method == Method::POST) {
+        // The handler of an HTTP request with a body or a query writes the entry, once it has read those. `&[]` adds
+        // nothing to the entry's subject.
+        let has_fields = head.method == Method::POST || (head.method == Method::GET && head.uri.query().is_some());
+        if !(is_http && has_fields) {
             audit.write_entry_unless_written(&[]).await;
         }
         head.extensions.insert(audit.clone());

@@ -6,6 +6,7 @@ use input::time::restore_offset_plus;
 use node::call::CallContext;
 use node::validate::Violations;
 use proto::v1;
+use rpc::RequestAudit;
 use rpc::auth::caller::Caller;
 use rpc::auth::inspector_role;
 use rpc::calls::AnyNodeHandler;
@@ -81,7 +82,7 @@ pub(super) fn query_parameter_for_field(field: &str) -> String {
 /// Lists triggers.
 pub(crate) async fn list(
     State(api): State<HttpState<TriggerHandler>>,
-    caller: Caller,
+    (caller, audit): (Caller, RequestAudit),
     request_timeout: RequestTimeout,
     Path(namespace): Path<String>,
     Query(query): Query<ListTriggersQuery>,
@@ -105,6 +106,7 @@ pub(crate) async fn list(
         page_size: query.page_size.unwrap_or_default(),
         page_token: query.page_token.unwrap_or_default(),
     };
+    audit.write_entry(&message).await;
     inspector_role::check_list_request(&caller, &message)?;
     let handler = api.handler.clone();
     let key_id = caller.key_id();

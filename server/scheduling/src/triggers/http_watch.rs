@@ -5,6 +5,7 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::response::sse::Event;
 use proto::v1;
+use rpc::RequestAudit;
 use rpc::auth::caller::Caller;
 use rpc::http::json::{Path, Query};
 use rpc::http::{HttpState, Problem, sse};
@@ -18,7 +19,7 @@ pub(crate) async fn watch(
     State(api): State<HttpState<TriggerHandler>>,
     Path(namespace): Path<String>,
     Query(query): Query<WatchTriggersQuery>,
-    caller: Caller,
+    (caller, audit): (Caller, RequestAudit),
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     api.handler.node.sharing().count_direct_call(&namespace);
@@ -37,6 +38,7 @@ pub(crate) async fn watch(
         }),
         cursor: last_event_id.filter(|id| !id.is_empty()).or(query.cursor).unwrap_or_default(),
     };
+    audit.write_entry(&message).await;
     let prepared = api
         .handler
         .prepare_watch(message)
