@@ -98,6 +98,9 @@ async fn a_preview_counts_the_fired_work_and_leads_to_its_abort() {
     let marketer = shop.person("marketer").await;
     marketer.open(cancel).await.assert_shows(&["left alone: 3 triggers", "An operator can stop them"], &["Abort"]);
     let operator = shop.person("operator").await;
+    let of_scheduled = operator.open(&format!("{cancel}&state=SCHEDULED")).await;
+    of_scheduled.assert_shows(&["left alone: 3 triggers"], &["Abort"]);
+    operator.open(of_scheduled.href("Show all pending")).await.assert_shows(&["mail-2", "Change all"], &[]);
     let abort = operator.open(operator.open(cancel).await.href("Abort all")).await;
     operator.submit(&abort.post_form("bulk").with("reason", "wrong")).await.assert_shows(&["Aborted 3 triggers"], &[]);
 }

@@ -120,7 +120,7 @@ async fn a_series_shows_its_last_result_and_leads_to_its_runs() {
     shop.api("PUT series/yearly", series.clone()).await;
     let operator = shop.person("operator").await;
     let list = operator.open("series").await;
-    list.assert_shows(&["Active No run yet"], &[]);
+    list.assert_shows(&["Active No scheduled run yet"], &[]);
     let new_form = async || operator.open(list.href("Run now")).await.post_form("series-run");
 
     let form = new_form().await;
@@ -170,8 +170,11 @@ async fn each_error_of_a_topic_names_the_executor_that_reported_it() {
     }
 
     let operator = shop.person("operator").await;
-    operator.until_shows("topic?topic=mail", "job-0 mailer-7 Dead letters no access").await;
-    operator.until_shows("topic?topic=mail", "job-0 test Dead letters busy").await;
+    for (error, executor) in [("no access", "mailer-7"), ("busy", "test")] {
+        let page = operator.until_shows("topic?topic=mail", &format!("job-0 {executor}")).await;
+        let row = page.html.split("<tr").find(|row| row.contains(error)).unwrap();
+        assert!(row.contains(&format!(">{executor}<")), "{row}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

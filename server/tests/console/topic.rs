@@ -34,8 +34,8 @@ async fn a_topic_shows_its_work_and_forgets_it_after_six_hours() {
         &[],
     );
     assert!(page.html.contains("The highest is 12") && !page.html.contains("<b>"));
-    operator.open(page.href("Dead letters <b>")).await.assert_shows(&["due-"], &["later-"]);
-    operator.open(page.href("Waiting 2")).await.assert_shows(&["due-"], &["later-"]);
+    operator.open(page.href("Dead letters 3")).await.assert_shows(&["<b>no order *", "due-"], &["later-"]);
+    assert!(!page.links.iter().any(|(text, _)| text.starts_with("Waiting")), "no list has only the waiting triggers");
     operator.open(page.href("Scheduled 5")).await.assert_shows(&["later-"], &["due-"]);
     operator.open(page.href("due-")).await.assert_shows(&["no order 5555555"], &[]);
     operator.open(page.href("Completed 7")).await.assert_shows(&["due-"], &["later-"]);
@@ -54,6 +54,21 @@ async fn a_topic_shows_its_work_and_forgets_it_after_six_hours() {
     assert!(!later.contains("no order") && !later.contains("\"7\""), "{later}");
     let _streams = shop.world.one.work("mailer", "mail").await;
     reader.until_shows("topic?topic=mail", "mailer Connected Stream 0 2 / 2").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_without_an_executor_names_the_workers_that_were_meant_for_it() {
+    let shop = Shop::start().await;
+    for topic in ["stock-export", "stock-import"] {
+        shop.schedule(topic, 1, json!({ "topic": topic, "when": { "after": "3600s" } })).await;
+    }
+    shop.api("PATCH /v1/namespaces/outlet/topics/stock-import", json!({})).await;
+    let _misspelt = shop.world.one.work("exporter", "stock_export").await;
+    let _of_another_topic = shop.world.one.work("importer", "stock-import").await;
+    let operator = shop.person("operator").await;
+    operator.until_shows("topic?ns=outlet&topic=stock-import", "importer subscribes to stock-import in another").await;
+    let page = operator.until_shows("topic?topic=stock-export", "exporter subscribes to stock_export").await;
+    page.assert_shows(&[], &["importer"]);
 }
 
 /// Returns a form as another node would receive it, which does not remember the first submission.

@@ -1,10 +1,8 @@
-//! The counts of a topic's triggers by state, each with a link to the list of those triggers.
+//! The counts of a topic's triggers by state, with links to the lists of those triggers.
 
 use input::number::format_with_commas;
-use jiff::SignedDuration;
 
 use crate::context::Cx;
-use crate::format::to_proto_time;
 use crate::view::{Cell, Figure, Link, Tone};
 
 #[derive(Clone, Copy)]
@@ -28,16 +26,14 @@ impl CountKind {
         }
     }
 
-    /// Returns the link to the list, or `None` if the person may not open it. An empty `topic` means the whole
-    /// namespace.
+    /// Returns the link to the list, or `None` if there is none that the person may open. An empty `topic` means the
+    /// whole namespace.
     pub fn list_link(self, cx: &Cx, topic: &str, count: u64) -> Option<Link> {
-        // Waiting triggers are selected by due time, not by state: a pause or a rate limit keeps a due trigger in
-        // SCHEDULED.
-        let due_range_end = cx.format_time_for_input(to_proto_time(cx.now() + SignedDuration::from_secs(1)));
         let (screen, filter) = match self {
             CountKind::Scheduled => ("triggers", ("state", "SCHEDULED")),
             CountKind::Blocked => ("triggers", ("blocked", "yes")),
-            CountKind::Waiting => ("triggers", ("to", &*due_range_end)),
+            // No filter tells these from the due triggers that are running, blocked or in a backoff.
+            CountKind::Waiting => return None,
             CountKind::Retrying => ("triggers", ("state", "RETRYING")),
             // This screen needs no filter.
             CountKind::DeadLetters => ("dead-letters", ("", "")),

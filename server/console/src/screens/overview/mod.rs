@@ -2,12 +2,13 @@
 //!
 //! The pages are `cluster`, `topic` and `tonight`, the overview of the next 24 hours. The other modules are their
 //! parts: `counts` of triggers by state, the forms that pause and limit delivery, the charts of what is due
-//! (`forecast`), and the `verdict` on whether that work will start on time.
+//! (`forecast`), the `misdirected_executors` of a topic, and the `verdict` on whether the work will start on time.
 
 pub mod cluster;
 mod counts;
 pub mod delivery_controls;
 mod forecast;
+mod misdirected_executors;
 mod time_axis;
 pub mod tonight;
 pub mod topic;

@@ -6,7 +6,6 @@ use std::time::Duration;
 use input::number::format_with_commas;
 use jiff::SignedDuration;
 use node::concurrent::join_all;
-use node::security::api_keys::DeniableRight;
 use proto::v1::{
     ActivityStep, ErrorGroup, Finding, FindingKind, GetRequest, GetTopicActivityRequest, GetTopicActivityResponse,
     GetTopicRequest, GetVerdictRequest, HistoryLevel, ListBacklogRequest, Topic, TopicBacklog, TopicExecutor,
@@ -15,7 +14,7 @@ use scheduler::record::error_group;
 
 use super::counts::CountKind;
 use super::time_axis::TimeAxis;
-use super::verdict;
+use super::{misdirected_executors, verdict};
 use crate::calls::error_reason;
 use crate::context::Cx;
 use crate::format::{duration_ms, from_proto_time, to_proto_time};
@@ -61,9 +60,13 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         activity.as_ref().map(|activity| cx.format_time(activity.since)).map(|at| tr!(cx, "{at} 이후", "Since {at}"));
     let since = since.unwrap_or_default();
     let settings = topic.as_ref().map(|topic| vec![setting_facts(cx, topic)]).map_err(Clone::clone);
+    let has_no_executor = activity.as_ref().is_ok_and(|activity| activity.executors.is_empty() && !activity.partial);
+    let misdirected = if has_no_executor { misdirected_executors::notice(cx, name).await } else { None };
     let sections = vec![
         cx.section_or_error("", status).without_border().refresh_id("now"),
-        activity_section("executors", cx.t("실행기", "Executors"), &|activity| vec![executor_table(cx, activity)]),
+        activity_section("executors", cx.t("실행기", "Executors"), &|activity| {
+            [executor_table(cx, activity)].into_iter().chain(misdirected.clone()).collect()
+        }),
         activity_section("errors", cx.t("오류", "Errors"), &|activity| error_blocks(cx, activity, &executors))
             .note(&since),
         activity_section("work", cx.t("처리 현황", "Recent work"), &|activity| {
@@ -192,9 +195,6 @@ async fn latest_executor(cx: &Cx, group: &ErrorGroup) -> Option<String> {
 
 fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse, executors: &[Option<String>]) -> Vec<Block> {
     let row = |(group, executor): (&ErrorGroup, &Option<String>)| {
-        let error = if cx.has_right(DeniableRight::FullData) { &group.error } else { "" };
-        let params = [("topic", &*group.topic), ("group", error)];
-        let dead_letters = cx.link_if_permitted(cx.t("데드 레터", "Dead letters"), "dead-letters", &params);
         let cells = [
             Cell::text(&group.error),
             Cell::number(group.count),
@@ -202,7 +202,6 @@ fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse, executors: &[Optio
             cx.time_cell(group.last),
             cx.linked_id_cell(&group.example_id, "trigger", &[("id", &group.example_id)]),
             Cell::Text(executor.clone().unwrap_or_default()),
-            Cell::row_action_buttons(&group.error, [dead_letters]),
         ];
         (group.error.clone(), cells)
     };
@@ -213,7 +212,6 @@ fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse, executors: &[Optio
         cx.t("마지막", "Last"),
         cx.t("최근 트리거", "Latest trigger"),
         cx.t("최근 실행기", "Latest executor"),
-        cx.t("목록", "List"),
     ];
     let label = cx.t("오류", "Errors");
     let empty = empty_text(cx, activity, cx.t("실패한 시도가 없습니다.", "No attempt has failed."));

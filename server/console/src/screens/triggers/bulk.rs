@@ -122,8 +122,13 @@ fn still_pending_line(cx: &Cx, action: BulkAction, count: u64) -> NoticeLine {
     if !cx.may_open_screen("triggers") {
         return (text + cx.t(" 중단하려면 운영자에게 요청하세요.", " An operator can stop them.")).into();
     }
-    let abort =
-        [cx.current_params_named(&["topic", "label", "from", "to", "blocked"]), vec![("action", "abort")]].concat();
+    let conditions = cx.current_params_named(&["topic", "label", "from", "to", "blocked"]);
+    if !filter::applicable_bulk_actions(cx).contains(&"abort") {
+        // An abort would reach beyond the list from which the person came, so the wider list comes first.
+        let wider_list = cx.link_if_permitted(cx.t("미완료 트리거 보기", "Show all pending"), "triggers", &conditions);
+        return NoticeLine::new(text, wider_list);
+    }
+    let abort = [conditions, vec![("action", "abort")]].concat();
     NoticeLine::new(text, cx.link_if_permitted(cx.t("모두 중단", "Abort all"), "bulk", &abort))
 }
 

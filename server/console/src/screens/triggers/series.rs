@@ -58,7 +58,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
 async fn last_result(cx: &Cx, series: &Series) -> Cell {
     let id = series.status.as_ref().map_or("", |status| &status.last_trigger_id);
     if id.is_empty() {
-        return Cell::text(cx.t("실행 전", "No run yet"));
+        return Cell::text(cx.t("정기 실행 전", "No scheduled run yet"));
     }
     match trigger_links::find_trigger(cx, id).await {
         Ok(Some(trigger)) => {

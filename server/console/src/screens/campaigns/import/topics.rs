@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use node::config::suggest::edit_distance;
+use node::config::suggest::{TYPO_EDIT_DISTANCE_MAX, edit_distance};
 use proto::v1::{CampaignTopic, ListCampaignsRequest};
 
 use crate::context::Cx;
@@ -10,8 +10,6 @@ use crate::screens::campaigns::progress::undeliverable_reason;
 use crate::view::{Notice, Tone};
 
 const LISTED_PROBLEMS_MAX: usize = 10;
-/// The largest edit distance at which the name of an existing topic is suspected to be a typo of another.
-const TYPO_EDIT_DISTANCE_MAX: usize = 2;
 
 /// Returns a warning if one of the topics was never used, has no executor, or is paused.
 pub async fn undeliverable_warning(cx: &Cx, topic_names: &BTreeSet<String>) -> Option<Notice> {
