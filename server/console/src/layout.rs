@@ -162,6 +162,8 @@ fn tab_count_badge(cx: &Cx, tab: Tab, topics: &[Topic]) -> Option<(String, Tone,
 
 /// Returns a notice with the pauses of all namespaces that the person sees, and of this namespace's topics.
 fn pause_notices(cx: &Cx, namespaces: Vec<Namespace>, topics: Vec<Topic>) -> Vec<Notice> {
+    let is_any_namespace_paused = namespaces.iter().any(|namespace| namespace.pause.is_some())
+        || topics.iter().filter_map(|topic| topic.pause.as_ref()).any(|pause| !pause.namespace.is_empty());
     // Each pause is paired with the name of its topic, which is empty for the pause of a whole namespace.
     let namespace_pauses = namespaces.into_iter().filter_map(|namespace| Some((namespace.pause?, String::new())));
     let topic_pauses = topics.into_iter().filter_map(|topic| Some((topic.pause?, topic.name)));
@@ -172,6 +174,9 @@ fn pause_notices(cx: &Cx, namespaces: Vec<Namespace>, topics: Vec<Topic>) -> Vec
             lines.push(line);
         }
     }
-    let title = cx.t("전달이 일시 중지되었습니다", "Delivery is paused");
+    let title = match is_any_namespace_paused {
+        true => cx.t("전달이 일시 중지되었습니다", "Delivery is paused"),
+        false => cx.t("일시 중지된 토픽", "Paused topics"),
+    };
     Vec::from_iter((!lines.is_empty()).then(|| Notice::new(Tone::Warning, title, lines)))
 }

@@ -39,7 +39,13 @@ async fn one_box_finds_an_id_a_topic_a_series_or_labels() {
         assert_eq!(search(&operator, text).await.url, url);
     }
 
+    shop.api("PUT series/mail", json!({ "every": "86400s", "trigger": { "topic": "mail" } })).await;
+    let choice = search(&operator, "mail").await;
+    assert_eq!(choice.href("Topic mail"), "topic?ns=default&topic=mail");
+    assert_eq!(choice.href("Series mail"), "series-results?ns=default&id=mail");
+
     let sent = search(&operator, "customer=42").await;
+    assert_eq!(search(&operator, "42").await.href("customer=42"), sent.url);
     assert_eq!(prefixes(&sent).len(), 3);
     assert!(!is_live(&sent) && !is_live(&operator.open(sent.href("Not ended")).await));
     assert_eq!(prefixes(&operator.open(sent.href("Not ended")).await), ["customer=7"]);

@@ -230,3 +230,14 @@ async fn a_long_chain_is_followed_in_parts() {
         &["continues"],
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_blocked_trigger_shows_that_its_dependency_fails() {
+    let scene = Scene::start().await;
+    scene.schedule("{o}.label", "carrier", json!({})).await;
+    scene.schedule("{o}.ship", "ship", json!({ "dependsOn": ["{o}.label"] })).await;
+    let failure = json!({ "error": "HTTP 401\n\tat Carrier.java", "retryAfter": "1h" });
+    scene.report(scene.take("carrier", "{o}.label").await, "retry", failure).await;
+    let cause = "{o}.label is waiting for a retry (due in 1 hour). Its last error: HTTP 401";
+    assert_shows(&scene.trigger_page("{o}.ship").await, &[cause], &["Carrier.java"]);
+}

@@ -11,6 +11,7 @@ use node::error::Error;
 use proto::v1::{GetRequest, ListDeadLettersRequest, Trigger, TriggerState};
 
 use super::actions::TriggerAction;
+use super::cells;
 use crate::calls::none_if_not_found;
 use crate::context::Cx;
 use crate::view::{Block, Cell, Figure, Link, Notice, NoticeLine, Section, Tone};
@@ -127,8 +128,17 @@ async fn follow_obstacles(cx: &Cx, trigger: &Trigger) -> Result<(Vec<Trigger>, b
     Ok((chain, is_complete))
 }
 
-/// Describes a trigger at the end of a chain of obstacles.
+/// Describes a trigger at the end of a chain of obstacles, with its last error.
 fn root_cause_text(cx: &Cx, trigger: &Trigger) -> String {
+    let state = root_cause_state_text(cx, trigger);
+    let error = cells::first_line(cells::last_error(trigger));
+    if cells::failure_count(trigger) == 0 || error.is_empty() {
+        return state;
+    }
+    tr!(cx, "{state} 마지막 오류: {error}", "{state} Its last error: {error}")
+}
+
+fn root_cause_state_text(cx: &Cx, trigger: &Trigger) -> String {
     let id = &trigger.id;
     let relative_due_time = cx.format_relative_time(trigger.retry_at.or(trigger.due));
     match (trigger.state(), trigger.child_counts.filter(|_| trigger.blocked.is_some())) {
@@ -150,6 +160,11 @@ fn root_cause_text(cx: &Cx, trigger: &Trigger) -> String {
             )
         }
         _ if trigger.delivered => tr!(cx, "{id}: 실행 중입니다.", "{id} is running."),
+        _ if trigger.retry_at.is_some() => tr!(
+            cx,
+            "{id}: 재시도를 기다립니다 (예정 시각 {relative_due_time}).",
+            "{id} is waiting for a retry (due {relative_due_time})."
+        ),
         (TriggerState::Scheduled | TriggerState::Fired, _) => {
             tr!(
                 cx,
