@@ -150,6 +150,24 @@ async fn restart(cluster: &mut Cluster, load: &mut Load, id: u64, server: &str) 
     load.goes_on().await;
 }
 
+/// Returns a node's whole response to a GET.
+async fn http_get(cluster: &Cluster, id: u64, path: &str) -> String {
+    let head = format!("GET {path} HTTP/1.0\r\nHost: localhost\r\nAccept-Language: en\r\n\r\n");
+    let (mut stream, mut response) = (TcpStream::connect(cluster.node(id).client).await.unwrap(), String::new());
+    stream.write_all(head.as_bytes()).await.unwrap();
+    stream.read_to_string(&mut response).await.unwrap();
+    response
+}
+
+/// Waits until a node's response to the list of retrying triggers has this text.
+async fn until_retrying_list_has(cluster: &Cluster, id: u64, text: &str) {
+    let has_text = || async {
+        let response = http_get(cluster, id, "/v1/namespaces/default/triggers?retrying=true").await;
+        if response.contains(text) { Ok(()) } else { Err(response) }
+    };
+    until(text, PATIENCE, has_text).await.unwrap();
+}
+
 /// Waits until the console of a new node shows each screen whole, while nodes of the previous release lead partitions.
 async fn check_console(cluster: &Cluster, id: u64) {
     for (screen, text) in [
@@ -162,11 +180,8 @@ async fn check_console(cluster: &Cluster, id: u64) {
         ("campaigns", "Campaign name"),
         ("attention", "Dead letters"),
     ] {
-        let head = format!("GET /console/{screen} HTTP/1.0\r\nHost: localhost\r\nAccept-Language: en\r\n\r\n");
         let shows = || async {
-            let (mut stream, mut page) = (TcpStream::connect(cluster.node(id).client).await.unwrap(), String::new());
-            stream.write_all(head.as_bytes()).await.unwrap();
-            stream.read_to_string(&mut page).await.unwrap();
+            let page = http_get(cluster, id, &format!("/console/{screen}")).await;
             let is_whole =
                 page.starts_with("HTTP/1.0 200") && !page.contains("data-failed") && !page.contains("not respond");
             if is_whole && page.contains(text) { Ok(()) } else { Err(page) }
@@ -186,6 +201,8 @@ async fn upgrade(cluster: &mut Cluster, load: &mut Load) {
         restart(cluster, load, id, server).await;
         if id == 2 {
             check_console(cluster, id).await;
+            // A leader of the previous release would ignore the filter, and list all of its triggers.
+            until_retrying_list_has(cluster, id, "UPGRADE_UNFINISHED").await;
         }
     }
     assert_eq!(cluster_ids(cluster).await, ids);
@@ -197,6 +214,7 @@ async fn upgrade(cluster: &mut Cluster, load: &mut Load) {
         is_raised.then_some(()).ok_or(format!("{:?}", status.partitions))
     };
     until("the feature level of this build", PATIENCE, is_at_new_level).await.unwrap();
+    until_retrying_list_has(cluster, 1, r#""triggers":[]"#).await;
     let status = format!("{} --address {} cluster status", first_program("bosingak").display(), cluster.node(1).client);
     Shell(cluster.root()).until(&status, &[env!("CARGO_PKG_VERSION")]).await;
 }

@@ -27,6 +27,14 @@ fn write_keys(folder: &Path) -> (PathBuf, Vec<String>) {
     (path, keys.iter().map(tls::ApiKey::bearer_token).collect())
 }
 
+/// Starts nodes that accept calls without a key too, for the tests' data. Returns the cluster and the nodes' URLs.
+async fn start_cluster(options: harness::cluster::Options, keys_file: &Path) -> anyhow::Result<(Cluster, Vec<String>)> {
+    let options = options.with("api.keys_file", &format!("{keys_file:?}")).with("api.anonymous", "true");
+    let cluster = Cluster::start(options).await?;
+    let urls = cluster.nodes().iter().map(|node| format!("http://{}", node.client)).collect();
+    Ok((cluster, urls))
+}
+
 async fn browse(tools: Tools, script: &'static str, setup: serde_json::Value) {
     tokio::task::spawn_blocking(move || tools.run(script, &[setup.to_string()])).await.expect("every case passes");
 }
@@ -64,9 +72,7 @@ async fn a_node_without_a_quorum_shows_the_outage_in_a_browser() -> anyhow::Resu
     let tools = Tools::find();
     let folder = tempfile::tempdir()?;
     let (keys_file, keys) = write_keys(folder.path());
-    let options = harness::cluster::Options::default().with("api.keys_file", &format!("{keys_file:?}"));
-    let cluster = Cluster::start(options.with("api.anonymous", "true")).await?;
-    let nodes: Vec<String> = cluster.nodes().iter().map(|node| format!("http://{}", node.client)).collect();
+    let (cluster, nodes) = start_cluster(Default::default(), &keys_file).await?;
     let pids = [1, 2].map(|id| cluster.node(id).pid().expect("it runs"));
     browse(tools, "console/outage.mjs", json!({ "pids": pids, "cluster": { "nodes": nodes, "keys": keys } })).await;
     Ok(())
@@ -77,9 +83,7 @@ async fn ten_questions_are_answered_within_their_clicks_in_a_browser() -> anyhow
     let tools = Tools::find();
     let folder = tempfile::tempdir()?;
     let (keys_file, keys) = write_keys(folder.path());
-    let options = harness::cluster::Options::default().with("api.keys_file", &format!("{keys_file:?}"));
-    let cluster = Cluster::start(options.with("api.anonymous", "true")).await?;
-    let nodes: Vec<String> = cluster.nodes().iter().map(|node| format!("http://{}", node.client)).collect();
+    let (_cluster, nodes) = start_cluster(Default::default(), &keys_file).await?;
     assert_eq!(nodes.len(), 3);
     browse(tools, "console/questions.mjs", json!({ "cluster": { "nodes": nodes, "keys": keys } })).await;
     Ok(())
@@ -107,16 +111,15 @@ async fn a_company_account_signs_in_in_a_browser() -> anyhow::Result<()> {
     std::fs::write(folder.path().join("provider.key"), &pair.private_key)?;
     std::fs::write(folder.path().join("oidc.secret"), &secret)?;
     let (keys_file, keys) = write_keys(folder.path());
-    let mut options = harness::cluster::Options::default().with("api.keys_file", &format!("{keys_file:?}"));
+    let mut options = harness::cluster::Options::default();
     for section in ["oidc", "console"] {
         let (_, rest) = guide.split_once(&format!("[{section}]\n")).expect("the guide has the section");
         for (key, value) in rest.lines().map_while(|line| line.split_once(" = ")) {
             options = options.with(&format!("{section}.{key}"), value);
         }
     }
-    let cluster = Cluster::start(options.with("api.anonymous", "true")).await?;
+    let (cluster, nodes) = start_cluster(options, &keys_file).await?;
 
-    let nodes: Vec<String> = cluster.nodes().iter().map(|node| format!("http://{}", node.client)).collect();
     let pids = [2, 3].map(|id| cluster.node(id).pid().expect("it runs"));
     let setup = json!({
         "cluster": { "nodes": nodes, "keys": keys, "keysFile": keys_file },
