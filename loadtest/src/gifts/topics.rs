@@ -19,20 +19,20 @@ pub async fn dead_letters(world: &World) -> anyhow::Result<Vec<(String, u64)>> {
     Ok(counts.filter(|(_, dead_letters)| *dead_letters > 0).collect())
 }
 
-/// Waits until every sent gift is settled. Returns false if progress stops.
-pub async fn all_settled(world: &World) -> anyhow::Result<bool> {
+/// Waits until every sent gift is settled. Fails if progress stops.
+pub async fn all_settled(world: &World) -> anyhow::Result<()> {
     let ever_scheduled = |checks: TopicCounts| {
         checks.scheduled + checks.fired + checks.retrying + checks.dead_lettered + checks.completed_total
     };
     until_every_sent_gift(world, ever_scheduled).await
 }
 
-/// Waits until the delivery of every sent gift is checked. Returns false if progress stops.
-pub async fn all_checked(world: &World) -> anyhow::Result<bool> {
+/// Waits until the delivery of every sent gift is checked. Fails if progress stops.
+pub async fn all_checked(world: &World) -> anyhow::Result<()> {
     until_every_sent_gift(world, |checks| checks.completed_total).await
 }
 
-async fn until_every_sent_gift(world: &World, count_checks: impl Fn(TopicCounts) -> u64) -> anyhow::Result<bool> {
+async fn until_every_sent_gift(world: &World, count_checks: impl Fn(TopicCounts) -> u64) -> anyhow::Result<()> {
     let sent = world.gifts.lock().progress.arrived;
     let mut highest = 0;
     let mut progressed_at = Instant::now();
@@ -40,7 +40,7 @@ async fn until_every_sent_gift(world: &World, count_checks: impl Fn(TopicCounts)
         let checks = list(world).await?.into_iter().find(|topic| topic.name == CHECKS);
         let count = count_checks(checks.and_then(|topic| topic.counts).unwrap_or_default());
         if count >= sent {
-            return Ok(true);
+            return Ok(());
         }
         if count > highest {
             highest = count;
@@ -48,7 +48,7 @@ async fn until_every_sent_gift(world: &World, count_checks: impl Fn(TopicCounts)
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
-    Ok(false)
+    anyhow::bail!("there was no progress for a minute")
 }
 
 async fn list(world: &World) -> anyhow::Result<Vec<Topic>> {

@@ -195,8 +195,8 @@ pub async fn end_of_the_night(run: &Run, world: &mut Arc<World>, report: &mut Re
     if let Some(step) = world.clock.skip_to_first_settling() {
         world.shop.move_clocks(step).await?;
     }
-    if !topics::all_settled(world).await? {
-        report.findings.push("some gifts were not settled; there was no progress for a minute".into());
+    if let Err(error) = topics::all_settled(world).await {
+        report.findings.push(format!("the wait for the settling failed: {error}"));
     }
     report.add("last_gift_settled_after_s", world.clock.since_midnight().as_secs_f64());
     if !run.arguments.until_checked {
@@ -204,8 +204,8 @@ pub async fn end_of_the_night(run: &Run, world: &mut Arc<World>, report: &mut Re
     }
     run.progress.say("waiting until the deliveries are checked");
     until_ms(world.clock.midnight_ms() + world.clock.behind_ms() + DELIVERY_CHECK_DELAY_MS).await;
-    if !topics::all_checked(world).await? {
-        report.findings.push("some deliveries were not checked; there was no progress for a minute".into());
+    if let Err(error) = topics::all_checked(world).await {
+        report.findings.push(format!("the wait for the delivery checks failed: {error}"));
     }
     report.add("last_delivery_checked_after_s", world.clock.since_midnight().as_secs_f64());
     Ok(())
