@@ -18,6 +18,9 @@ const SIZE_MAX: usize = 16;
 const QUEUE_TIME_TO_GROW: Duration = Duration::from_millis(20);
 /// The limit shrinks by one with each request that the node queues for longer than this.
 const QUEUE_TIME_TO_SHRINK: Duration = Duration::from_millis(50);
+/// At the smallest limit, a request that the node queues for longer than this is followed by a pause as long.
+const QUEUE_TIME_TO_PAUSE: Duration = Duration::from_millis(200);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// An adaptive limit on concurrent requests.
 pub(super) struct AdaptiveLimit {
@@ -68,6 +71,11 @@ impl AdaptiveLimit {
         let queue_time = latency - *lowest_latency;
         if queue_time > QUEUE_TIME_TO_SHRINK && self.try_resize(|size| (size > SIZE_MIN).then(|| size - 1)) {
             permit.forget();
+        } else if queue_time > QUEUE_TIME_TO_PAUSE {
+            tokio::spawn(async move {
+                tokio::time::sleep(queue_time.min(PAUSE_MAX)).await;
+                drop(permit);
+            });
         } else if queue_time < QUEUE_TIME_TO_GROW
             && self.permits.available_permits() == 0
             && self.try_resize(|size| (size < SIZE_MAX).then_some(size + 1))
@@ -101,6 +109,20 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn it_pauses_for_a_node_that_is_slow_with_one_request() {
+        for (queue_time_ms, expected_pause_ms) in [(150, 0), (300, 300), (5_000, 500)] {
+            let limit = Arc::new(AdaptiveLimit::default());
+            for latency_ms in [10, 10 + queue_time_ms, 10 + queue_time_ms] {
+                let request = sleep(Duration::from_millis(latency_ms)).map(Ok::<_, ()>);
+                limit.clone().acquire().await.run(request).await.unwrap();
+            }
+            let answered_at = Instant::now();
+            limit.acquire().await;
+            assert_eq!(answered_at.elapsed().as_millis(), expected_pause_ms);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn it_keeps_the_queue_of_a_busy_node_short() {
         for (requests_per_second, limit) in [(30, Duration::from_millis(250)), (2, Duration::from_secs(1))] {
             let window = Arc::new(AdaptiveLimit::default());
@@ -112,7 +134,7 @@ mod tests {
             };
             let times =
                 join_all((0..200).map(async |_| window.clone().acquire().await.run(request()).await.unwrap())).await;
-            assert!(times[100..].iter().all(|time| *time < limit), "{:?}", times[100..].iter().max());
+            assert!(times[100..].iter().all(|time| *time <= limit), "{:?}", times[100..].iter().max());
         }
     }
 }
