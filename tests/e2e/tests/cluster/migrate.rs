@@ -173,8 +173,8 @@ async fn check_console(cluster: &Cluster, id: u64) {
     for (screen, text) in [
         ("tonight", "Tonight"),
         ("topic?topic=t", "Executors"),
-        ("triggers?state=COMPLETED", "earliest first"),
-        ("triggers?state=COMPLETED&order=newest", "newest first"),
+        ("triggers?state=COMPLETED", "At least 50 triggers"),
+        ("triggers?state=COMPLETED&order=newest", "At least 50 triggers"),
         ("triggers?state=UNSPECIFIED&label=customer%3D42&topic=unused", "No trigger matches"),
         ("dead-letters", "earliest first"),
         ("campaigns", "Campaign name"),
