@@ -153,8 +153,9 @@ async fn restart(cluster: &mut Cluster, load: &mut Load, id: u64, server: &str) 
 /// Returns a node's whole response to a GET.
 async fn http_get(cluster: &Cluster, id: u64, path: &str) -> String {
     let head = format!("GET {path} HTTP/1.0\r\nHost: localhost\r\nAccept-Language: en\r\n\r\n");
-    let (mut stream, mut response) = (TcpStream::connect(cluster.node(id).client).await.unwrap(), String::new());
+    let mut stream = TcpStream::connect(cluster.node(id).client).await.unwrap();
     stream.write_all(head.as_bytes()).await.unwrap();
+    let mut response = String::new();
     stream.read_to_string(&mut response).await.unwrap();
     response
 }
