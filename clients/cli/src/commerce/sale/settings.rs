@@ -37,7 +37,7 @@ pub struct SaleOptions {
     /// Closes the sale as soon as no unit is free or held.
     #[arg(long)]
     close_when_sold_out: bool,
-    /// The topic that gets, at most once a second, the orders that were rejected as sold out or over the limit.
+    /// The topic that gets the orders that were rejected as sold out or over the limit, up to 100 in each trigger.
     #[arg(long, value_name = "TOPIC")]
     rejection_topic: Option<String>,
 }
