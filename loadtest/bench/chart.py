@@ -18,10 +18,18 @@ def peer(figure: str, label: str) -> Bar:
     return label, FIGURES[figure], PEER
 
 
+def calls(callers: int) -> tuple[Bar, ...]:
+    return (
+        ours(f"calls-{callers}", "any node"),
+        ours(f"one-partition-{callers}", "one partition"),
+        peer(f"etcd-{callers}", "etcd"),
+    )
+
+
 PANELS = {
-    "Single calls, 256 callers": (ours("calls-256"), peer("etcd-256", "etcd")),
-    "Single calls, 16 callers": (ours("calls-16"), peer("etcd-16", "etcd")),
-    "One caller's latency, p50": (ours("calls-1"), peer("etcd-1", "etcd")),
+    "Single calls, 256 callers": calls(256),
+    "Single calls, 16 callers": calls(16),
+    "One caller's latency, p50": calls(1),
     f"A burst of {BURST_COUNT:,} jobs": (ours("burst"), peer("postgres", "PostgreSQL")),
     "Writes in bulk": (ours("stream", "streams"), ours("batch", "batches"), peer("etcd-batch", "etcd, batches")),
     "Scheduling from Python": (
@@ -32,13 +40,12 @@ PANELS = {
     "A Python worker": (ours("python-worker"), peer("dramatiq-worker", "Dramatiq")),
     "Scheduling from TypeScript": (ours("typescript-many", "scheduleMany"), peer("bullmq-many", "BullMQ, addBulk")),
     "A TypeScript worker": (ours("typescript-worker"), peer("bullmq-worker", "BullMQ")),
-    "Time per gift at midnight": (ours("few-each", "20,000 gifts"), ours("many-each", "150,000 gifts")),
-    "A Java worker": (ours("java-20", "20 threads"), ours("java-100", "100 threads"), ours("rust", "Rust executor")),
+    "A Java worker, 20 threads": (ours("java-20"), peer("db-scheduler-20", "db-scheduler")),
 }
 NOTES = (
-    "Blue: Bosingak, on three nodes with 16 partitions.",
-    "Grey: etcd has three members. PostgreSQL and",
-    "the Redis of Dramatiq and BullMQ have one node.",
+    "Blue: Bosingak, which writes three copies.",
+    "Grey: etcd writes three copies. PostgreSQL, Dramatiq,",
+    "BullMQ and db-scheduler write one.",
     "Each panel has its own scale.",
 )
 COLUMNS, MARGIN, PANEL_WIDTH, LABEL_WIDTH, BAR_WIDTH, LINE = 2, 16, 420, 120, 200, 24

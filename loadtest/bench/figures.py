@@ -131,16 +131,31 @@ def services(row: Row, load: rows.Services) -> dict[str, Figure]:
     return {f"{row.name}-{key}": replace(it, work=f"{setup}: {it.work}") for key, it in figures.items()}
 
 
+def quiet_team(row: Row, neighbour: str) -> dict[str, Figure]:
+    figures = {
+        "call": Figure("its calls, p50", row, lambda it: it["quiet_latency_ms"]["p50"], MILLISECONDS),
+        "p50": Figure("its lateness, p50", row, lambda it: it["quiet_lateness_ms"]["p50"], MILLISECONDS),
+        "p99": Figure("its lateness, p99", row, lambda it: it["quiet_lateness_ms"]["p99"], MILLISECONDS),
+        "neighbour": Figure("the neighbour's rate", row),
+    }
+    setup = f"a quiet team beside {neighbour}"
+    return {f"{row.name}-{key}": replace(it, work=f"{setup}: {it.work}") for key, it in figures.items()}
+
+
 def midnight(work: str, read: Callable[[Report], float], unit: Unit) -> Figure:
     return Figure(f"midnight with the default executor: {work}", rows.MIDNIGHT, read, unit)
 
 
 FIGURES = {
     "calls-256": Figure("single calls, 256 callers", rows.CALLS_256),
+    "calls-tls": Figure("single calls over TLS, 256 callers", rows.CALLS_TLS),
+    "one-partition-256": Figure("single calls to one partition's leader, 256 callers", rows.ONE_PARTITION_256),
     "etcd-256": Figure("etcd's puts, 256 callers", rows.ETCD_256),
     "calls-16": Figure("single calls, 16 callers", rows.CALLS_16),
+    "one-partition-16": Figure("single calls to one partition's leader, 16 callers", rows.ONE_PARTITION_16),
     "etcd-16": Figure("etcd's puts, 16 callers", rows.ETCD_16),
     "calls-1": latency("one caller's latency, p50", rows.CALLS_1),
+    "one-partition-1": latency("one caller's latency at one partition's leader, p50", rows.ONE_PARTITION_1),
     "etcd-1": latency("one caller's latency in etcd, p50", rows.ETCD_1),
     "calls-delayed": Figure("single calls, 16 callers, slower disk and network", rows.CALLS_DELAYED),
     "etcd-delayed": Figure("etcd's puts, 16 callers, slower disk and network", rows.ETCD_DELAYED),
@@ -169,7 +184,10 @@ FIGURES = {
     "bullmq-loop": Figure("BullMQ's `add` in a loop", rows.BULLMQ, itemgetter("scheduled_in_a_loop_per_s")),
     "java-20": burst("the Java worker, 20 threads", rows.JAVA_20),
     "java-100": burst("the Java worker, 100 threads", rows.JAVA_100),
-    "rust": burst("the Rust executor", rows.RUST),
+    "db-scheduler-20": burst("db-scheduler, 20 threads", rows.DB_SCHEDULER_20),
+    "db-scheduler-100": burst("db-scheduler, 100 threads", rows.DB_SCHEDULER_100),
+    "rust": burst("a polling Rust worker", rows.RUST),
+    **{name: figure for row, load in rows.NEIGHBOURS.items() for name, figure in quiet_team(row, load).items()},
     **gifts("few", rows.FEW_GIFTS),
     **gifts("many", rows.MANY_GIFTS),
     "midnight-p50": midnight("reservations, p50", lambda it: it["latency_ms"]["p50"], MILLISECONDS),
@@ -217,6 +235,7 @@ FLOORS = (
     *(Floor(FIGURES[figure], None, 0) for figure in ("few-searches", "many-searches")),
     *(Floor(FIGURES[f"{row.name}-missing"], None, 0) for row in rows.SERVICES),
     *(Floor(FIGURES[f"{row.name}-max"], None, 10_000) for row, load in rows.SERVICES.items() if load.kills_node),
+    *(Floor(FIGURES[f"{row.name}-p99"], None, 1_000) for row in rows.NEIGHBOURS),
     Floor(FIGURES["midnight-p99"], None, 500),
     Floor(FIGURES["midnight-sent"], None, 60),
     Floor(FIGURES["midnight-notified"], None, 30),

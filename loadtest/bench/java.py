@@ -29,7 +29,7 @@ from rows import Report
 
 MAVEN_PROJECT = Path(__file__).resolve().parents[2] / "clients/java"
 BUILD_SECONDS = 600
-ROW_SECONDS = 75
+ROW_SECONDS = 180
 FAILURES = (OSError, RuntimeError, subprocess.SubprocessError)
 
 
@@ -45,7 +45,7 @@ def arguments() -> argparse.Namespace:
     add("--only", action="append", choices=names, metavar="ROW", help=f"may be repeated: {', '.join(names)}")
     add("--rounds", type=int, choices=range(1, 21), default=1, metavar="N", help="the table has medians (default: 1)")
     add("--smoke", action="store_true", help="do very little work, to check the setup")
-    add("--limit", type=int, default=240, metavar="SECONDS", help="for all rows of a round (default: 240)")
+    add("--limit", type=int, default=600, metavar="SECONDS", help="for all rows of a round (default: 600)")
     add("--data", type=Path, default="/var/tmp", metavar="DIR", help="a real disk for the servers (default: /var/tmp)")
     given = parser.parse_args()
     if not (given.programs or given.generator):
@@ -107,7 +107,7 @@ def measure(row: Row, given: argparse.Namespace, class_path: str, data: Path, de
         if row.scenario in ("db-scheduler", "outbox"):
             properties.append(f"-Ddatabase={stack.enter_context(database(data, password))}")
         if row.is_rust:
-            command = [str(given.generator), row.scenario, f"--report={path}"]
+            command = [str(given.generator), row.scenario, *row.flags, f"--report={path}"]
             command += [f"--{name}={value}" for name, value in row.settings.items()]
             command += [f"--endpoint=http://{address}" for address in cluster.clients]
         else:

@@ -6,7 +6,7 @@ from rows import Report
 
 # Threads, and the fewest and most jobs per thread that db-scheduler holds. Its documentation's benchmark uses these.
 POOLS = ((100, 2, 6), (20, 4, 20))
-# The rows that compare the Java worker with the Rust executor.
+# The rows that compare the Java worker with a Rust worker. Both poll over HTTP.
 WORKERS = ("rust-burst", *(f"java-burst-{threads}" for threads, _, _ in POOLS))
 
 
@@ -35,19 +35,22 @@ class Row:
     # System properties of the JVM, or options of bosingak-loadtest.
     settings: dict[str, int] = field(default_factory=dict)
     is_rust: bool = False
+    # Options of bosingak-loadtest that have no value.
+    flags: tuple[str, ...] = ()
 
 
 def rows(size: Size) -> list[Row]:
     """Returns the rows in the order of running. Rows that are compared are neighbours."""
     rate = {"warmUpSeconds": size.warm_up_seconds, "seconds": size.seconds}
     burst = {"count": size.burst}
+    one_worker = {"executors": 1, "lead": size.lead_seconds}
     found = [
         Row("java-batch", "schedule", rate | {"threads": 32, "batch": 100}),
         Row("rust-batch", "schedule-batch", {"seconds": size.seconds, "concurrency": 32, "batch": 100}, is_rust=True),
         Row("java-single", "schedule", rate | {"threads": 256, "batch": 1}),
         Row("rust-single", "schedule", {"seconds": size.seconds, "concurrency": 256}, is_rust=True),
         Row("outbox", "outbox", {"count": size.commits}),
-        Row("rust-burst", "burst", burst | {"executors": 1, "lead": size.lead_seconds}, is_rust=True),
+        Row("rust-burst", "burst", burst | one_worker, is_rust=True, flags=("--polled",)),
     ]
     for threads, lower, upper in POOLS:
         pool = burst | {"threads": threads}

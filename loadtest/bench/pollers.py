@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import random
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
@@ -22,6 +23,8 @@ WARM_UP_SECONDS = 5
 # The default interval of the canaries, so that the idle time includes one for each partition.
 IDLE_SECONDS = 10
 BUSY_SECONDS = 5
+# The default of the client libraries.
+POLL_WAIT_MS = 1_000
 KEY_JOBS = 500
 RUN_SECONDS_MAX = 60
 OUTCOME_FIELDS = ("id", "generation", "attempt", "token", "partition")
@@ -104,9 +107,12 @@ class Jobs:
 
     async def work(self, number: int) -> None:
         worker = {"executor": f"worker-{number}"}
+        # Real workers do not renew their polls at the same moment.
+        wait_ms = random.randint(1, POLL_WAIT_MS)
         async with connect(self.cluster.clients[number % nodes.NODES]) as post:
             while True:
-                polled = await post("work/poll", worker | {"topics": self.topics, "max": 16, "wait": "20s"})
+                polled = await post("work/poll", worker | {"topics": self.topics, "max": 16, "wait": f"{wait_ms}ms"})
+                wait_ms = POLL_WAIT_MS
                 if outcomes := [self.run(delivery) for delivery in polled.get("deliveries", [])]:
                     completed = await post("work/complete", worker | {"outcomes": outcomes})
                     self.record_results(completed["results"])

@@ -63,6 +63,8 @@ class Scenario:
 # The number that `bosingak setup` chooses.
 PARTITIONS = "--partitions 16"
 CALLS = f"schedule {PARTITIONS} --unrouted"
+# As in etcd, there is one Raft group, and all calls go to its leader.
+ONE_PARTITION = "schedule --partitions 1"
 # The callers only reserve the gifts. So many of them shorten the run.
 GIFTS = f"gift-midnight {PARTITIONS} --ceiling --concurrency 1024"
 BURST_COUNT = 100_000
@@ -70,6 +72,10 @@ BURST_COUNT = 100_000
 CALLS_256 = Row("calls-256", f"{CALLS} --concurrency 256 --seconds 5")
 CALLS_16 = Row("calls-16", f"{CALLS} --concurrency 16 --seconds 5")
 CALLS_1 = Row("calls-1", f"{CALLS} --concurrency 1 --seconds 3")
+CALLS_TLS = Row("calls-tls", f"{CALLS_256.command} --tls")
+ONE_PARTITION_256 = Row("one-partition-256", f"{ONE_PARTITION} --concurrency 256 --seconds 5")
+ONE_PARTITION_16 = Row("one-partition-16", f"{ONE_PARTITION} --concurrency 16 --seconds 5")
+ONE_PARTITION_1 = Row("one-partition-1", f"{ONE_PARTITION} --concurrency 1 --seconds 3")
 ETCD_256 = Row("etcd-256", "etcd --concurrency 256 --seconds 5", is_peer=True)
 ETCD_16 = Row("etcd-16", "etcd --concurrency 16 --seconds 5", is_peer=True)
 ETCD_1 = Row("etcd-1", "etcd --concurrency 1 --seconds 3", is_peer=True)
@@ -105,19 +111,34 @@ TYPESCRIPT = Row("typescript")
 BULLMQ = Row("bullmq", is_peer=True)
 # These have the names of their rows in java_table.py.
 JAVA_20, JAVA_100, RUST = Row("java-burst-20"), Row("java-burst-100"), Row("rust-burst")
+DB_SCHEDULER_20, DB_SCHEDULER_100 = Row("db-scheduler-20", is_peer=True), Row("db-scheduler-100", is_peer=True)
+QUIET_TEAM = f"quiet-team {PARTITIONS} --neighbour"
+# The load of the quiet team's neighbour in each row.
+NEIGHBOURS = {
+    Row("beside-payloads", f"{QUIET_TEAM} payloads"): "large payloads",
+    Row("beside-small-jobs", f"{QUIET_TEAM} small-jobs"): "small jobs",
+    Row("beside-searches", f"{QUIET_TEAM} searches"): "searches",
+    Row("beside-retry-storm", f"{QUIET_TEAM} retry-storm"): "a retry storm",
+    Row("beside-burst", f"{QUIET_TEAM} burst --lead 12"): "a burst",
+}
 FEW_GIFTS = Row("gifts-20000", f"{GIFTS} --count 20000")
 MANY_GIFTS = Row("gifts-150000", f"{GIFTS} --count 150000")
 MIDNIGHT = Row("reservation-at-midnight", f"valentine {PARTITIONS} --count 150000 --seconds 60 --concurrency 1024")
 
 # The rows of each round, by group. Rows that are compared are neighbours, so that they find the same machine.
 COMPARED = {
-    "calls": (CALLS_256, ETCD_256, CALLS_16, ETCD_16, CALLS_1, ETCD_1),
+    "calls": (
+        *(CALLS_TLS, CALLS_256, ETCD_256, ONE_PARTITION_256),
+        *(CALLS_16, ETCD_16, ONE_PARTITION_16),
+        *(CALLS_1, ETCD_1, ONE_PARTITION_1),
+    ),
     "delayed": (CALLS_DELAYED, ETCD_DELAYED, ETCD_DELAYED_ANY_MEMBER),
     "batches": (BATCH, ETCD_BATCH, STREAM),
     "bursts": (BURST, POSTGRES, BURST_POLLED, KEY),
     "light": tuple(LIGHT_LOADS),
     "services": tuple(SERVICES),
-    "clients": (PYTHON, DRAMATIQ, TYPESCRIPT, BULLMQ, JAVA_20, JAVA_100, RUST),
+    "clients": (PYTHON, DRAMATIQ, TYPESCRIPT, BULLMQ, DB_SCHEDULER_20, JAVA_20, RUST, JAVA_100, DB_SCHEDULER_100),
+    "teams": tuple(NEIGHBOURS),
     "gifts": (FEW_GIFTS, MANY_GIFTS),
     "midnight": (MIDNIGHT,),
 }
@@ -128,7 +149,6 @@ SALE = "--partitions 1 --compare --seconds 4"
 
 SCENARIOS = (
     Scenario("routed", "single calls, each sent to its leader", f"schedule {PARTITIONS} --seconds 5", RATE),
-    Scenario("tls", "single calls to any node over TLS", f"{CALLS} --seconds 5 --tls", RATE),
     Scenario("echo", "empty calls to servers that do no work", "echo --seconds 5", RATE),
     Scenario("burst-one-node", "the burst on one node", f"{BURST.command} --spawn 1", DRAIN),
     Scenario(

@@ -32,7 +32,8 @@ from rows import Report, Services
 DISTANT_TRIGGERS_PER_TOPIC = 64
 BATCH_ITEMS = 1_000
 CONNECT_SECONDS = 4
-POLL_WAIT_MS = 20_000
+# The default of the client libraries.
+POLL_WAIT_MS = 1_000
 RECONNECT_SECONDS = 0.25
 LOST_POLL_IDS_MAX = 16
 BUSY_SECONDS = 10
@@ -59,7 +60,7 @@ class Fleet:
     async def poll(self, number: int, topic: str) -> None:
         """Polls one node, and goes on to the next after an error."""
         worker: Json = {"executor": f"worker-{number}"}
-        poll = worker | {"topics": [topic], "max": 16}
+        poll = worker | {"topics": [topic], "max": 16, "handlers": 16}
         outcomes: list[Json] = []
         # The polls without a response. A worker repeats them for a minute, which is the rest of a run.
         lost_poll_ids: list[int] = []

@@ -1,5 +1,6 @@
 """Reports become the right ratios, verdicts and bars."""
 
+import re
 import tempfile
 import unittest
 from pathlib import Path
@@ -7,7 +8,9 @@ from xml.etree import ElementTree
 
 import chart
 import java_table
+import pollers
 import rows
+import services
 import table
 from folder import Folder
 from rows import Report, Reports
@@ -98,9 +101,15 @@ class Page(unittest.TestCase):
         self.assertIn("÷ 1 x 900 polling workers: the idle nodes | at most 2 | 3.00 | **no** |", page)
         self.assertIn("| 300 x 3 polling workers: missing jobs | at most 0 | 1 | **no** |", page)
 
+    def test_a_quiet_team_is_late_by_its_own_figures_and_not_by_its_neighbours(self) -> None:
+        quiet = {"quiet_latency_ms": {"p50": 7}, "quiet_lateness_ms": {"p50": 9, "p99": 1_200}}
+        page = table.page({"beside-searches": [calls(50) | quiet | {"lateness_ms": {"p99": 3}}]}, [])
+        self.assertIn("beside searches: its calls, p50 | `beside-searches` | 1 | 7.00 ms |", page)
+        self.assertIn("beside searches: its lateness, p99 | at most 1000 | 1200.00 | **no** |", page)
+
     def test_a_scenario_is_followed_by_its_baseline(self) -> None:
-        page = table.page({"tls": [calls(900)], "tls-baseline": [calls(800)]}, [])
-        self.assertRegex(page, r"over TLS \|.*\| 900/s \|\n.*over TLS \(baseline\) \|.*\| 800/s \|")
+        page = table.page({"routed": [calls(900)], "routed-baseline": [calls(800)]}, [])
+        self.assertRegex(page, r"its leader \|.*\| 900/s \|\n.*its leader \(baseline\) \|.*\| 800/s \|")
 
     def test_delayed_syncs_do_not_describe_the_machine(self) -> None:
         syncs = {"calls-16": 0.2, "calls-delayed": 2.2, "etcd-delayed": 2.2}
@@ -116,8 +125,8 @@ class Chart(unittest.TestCase):
     def test_bars_are_proportional_within_a_panel(self) -> None:
         root = ElementTree.fromstring(chart.svg(REPORTS))
         widths = [int(bar.attrib["width"]) for bar in root.findall("{*}g/{*}rect")]
-        # Single calls, one caller, the burst, etcd's batches, scheduling and working in TypeScript, and gifts.
-        self.assertEqual(widths, [200, 100, 200, 100, 200, 200, 200, 200, 200, 80, 100, 200])
+        # Single calls, one caller, the burst, etcd's batches, and scheduling and working in TypeScript.
+        self.assertEqual(widths, [200, 100, 200, 100, 200, 200, 200, 200, 200, 80])
         self.assertIn("50,000/s", [text.text for text in root.findall("{*}g/{*}text")])
 
 
@@ -125,11 +134,17 @@ class Rows(unittest.TestCase):
     def test_each_name_has_one_meaning(self) -> None:
         names = [*rows.GROUPS, *(row.name for group in rows.GROUPS.values() for row in group)]
         self.assertEqual(len(names), len(set(names)))
-        self.assertEqual([len(rows.named(name)) for name in ("calls", "calls-16", "call")], [6, 1, 0])
+        self.assertEqual([len(rows.named(name)) for name in ("calls", "calls-16", "call")], [10, 1, 0])
 
     def test_the_java_benchmark_has_the_rows_that_are_borrowed(self) -> None:
         names = {row.name for row in java_table.rows(java_table.FULL)}
-        self.assertLessEqual({rows.JAVA_20.name, rows.JAVA_100.name, rows.RUST.name}, names)
+        borrowed = (rows.JAVA_20, rows.JAVA_100, rows.RUST, rows.DB_SCHEDULER_20, rows.DB_SCHEDULER_100)
+        self.assertLessEqual({row.name for row in borrowed}, names)
+
+    def test_workers_poll_as_often_as_the_spring_starter(self) -> None:
+        starter = Path(__file__).parents[2] / "clients/java/bosingak-spring-boot-starter/README.md"
+        [seconds] = re.findall(r"poll-wait` \| `(\d+)s`", starter.read_text(encoding="utf-8"))
+        self.assertEqual({pollers.POLL_WAIT_MS, services.POLL_WAIT_MS}, {1_000 * int(seconds)})
 
 
 class Folders(unittest.TestCase):

@@ -29,24 +29,24 @@ final class Burst {
         long stop(String name);
     }
 
-    private static final int WARM_UPS = 2;
-    private static final int WARM_UP_DIVISOR = 4;
+    /** The number of bursts before the measured one. With fewer, the JIT compiler competes with the handlers. */
+    private static final int WARM_UPS = 5;
+
     private static final Duration LEAD_MIN = Duration.ofSeconds(2);
     private static final long STALL_SECONDS = 15;
 
     private Burst() {}
 
     static Map<String, Object> measure(Engine engine, int count) throws InterruptedException {
-        int small = Math.max(count / WARM_UP_DIVISOR, 1);
         Duration storing = Duration.ZERO;
         for (int round = 0; round < WARM_UPS; round++) {
             Instant now = Instant.now();
-            engine.store("warm-up-" + round, small, now);
+            engine.store("warm-up-" + round, count, now);
             storing = Duration.between(now, Instant.now());
-            drain(engine, "warm-up-" + round, small, now);
+            drain(engine, "warm-up-" + round, count, now);
         }
         // Allow half as much time again as the last warm-up suggests.
-        Duration lead = LEAD_MIN.plus(storing.multipliedBy(WARM_UP_DIVISOR * 3 / 2));
+        Duration lead = LEAD_MIN.plus(storing.multipliedBy(3).dividedBy(2));
         Instant due = Instant.ofEpochMilli(System.currentTimeMillis() + lead.toMillis());
         engine.store("burst", count, due);
         if (Instant.now().isAfter(due)) {
