@@ -181,7 +181,7 @@ class Leases:
                 lease.needs_restart = False
         for lease in lost:
             lease.check_deadline()
-            lease.lose("the trigger was aborted, or the attempt has expired")
+            lease.lose("the trigger was aborted, the attempt has expired, or a new leader delivered it again")
 
     def _unfinished(self) -> set[Lease]:
         return self._held - self._outcomes.keys()

@@ -61,7 +61,8 @@ export class Leases {
       if (!notStarted) lease.isClaiming = false;
       if (lease.hasStarted && now >= lease.since) lease.needsRestart = false;
     }
-    for (const name of answer.lost) byKey.get(keyOf(name))?.lose('the trigger was aborted, or the attempt has expired');
+    const reason = 'the trigger was aborted, the attempt has expired, or a new leader delivered it again';
+    for (const name of answer.lost) byKey.get(keyOf(name))?.lose(reason);
   }
 
   async #complete(batch: Lease[]): Promise<void> {

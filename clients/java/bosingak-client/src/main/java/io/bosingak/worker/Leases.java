@@ -288,7 +288,7 @@ final class Leases {
             } else if (lost.contains(lease.key())) {
                 lease.revoked = true;
                 lease.checkLimit();
-                lease.lose("the trigger was aborted, or its lease or maximum run time has ended");
+                lease.lose("the trigger was aborted, the attempt has expired, or a new leader delivered it again");
             }
         }
     }
