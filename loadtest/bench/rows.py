@@ -119,7 +119,7 @@ NEIGHBOURS = {
     Row("beside-small-jobs", f"{QUIET_TEAM} small-jobs"): "small jobs",
     Row("beside-searches", f"{QUIET_TEAM} searches"): "searches",
     Row("beside-retry-storm", f"{QUIET_TEAM} retry-storm"): "a retry storm",
-    Row("beside-burst", f"{QUIET_TEAM} burst --lead 12"): "a burst",
+    Row("beside-burst", f"{QUIET_TEAM} burst"): "a burst",
 }
 FEW_GIFTS = Row("gifts-20000", f"{GIFTS} --count 20000")
 MANY_GIFTS = Row("gifts-150000", f"{GIFTS} --count 150000")
