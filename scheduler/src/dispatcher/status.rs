@@ -122,6 +122,11 @@ impl Dispatcher {
         self.leases.get_by_position(lane, position).is_some()
     }
 
+    /// Returns whether this executor has an open stream.
+    pub fn has_stream(&self, namespace: &Arc<str>, executor: &Arc<str>) -> bool {
+        self.sessions.find_stream(namespace, executor).is_some()
+    }
+
     /// Returns the row of this generation, if it [has a lease](Self::has_lease).
     pub fn leased_row(&self, generation: Generation) -> Option<(LaneId, Position)> {
         self.leases.get(generation).map(|lease| (lease.lane, lease.position))

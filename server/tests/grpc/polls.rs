@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use proto::admin::v1::StatusRequest;
+use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
@@ -112,6 +114,31 @@ async fn workers_reach_partitions_that_their_node_does_not_have() {
     let job = work.deliveries().await.remove(0);
     work.report(vec![success(&job)]).await;
     assert_eq!(work.results().await[0].verdict(), v1::OutcomeVerdict::Accepted);
+    drop(work);
+    one.stop().await;
+}
+
+/// As a polling worker, it would count as one handler in the verdict, and as an executor for ten minutes after its end.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_streaming_worker_that_renews_with_unary_calls_is_not_listed_as_polling() {
+    let one = One::start_with(|config| config.partition_count = 1).await;
+    schedule(&one.channel, "a", 1).await;
+    let mut work = Work::open(one.executor(), "streams", "t", 0, Vec::new()).await;
+    let v1::Delivery { id, generation, token, attempt, .. } = work.deliveries().await.remove(0);
+    let lease = v1::HeldLease { id, generation, token, attempt, ..Default::default() };
+    // A node records renewals in the background. The second worker shows when it has done so.
+    let listed = until(async || {
+        for executor in ["streams", "without-stream"] {
+            let leases = vec![lease.clone()];
+            let renewal = v1::ExtendLeasesRequest { executor: executor.into(), leases, ..Default::default() };
+            one.executor().extend_leases(renewal).await.ok()?;
+        }
+        let status = ClusterServiceClient::new(one.channel.clone()).status(StatusRequest::default()).await.ok()?;
+        let listed: Vec<_> = status.into_inner().executors.into_iter().map(|it| (it.executor, it.polls)).collect();
+        listed.contains(&("without-stream".into(), true)).then_some(listed)
+    })
+    .await;
+    assert_eq!(listed, [("streams".into(), false), ("without-stream".into(), true)]);
     drop(work);
     one.stop().await;
 }

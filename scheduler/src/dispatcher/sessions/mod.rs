@@ -34,14 +34,7 @@ impl Dispatcher {
     ///
     /// If the source cannot be read, the new session is closed again.
     pub fn open_session(&mut self, now: Now, hello: Hello, source: &dyn RowSource) -> Result<Welcome, StoreError> {
-        let is_same_executor = |session: &Session| {
-            !session.is_poll && session.namespace == hello.namespace && session.executor == hello.executor
-        };
-        let replaced = if hello.is_poll {
-            None
-        } else {
-            self.sessions.iter().find(|(_, session)| is_same_executor(session)).map(|(&id, _)| id)
-        };
+        let replaced = if hello.is_poll { None } else { self.sessions.find_stream(&hello.namespace, &hello.executor) };
         if let Some(replaced) = replaced {
             self.displace_if_other_process(replaced, &hello);
             self.close_session(replaced);

@@ -72,6 +72,8 @@ impl Session {
 #[derive(Debug, Default)]
 pub struct Sessions {
     by_id: BTreeMap<SessionId, Session>,
+    /// The sessions that are not polls, by namespace and executor. An executor has at most one.
+    streams: BTreeMap<(Arc<str>, Arc<str>), SessionId>,
     last_id: u64,
     /// Sessions with deliveries in their outbox.
     unflushed: BTreeSet<SessionId>,
@@ -89,6 +91,10 @@ impl Sessions {
         self.by_id.get_mut(&id)
     }
 
+    pub fn find_stream(&self, namespace: &Arc<str>, executor: &Arc<str>) -> Option<SessionId> {
+        self.streams.get(&(namespace.clone(), executor.clone())).copied()
+    }
+
     /// Returns the sessions in order of opening.
     pub fn iter(&self) -> impl Iterator<Item = (&SessionId, &Session)> {
         self.by_id.iter()
@@ -101,6 +107,9 @@ impl Sessions {
     pub fn insert(&mut self, session: Session) -> SessionId {
         self.last_id += 1;
         let id = SessionId(self.last_id);
+        if !session.is_poll {
+            self.streams.insert((session.namespace.clone(), session.executor.clone()), id);
+        }
         self.by_id.insert(id, session);
         id
     }
@@ -108,7 +117,11 @@ impl Sessions {
     /// Removes a session, and drops its unsent verdicts.
     pub fn remove(&mut self, id: SessionId) -> Option<Session> {
         self.unsent_outcome_results.remove(&OutcomeReporterId::Session(id));
-        self.by_id.remove(&id)
+        let session = self.by_id.remove(&id)?;
+        if !session.is_poll {
+            self.streams.remove(&(session.namespace.clone(), session.executor.clone()));
+        }
+        Some(session)
     }
 
     /// Returns the number of deliveries that went to unary polls.

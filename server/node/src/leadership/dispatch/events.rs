@@ -12,7 +12,8 @@ use scheduler::time::Now;
 use tokio::sync::oneshot;
 
 use super::{
-    DispatchContext, DispatchEvent, DispatchLoop, PollerName, SessionMessage, SessionOutbox, StoreReadAdapter, canary,
+    DispatchContext, DispatchEvent, DispatchLoop, PollerActivity, PollerName, SessionMessage, SessionOutbox,
+    StoreReadAdapter, canary,
 };
 
 /// A call without a stream that waits for the results of its outcomes, or of an abort, which stops a trigger even if it
@@ -76,6 +77,9 @@ impl DispatchLoop {
                 let rows = StoreAsRowSource(&StoreReadAdapter(&snapshot));
                 let _ = reply.send(self.driver.dispatcher.adopt_handed_over_leases(now, &leases, &rows)?);
             }
+            // A streaming executor may renew its leases with unary calls. That does not make it a polling worker.
+            DispatchEvent::PollerSeen(name, PollerActivity::Renewal(_))
+                if self.driver.dispatcher.has_stream(&name.namespace, &name.executor) => {}
             DispatchEvent::PollerSeen(name, activity) => self.pollers.record_activity(Instant::now(), name, activity),
             DispatchEvent::WorkersReported(report) => self.record_workers(now, report),
             DispatchEvent::ServeLocalPolls(polls) => self.local_polls = polls,
