@@ -34,15 +34,21 @@ pub async fn run(context: &mut Context, options: ExportOptions) -> Result<(), Fa
     for topic in &stored.topics {
         let mut fields = fields::of_message(topic);
         fields.retain(|field| !topic_defaults.contains(field));
-        sections.push(section("[[topics]]", &fields));
+        let mut text = section("[[topics]]", &fields);
+        if fields.iter().any(|field| field.key.starts_with("limits.retry.")) {
+            text += "# If a Spring annotation sets this topic's retry policy, remove limits.retry here.\n";
+        }
+        sections.push(text);
     }
     sections.extend(stored.calendars.iter().map(calendar_section));
     let series = exported_series(context).await?;
     let owner = series.first().and_then(ownership::owner);
     let common_owner = owner.filter(|_| series.iter().all(|series| ownership::owner(series) == owner));
+    let mut head = format!("namespace = {}\n", format_text(&context.namespace));
     if let Some(owner) = common_owner {
-        sections.insert(0, format!("owner = {}\n", format_text(owner)));
+        head += &format!("owner = {}\n", format_text(owner));
     }
+    sections.insert(0, head);
     for mut series in series.iter().cloned() {
         if common_owner.is_some() {
             series.trigger.get_or_insert_default().labels.remove(ownership::OWNER_LABEL);

@@ -28,8 +28,10 @@ pub struct WantedSeries {
 }
 
 impl ConfigurationFile {
-    pub fn parse(source: Source) -> Result<ConfigurationFile, Failure> {
+    /// Rejects a file that names another namespace than `namespace`, to which it will be applied.
+    pub fn parse(source: Source, namespace: &str) -> Result<ConfigurationFile, Failure> {
         let mut reader = Reader { root: source.to_json()?, violations: Vec::new() };
+        reader.check_namespace(namespace);
         let owner = reader.take_owner();
         let quotas = reader.root.remove("quotas");
         let settings = Settings {
@@ -40,7 +42,7 @@ impl ConfigurationFile {
         let parse_series = |object| parse_series(object, owner.as_deref());
         let series = reader.take_list("series", parse_series, |wanted| &wanted.series.id);
         let Reader { root, mut violations } = reader;
-        let expected = "no such field: expected one of owner, quotas, topics, calendars, series";
+        let expected = "no such field: expected one of namespace, owner, quotas, topics, calendars, series";
         violations.extend(root.keys().map(|key| violation(key, expected)));
         if !violations.is_empty() {
             return Err(source.invalid(&violations));
@@ -56,6 +58,16 @@ struct Reader {
 }
 
 impl Reader {
+    fn check_namespace(&mut self, namespace: &str) {
+        let Some(named) = self.root.remove("namespace") else { return };
+        let expected = match named.as_str().map(input::text::fold_lookalikes_and_trim) {
+            Some(name) if name == namespace => return,
+            Some(name) => format!("the file is for {name:?}, not for {namespace:?}: pass that name with --namespace"),
+            None => "expected a name such as \"shop\"".to_owned(),
+        };
+        self.violations.push(violation("namespace", expected));
+    }
+
     fn take_owner(&mut self) -> Option<String> {
         let owner = self.root.remove("owner")?;
         let name = owner.as_str().map(input::text::fold_lookalikes_and_trim).filter(|name| !name.is_empty());

@@ -52,7 +52,7 @@ pub struct ApplyOptions {
 
 /// Runs `bosingak apply`, and returns its exit code.
 pub async fn apply(context: &mut Context, options: ApplyOptions) -> Result<u8, Failure> {
-    let file = ConfigurationFile::parse(Source::read(&options.file)?)?;
+    let file = ConfigurationFile::parse(Source::read(&options.file)?, &context.namespace)?;
     let scope = compare::Scope { prunes: options.prune, adopts: options.adopt };
     let plan = compare::make_plan(context, &file, scope).await?;
     match show::print_plan(&mut context.out, &plan) {

@@ -88,6 +88,7 @@ async fn an_invalid_file_changes_nothing_and_its_error_names_the_line() {
         ("days = []", "[[calendars]]\nid = 'office'", "shop.toml:18: calendars[1]: expected \"office\" only once"),
         ("days = []", "[quotas]\nschedulesPerSecond = 1000001", "shop.toml:19: quotas.schedules_per_second: "),
         ("owner = \"billing\"", "", "shop.toml:1: owner: expected a name"),
+        ("owner =", "namespace = 7\nowner =", "shop.toml:1: namespace: expected a name"),
     ] {
         let printed = server.expect(2, "apply shop.toml --prune", &PAYROLL.replace(valid, invalid)).await;
         assert_has(&printed, &[error]);
@@ -95,7 +96,7 @@ async fn an_invalid_file_changes_nothing_and_its_error_names_the_line() {
     }
     let too_large = server.run(APPLY, "#".repeat((16 << 20) + 1)).await;
     assert_has(&too_large.error, &["shop.toml: expected at most 16 MiB"]);
-    assert_eq!(server.expect(0, "namespace export", "").await, "");
+    assert_eq!(server.expect(0, "namespace export", "").await, "namespace = \"default\"\n");
 
     let from_windows = format!("\u{feff}{}", PAYROLL.replace('\n', "\r\n").replace(" = ", "\u{a0}= "));
     server.expect(0, APPLY, &from_windows).await;
@@ -171,6 +172,19 @@ async fn an_omitted_retry_policy_stays_and_other_omitted_limits_are_reset() {
     server.json("topic update pay --max-attempts 9 --rate 5").await;
     assert_has(&server.expect(0, APPLY, PAYROLL).await, &["~ limits.ratePerSecond: 5 -> 0"]);
     assert_eq!(server.json("topic get pay").await["limits"]["retry"]["maxAttempts"], 9);
+    assert_has(&server.expect(0, "namespace export", "").await, &["maxAttempts = 9", "# If a Spring annotation sets"]);
+}
+
+#[tokio::test]
+async fn an_export_applies_only_to_its_own_namespace() {
+    let server = Server::start("").await;
+    server.expect(0, "apply shop.toml -n shop", PAYROLL).await;
+    let export = server.expect(0, "namespace export shop --with-payloads", "").await;
+    for line in ["apply shop.toml", "apply shop.toml -n other"] {
+        assert_has(&server.expect(2, line, &export).await, &["shop.toml:1: namespace: the file is for \"shop\""]);
+    }
+    assert_eq!(server.expect(0, "namespace export", "").await, "namespace = \"default\"\n");
+    server.expect(0, "apply shop.toml -n shop --check", &export).await;
 }
 
 #[tokio::test]

@@ -121,8 +121,9 @@ async fn check_export(server: &Server) {
     server.expect(0, "apply shop.toml -n copy --prune", "owner = 'billing'").await;
     // An omitted `retry` or built-in calendar would stay as the previous round left it.
     server.expect(0, "apply shop.toml -n copy", "calendars = [{ id = 'kr-holidays' }]").await;
-    server.expect(0, "apply shop.toml -n copy", &export).await;
-    assert_eq!(server.expect(0, "namespace export copy --with-payloads", "").await, export);
+    let copy = export.replacen("namespace = \"default\"", "namespace = \"copy\"", 1);
+    server.expect(0, "apply shop.toml -n copy", &copy).await;
+    assert_eq!(server.expect(0, "namespace export copy --with-payloads", "").await, copy);
 }
 
 /// Changes the predicted runs as the plan says. Returns the time up to which the plan lists all changes.
