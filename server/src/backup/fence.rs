@@ -6,6 +6,7 @@
 use commerce_rules::recovery::Command;
 use node::call::CallContext;
 use node::error::Error;
+use node::leadership::proposer::TurnOwner;
 use proto::admin::v1::fence_partition_request::Action;
 use proto::admin::v1::{FencePartitionRequest, FencePartitionResponse};
 use rpc::calls::AnyNodeHandler;
@@ -38,7 +39,7 @@ impl AnyNodeHandler<FencePartitionRequest> for AdminHandler {
                 self.step_fences.clone().hold_for_backup(partition_number, message.hold, current_term()).await;
             }
             // Commit a command that does nothing. When it is applied, so is every step that was queued before it.
-            super::commit_recovery_command(partition, Command::default()).await?;
+            super::commit_recovery_command(partition, TurnOwner::Barrier, Command::default()).await?;
         }
         let index = *partition.raft_group().watch_applied_index().borrow();
         Ok(FencePartitionResponse { index })

@@ -50,17 +50,17 @@ impl LeaderHandler<RecordBackupRequest> for AdminHandler {
         let time = message.time.ok_or_else(|| Error::invalid("time", "expected the time of the backup"))?;
         let backup_at =
             Violations::run_checks(|violations| timestamp_from_proto(violations, "time", &time))?.as_millis();
-        commit_recovery_command(context.replica, Command { completed_backup_time: backup_at, ..Command::default() })
-            .await?;
+        let command = Command { completed_backup_time: backup_at, ..Command::default() };
+        commit_recovery_command(context.replica, TurnOwner::Operators, command).await?;
         Ok(RecordBackupResponse {})
     }
 }
 
 /// Commits a command that changes a partition's stored state of backups and restores. As one of the node's own
-/// commands, it is accepted even while free disk space is low. It overtakes no command of any namespace.
-async fn commit_recovery_command(partition: &Partition, command: Command) -> Result<(), Error> {
+/// commands, it is accepted even while free disk space is low.
+async fn commit_recovery_command(partition: &Partition, owner: TurnOwner<'_>, command: Command) -> Result<(), Error> {
     let command = wrap_business_command::<BackupRestoreBusiness>(DEFAULT_NAMESPACE, &command);
-    let proposal = partition.proposer().propose_internal_as(TurnOwner::Barrier, &command, 0)?;
+    let proposal = partition.proposer().propose_internal_as(owner, &command, 0)?;
     proposal.wait().await?.into_result(partition.number()).map(drop)
 }
 

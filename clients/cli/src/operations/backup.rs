@@ -46,7 +46,7 @@ pub async fn run(context: &mut Context, dir: &Path) -> Result<u8, Failure> {
         }
     }
     let Err(error) = record_result else { return Ok(0) };
-    warn(context.out.format, &format!("the backup is complete, but the cluster could not record it: {error}"));
+    warn(context.out.format, &format!("the backup is complete, but the cluster may not have recorded it: {error}"));
     Ok(EXIT_PARTIAL_OR_UNHEALTHY)
 }
 
