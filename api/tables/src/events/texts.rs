@@ -237,6 +237,11 @@ pub(super) const TEXTS: &[[&str; 3]] = &[
         "클러스터 복원됨, 이미 발송되었을 수 있음",
     ],
     [
+        "the message may have been sent before the restore",
+        "This message may be from before the restore; the provider has its time",
+        "복원 전에 발송된 메시지일 수 있음, 발송 시각은 발송 업체에서 확인",
+    ],
+    [
         "the cluster was restored without the gift key",
         "Cluster restored without the gift key",
         "선물 키 없이 클러스터가 복원됨",

@@ -153,5 +153,7 @@ scheduler::define_apply_rules! {
     LEVEL_0_7 {
         /// The notification that a prepared gift was sent is due at a whole tenth of a second.
         RoundAnnouncementTimes,
+        /// The history of a gift that a restore has marked states that its message may be older than the report of it.
+        NoteUnknownSendTime,
     }
 }

@@ -94,6 +94,21 @@ fn a_former_link_and_code_work_until_the_gift_has_another_holder() {
 }
 
 #[test]
+fn the_history_of_a_marked_gift_does_not_claim_to_know_when_it_was_sent() {
+    for (is_marked, level, is_noted) in [(true, 7, true), (false, 7, false), (true, 6, false)] {
+        let mut world = World::at_level(level);
+        world.paid("g1");
+        world.wait_for(Purpose::Send);
+        if is_marked {
+            mark(&mut world, None, false);
+        }
+        send(&mut world);
+        let last = world.gift("g1").events.pop().expect("an event").description;
+        assert_eq!(last.ends_with("before the restore"), is_noted, "{last} at level {level}");
+    }
+}
+
+#[test]
 fn only_the_seller_cancels_a_gift_in_doubt_after_its_time() {
     for state in [State::Reserved, State::Sending, State::SendUnknown] {
         let mut world = due(state);

@@ -15,7 +15,8 @@ use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::gift::record::sent_event_text;
 use crate::gift::store::secrets;
 use crate::gift::{
-    Gift, SendAttempt, SendWork, State, change_state, end_review_unless_link_lost, notify, save, start_refund, timers,
+    Gift, SendAttempt, SendWork, State, add_history_event, change_state, end_review_unless_link_lost, notify, save,
+    start_refund, timers,
 };
 use crate::ledger::{self, Account};
 use crate::notification::{Channel, NotificationKind};
@@ -41,6 +42,10 @@ pub(super) fn mark_sent(
     sending.attempt_in_flight = None;
     sending.attempt_accepted_by_provider = Some(attempt);
     change_state(cx, gift, State::Sent, &sent_event_text(channel))?;
+    // The executor reports a message of the lost cluster like one that it has just sent.
+    if gift.restored_while_due_at != 0 && cx.has(ApplyRule::NoteUnknownSendTime) {
+        add_history_event(cx, gift, "the message may have been sent before the restore");
+    }
     count_send_outcome(cx, State::Sent)?;
     // In the ledger, the price follows the gift: from the account of gifts being sent to that of delivered ones.
     ledger::post_movement(cx, &gift.id, Account::InTransit, Account::Delivered, gift.price_won())?;
