@@ -24,7 +24,7 @@ tests:
           - exp_labels: {cluster: 'c', namespace: 'noisy', severity: 'warning'}
             exp_annotations:
               summary: 'Namespace noisy overloads cluster c'
-              description: 'For five minutes, requests have waited for turns or processors, or have been rejected for lack of room. `bosingak cluster status` shows what this namespace uses, and how to stop it.'
+              description: 'For five minutes, requests have waited for turns or processors, or have been rejected for lack of room in a queue or on a disk. `bosingak cluster status` shows what this namespace uses, and how to stop it.'
               runbook_url: 'docs/runbooks/BosingakNamespaceOverloads.md'
   - name: 'twenty turns of noisy wait at once, each of them briefly, and two of the larger shop'
     interval: 1m
@@ -51,7 +51,7 @@ tests:
           - exp_labels: {cluster: 'c', namespace: 'noisy', severity: 'warning'}
             exp_annotations:
               summary: 'Namespace noisy overloads cluster c'
-              description: 'For five minutes, requests have waited for turns or processors, or have been rejected for lack of room. `bosingak cluster status` shows what this namespace uses, and how to stop it.'
+              description: 'For five minutes, requests have waited for turns or processors, or have been rejected for lack of room in a queue or on a disk. `bosingak cluster status` shows what this namespace uses, and how to stop it.'
               runbook_url: 'docs/runbooks/BosingakNamespaceOverloads.md'
   - name: 'a retry storm takes all processors, and is the largest user only in the sum of the nodes'
     interval: 1m
@@ -67,7 +67,7 @@ tests:
           - exp_labels: {cluster: 'c', namespace: 'noisy', severity: 'warning'}
             exp_annotations:
               summary: 'Namespace noisy overloads cluster c'
-              description: 'For five minutes, requests have waited for turns or processors, or have been rejected for lack of room. `bosingak cluster status` shows what this namespace uses, and how to stop it.'
+              description: 'For five minutes, requests have waited for turns or processors, or have been rejected for lack of room in a queue or on a disk. `bosingak cluster status` shows what this namespace uses, and how to stop it.'
               runbook_url: 'docs/runbooks/BosingakNamespaceOverloads.md'
   - name: 'only the victim of a flood waits'
     interval: 1m
@@ -82,7 +82,7 @@ tests:
           - exp_labels: {cluster: 'c', namespace: 'noisy', severity: 'warning'}
             exp_annotations:
               summary: 'Namespace noisy overloads cluster c'
-              description: 'For five minutes, requests have waited for turns or processors, or have been rejected for lack of room. `bosingak cluster status` shows what this namespace uses, and how to stop it.'
+              description: 'For five minutes, requests have waited for turns or processors, or have been rejected for lack of room in a queue or on a disk. `bosingak cluster status` shows what this namespace uses, and how to stop it.'
               runbook_url: 'docs/runbooks/BosingakNamespaceOverloads.md'
   - name: 'a slow host makes a quiet team wait'
     interval: 1m

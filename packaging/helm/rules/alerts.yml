@@ -549,8 +549,8 @@ groups:
         annotations:
           summary: Namespace {{ $labels.namespace }} overloads cluster {{ $labels.cluster }}
           description: >-
-            For five minutes, requests have waited for turns or processors, or have been rejected for lack of room.
-            `bosingak cluster status` shows what this namespace uses, and how to stop it.
+            For five minutes, requests have waited for turns or processors, or have been rejected for lack of room in a
+            queue or on a disk. `bosingak cluster status` shows what this namespace uses, and how to stop it.
           runbook_url: docs/runbooks/BosingakNamespaceOverloads.md
 
       - alert: BosingakGiftsNeedAttention

@@ -112,8 +112,9 @@ fn disk_alarm(reports: &[&OverloadReport]) -> Option<String> {
     let fullest = full_disks.max_by_key(|report| report.full_disk_stored_bytes)?;
     let namespace = &fullest.full_disk_namespace;
     Some(format!(
-        "{OVERLOAD_ALARM_PREFIX} of a disk by namespace {namespace}: it stores the most, {} MiB, and its writes are \
-         rejected. `bosingak -n {namespace} bulk drop` deletes its dead letters, and `bulk cancel` its later work",
+        "{OVERLOAD_ALARM_PREFIX} of a disk by namespace {namespace}: it stores the most, {} MiB on that disk, and its \
+         writes are rejected. `bosingak -n {namespace} bulk drop` deletes its dead letters, and `bulk cancel` its \
+         later work",
         fullest.full_disk_stored_bytes >> 20
     ))
 }
