@@ -142,7 +142,7 @@ class LostLeases(unittest.TestCase):
         for handler in [waits, suppresses, lambda job: job.lease_lost.wait(), checks, catches]:
             with self.subTest(handler), self.assertLogs("bosingak"):
                 node = outcomes(handler, delivery("aborted"), delivery("slow", maxRunTime="0.1s"), lost=["aborted"])
-                self.assertIn("aborted, or", node.outcomes["aborted"]["retry"]["error"])
+                self.assertIn("the trigger was aborted", node.outcomes["aborted"]["retry"]["error"])
                 self.assertIn("maximum run time", node.outcomes["slow"]["retry"]["error"])
 
     def test_a_handler_that_finishes_without_noticing_reports_its_success(self):
