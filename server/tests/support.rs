@@ -90,6 +90,12 @@ impl One {
         let one = One { server, channel: channel(&members[0].client_endpoint), dir, holder: Some(holder) };
         until(async || one.partitions().iter().all(|it| it.feature_level_for_writes() == FEATURE_LEVEL).then_some(()))
             .await;
+        // A restarted node has a new port, and calls are forwarded to the old one until the groups have stored it.
+        let knows_leader_address = |partition: &Partition| {
+            let current = |address| members.iter().any(|member| member.client_endpoint == address);
+            partition.proposer().is_leading() || partition.leader_endpoint().is_some_and(current)
+        };
+        until(async || nodes.iter().flat_map(Node::partitions).all(knows_leader_address).then_some(())).await;
         one
     }
 
