@@ -3,10 +3,15 @@
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::path::Path;
+use std::time::SystemTime;
 
+use futures::FutureExt;
 use futures::future::{join, join_all};
+use node::Node;
 use node::config::Config;
+use node::leadership::proposer::PendingReply;
 use node::time::clock::Clock;
+use proto::admin::v1::RecordBackupRequest;
 use proto::sale::v1 as sale;
 use proto::v1;
 use proto::wallet::v1 as wallet;
@@ -83,6 +88,22 @@ async fn backups_during_a_flood_are_consistent() {
     }
 }
 
+/// Fails if the record of a backup waits behind the commands that a namespace has queued.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_record_of_a_backup_overtakes_a_flood() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let placed = Placed::start(plan(&dir.path().join("gift.key"), &SETTINGS).await, &Clock::real()).await;
+    let leader = placed.leader(0).await.server.node();
+    let flood = Flood::new(&placed, 0);
+    let mut replies: Vec<PendingReply> = (0..1_000).map(|_| flood.queue_next(leader)).collect();
+
+    let record = RecordBackupRequest { time: Some(SystemTime::now().into()) };
+    placed.client.send(record).await.expect("recorded");
+    let last_reply = replies.pop().expect("a reply").wait().now_or_never();
+    assert!(last_reply.is_none(), "the record waited until the queue was empty");
+    placed.stop().await;
+}
+
 async fn restore_and_start(backup: &Path, key: &Path, clock: &Clock) -> One {
     let dir = tempfile::tempdir().expect("a directory");
     let config = Config {
@@ -116,21 +137,25 @@ impl Flood {
         format!("{}-{}", self.tag, self.queued.get())
     }
 
+    fn queue_next(&self, leader: &Node) -> PendingReply {
+        self.queued.set(self.queued.get() + 1);
+        let schedule = Schedule {
+            namespace: NOISY.into(),
+            id: self.last_queued_id(),
+            topic: "documents".into(),
+            when: Some(When::At(leader.clock().wall_time().as_millis() + 86_400_000)),
+            payload: vec![0; 1_024].into(),
+            ..Default::default()
+        };
+        leader.partitions()[self.partition].proposer().propose(CommandKind::Schedule(schedule)).expect("queued")
+    }
+
     async fn run(&self, placed: &Placed) {
-        let proposer = placed.leader(self.partition).await.server.node().partitions()[self.partition].proposer();
+        let leader = placed.leader(self.partition).await.server.node();
         let mut replies = VecDeque::new();
         loop {
             while replies.len() < QUEUED_COMMANDS {
-                self.queued.set(self.queued.get() + 1);
-                let schedule = Schedule {
-                    namespace: NOISY.into(),
-                    id: self.last_queued_id(),
-                    topic: "documents".into(),
-                    when: Some(When::At(placed.node().clock().wall_time().as_millis() + 86_400_000)),
-                    payload: vec![0; 1_024].into(),
-                    ..Default::default()
-                };
-                replies.push_back(proposer.propose(CommandKind::Schedule(schedule)).expect("queued"));
+                replies.push_back(self.queue_next(leader));
             }
             replies.pop_front().expect("a reply").wait().await.expect("applied");
         }
