@@ -53,19 +53,14 @@ impl PageBudget {
 }
 
 /// Splits items into lists that each fit into a response. Returns no list if there are no items.
-pub fn split_by_response_size<T: Message>(items: Vec<T>) -> Vec<Vec<T>> {
-    let mut parts: Vec<Vec<T>> = Vec::new();
-    // A budget with no room left makes the first item start the first list.
-    let mut budget = PageBudget::new(0);
-    for item in items {
-        if !budget.try_add(&item) {
-            budget = PageBudget::new(usize::MAX);
-            budget.try_add(&item);
-            parts.push(Vec::new());
-        }
-        if let Some(part) = parts.last_mut() {
-            part.push(item);
-        }
+pub fn split_by_response_size<T: Message>(mut items: Vec<T>) -> Vec<Vec<T>> {
+    let mut parts = Vec::new();
+    while !items.is_empty() {
+        let mut budget = PageBudget::new(usize::MAX);
+        let fitting_count = items.iter().take_while(|item| budget.try_add(*item)).count();
+        // Usually all items fit, and none is copied.
+        let rest = items.split_off(fitting_count);
+        parts.push(std::mem::replace(&mut items, rest));
     }
     parts
 }
