@@ -62,7 +62,9 @@ impl Reader {
         let Some(named) = self.root.remove("namespace") else { return };
         let expected = match named.as_str().map(input::text::fold_lookalikes_and_trim) {
             Some(name) if name == namespace => return,
-            Some(name) => format!("the file is for {name:?}, not for {namespace:?}: use --namespace {name:?}"),
+            Some(name) => format!(
+                "the file is for {name:?}, not for {namespace:?}: change this line, or use --namespace {name:?}"
+            ),
             None => "expected a name such as \"shop\"".to_owned(),
         };
         self.violations.push(violation("namespace", expected));

@@ -38,7 +38,8 @@ fn quotas_step(namespace: &str, stored: Quotas, wanted: Quotas) -> Step {
     let differences = difference::between(&fields::of_message(&stored), &fields::of_message(&wanted));
     let step =
         Step::new(Action::Change, ObjectKind::Quotas, namespace, differences, vec![Call::UpdateNamespace(request)]);
-    Step { warnings: vec!["only an operator's key can apply this".to_owned()], ..step }
+    let warning = "this needs an operator's key; to keep the stored quotas, put them into the file";
+    Step { warnings: vec![warning.to_owned()], ..step }
 }
 
 fn topic_step(stored: Option<&TopicSettings>, wanted: &TopicSettings, preview: &PreviewSettingsResponse) -> Step {
