@@ -26,8 +26,8 @@ const DAY_MS: u64 = 86_400_000;
 const PROGRESS_CHARS_MAX: usize = 200;
 
 /// Converts deliveries to messages for an executor.
-pub fn deliveries_to_proto(partition: u32, deliveries: Vec<Delivery>) -> Vec<v1::Delivery> {
-    deliveries.into_iter().map(|item| delivery_to_proto(partition, item)).collect()
+pub fn deliveries_to_proto(partition: u32, deliveries: Vec<Delivery>) -> impl Iterator<Item = v1::Delivery> {
+    deliveries.into_iter().map(move |item| delivery_to_proto(partition, item))
 }
 
 fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
@@ -229,8 +229,11 @@ fn check_outcome(
 }
 
 /// Converts the results of outcomes to messages for an executor.
-pub fn outcome_results_to_proto(partition: u32, results: Vec<OutcomeResult>) -> Vec<v1::OutcomeResult> {
-    results.into_iter().map(|result| outcome_result_to_proto(partition, result)).collect()
+pub fn outcome_results_to_proto(
+    partition: u32,
+    results: Vec<OutcomeResult>,
+) -> impl Iterator<Item = v1::OutcomeResult> {
+    results.into_iter().map(move |result| outcome_result_to_proto(partition, result))
 }
 
 fn outcome_result_to_proto(partition: u32, result: OutcomeResult) -> v1::OutcomeResult {

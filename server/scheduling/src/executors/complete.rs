@@ -140,7 +140,7 @@ impl ExecutorHandler {
         match decided.await {
             Ok(decided) => {
                 let decided = convert::outcome_results_to_proto(partition.number(), decided);
-                results.extend(decided.into_iter().map(|result| (result.sequence as usize, result)));
+                results.extend(decided.map(|result| (result.sequence as usize, result)));
                 results
             }
             // Later results replace earlier ones, so an invalid outcome keeps its own error and does not look

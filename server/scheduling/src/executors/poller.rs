@@ -42,7 +42,7 @@ pub(super) struct ResponsePart {
 
 impl From<PolledWorkGuard> for ResponsePart {
     fn from(mut work: PolledWorkGuard) -> ResponsePart {
-        let deliveries = convert::deliveries_to_proto(work.partition, std::mem::take(&mut work.deliveries));
+        let deliveries = convert::deliveries_to_proto(work.partition, std::mem::take(&mut work.deliveries)).collect();
         let idle_demand = work.idle_demand.map(convert::idle_demand_to_proto).unwrap_or_default();
         ResponsePart { deliveries, local_leases: Some(work), idle_demand }
     }
