@@ -176,12 +176,21 @@ async fn an_omitted_retry_policy_stays_and_other_omitted_limits_are_reset() {
 }
 
 #[tokio::test]
+async fn a_plan_that_lifts_a_quota_says_how_to_keep_it() {
+    let server = Server::start("").await;
+    server.json("namespace update default --schedules-per-second 100").await;
+    let plan = server.expect(0, "apply shop.toml --dry-run", "[quotas]\npendingMax = 5000").await;
+    assert_has(&plan, &["- schedulesPerSecond: 100", "to keep the stored quotas, put them into the file"]);
+}
+
+#[tokio::test]
 async fn an_export_applies_only_to_its_own_namespace() {
     let server = Server::start("").await;
     server.expect(0, "apply shop.toml -n shop", PAYROLL).await;
     let export = server.expect(0, "namespace export shop --with-payloads", "").await;
     for line in ["apply shop.toml", "apply shop.toml -n other"] {
-        assert_has(&server.expect(2, line, &export).await, &["shop.toml:1: namespace: the file is for \"shop\""]);
+        let printed = server.expect(2, line, &export).await;
+        assert_has(&printed, &["shop.toml:1: namespace: the file is for \"shop\"", "or use --namespace \"shop\""]);
     }
     assert_eq!(server.expect(0, "namespace export", "").await, "namespace = \"default\"\n");
     server.expect(0, "apply shop.toml -n shop --check", &export).await;
