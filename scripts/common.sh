@@ -12,7 +12,7 @@ PATH=$CACHE/node/bin:$CACHE/go/bin:$PATH
 
 # The release from which a rolling upgrade must work.
 # shellcheck disable=SC2034  # the scripts that source this file use it
-PREVIOUS_RELEASE=0.6.0
+PREVIOUS_RELEASE=0.7.0
 # The control planes on which the manifest is checked.
 # shellcheck disable=SC2034
 KUBERNETES_VERSIONS=(1.33 1.34)

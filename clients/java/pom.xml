@@ -5,7 +5,7 @@
 
   <groupId>io.bosingak</groupId>
   <artifactId>bosingak-parent</artifactId>
-  <version>0.7.0</version>
+  <version>0.8.0</version>
   <packaging>pom</packaging>
   <name>Bosingak parent</name>
   <description>Java libraries for the Bosingak job scheduler</description>

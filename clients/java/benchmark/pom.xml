@@ -6,7 +6,7 @@
   <parent>
     <groupId>io.bosingak</groupId>
     <artifactId>bosingak-parent</artifactId>
-    <version>0.7.0</version>
+    <version>0.8.0</version>
   </parent>
   <artifactId>bosingak-benchmark</artifactId>
   <description>The Java part of `./dev bench java`. Only the profiles bench and lint build it</description>

@@ -6,7 +6,7 @@
   <parent>
     <groupId>io.bosingak</groupId>
     <artifactId>bosingak-parent</artifactId>
-    <version>0.7.0</version>
+    <version>0.8.0</version>
   </parent>
   <artifactId>concert-example</artifactId>
   <description>A Spring Boot application that sells concert seats</description>

@@ -6,7 +6,7 @@
   <parent>
     <groupId>io.bosingak</groupId>
     <artifactId>bosingak-parent</artifactId>
-    <version>0.7.0</version>
+    <version>0.8.0</version>
   </parent>
   <artifactId>spring-guide</artifactId>
   <description>The code of spring.md and migration.md in docs/guides, and tests that run it</description>

@@ -6,7 +6,7 @@
   <parent>
     <groupId>io.bosingak</groupId>
     <artifactId>bosingak-parent</artifactId>
-    <version>0.7.0</version>
+    <version>0.8.0</version>
   </parent>
   <artifactId>spring-boot-4-tests</artifactId>
   <description>Runs the starter's tests on Spring Boot 4, against the starter that was compiled for 3.5</description>
