@@ -34,16 +34,18 @@ pub const LEVEL_0_5: u32 = 5;
 pub const LEVEL_0_6: u32 = 6;
 /// The level of release 0.7.0.
 pub const LEVEL_0_7: u32 = 7;
+/// The level of release 0.8.0.
+pub const LEVEL_0_8: u32 = 8;
 
 /// The highest level of this release. A node uses [`max_supported_level`].
-pub const FEATURE_LEVEL: u32 = LEVEL_0_7;
+pub const FEATURE_LEVEL: u32 = LEVEL_0_8;
 
 /// The previous release, which is the only one that a rolling upgrade can start from.
-pub const RELEASE_PREVIOUS: &str = "0.6.0";
+pub const RELEASE_PREVIOUS: &str = "0.7.0";
 
 /// The level of [`RELEASE_PREVIOUS`]. Leaders never write below it, so an API handler may use the features of this
 /// level or a lower one without a check.
-pub const PREVIOUS_RELEASE_LEVEL: u32 = LEVEL_0_6;
+pub const PREVIOUS_RELEASE_LEVEL: u32 = LEVEL_0_7;
 
 /// A rule from the table of any crate.
 pub trait LevelGated {
