@@ -27,6 +27,9 @@ FAULT_TESTS="(package(bosingak-chaos) | package(bosingak-sim)) - ($DEMANDING_TES
 CONFORMANCE_TESTS='binary_id(bosingak-conformance::conformance)'
 PYTHON_TESTS='binary_id(bosingak-e2e::cluster) & test(/^python::/)'
 
+# The number of seeds of `./dev test --properties`. All other commands use the one in .cargo/config.toml.
+FRESH_SEEDS=50
+
 # ---- the tools that tests need ---------------------------------------------------------------------------------------
 
 # The tests that need each optional tool, as a pattern for "PROGRAM TEST". A test fails without its tool. So if the tool
@@ -252,6 +255,18 @@ stop_client_tests() {
 RELEASE_CHECKS="the extended tests, rustdoc, upgrades, long simulation and chaos runs, packages: ./dev check-release"
 QUICK_PACKAGES=(--workspace "${SLOW_PACKAGES[@]/#/--exclude=}")
 
+# Prints a filter expression for the functions in all `proptest!` blocks.
+property_tests() {
+    local names
+    # shellcheck disable=SC2016  # awk expands these
+    names=$(git ls-files -z '*.rs' | xargs -0 awk '
+        /^ *proptest! \{$/ { indent = substr($0, 1, index($0, "p") - 1); inside = 1 }
+        inside && $0 == indent "}" { inside = 0 }
+        inside && index($0, indent "    fn ") == 1 { sub(/\(.*/, "", $2); print $2 }
+    ' | paste --serial --delimiters '|')
+    echo "test(/(^|::)($names)\$/)"
+}
+
 # prepare_tier TIER [FILTER]: selects the tests of a tier, compiles them and provides their tools.
 prepare_tier() {
     # --tests leaves out the examples, which clippy checks.
@@ -260,6 +275,7 @@ prepare_tier() {
         quick) FILTER='default()' TARGETS=("${QUICK_PACKAGES[@]}" --tests) ;;
         slow) FILTER="(not default()) - ($EXTENDED_TESTS)" ;;
         extended) FILTER=$EXTENDED_TESTS ;;
+        properties) FILTER=$(property_tests) ;;
     esac
     FILTER="($FILTER) & (${2:-all()})"
     prepare_tests "no $1 test matches ${2:-}. ./dev help lists the other tiers"
@@ -317,11 +333,21 @@ test_extended() {
     say "the extended tests passed"
 }
 
+# A failure does not stop the other seeds.
+test_properties() {
+    local seed failed=()
+    for seed in $(shuf --input-range 2-4294967295 --head-count "$FRESH_SEEDS"); do
+        PROPTEST_RNG_SEED=$seed NEXTEST_STATUS_LEVEL=fail run_tests "PROPTEST_RNG_SEED=$seed" || failed+=("$seed")
+    done
+    [ ${#failed[@]} -eq 0 ] || die "failed with the seeds ${failed[*]}. Set PROPTEST_RNG_SEED to repeat a failure"
+    say "the property tests passed under $FRESH_SEEDS seeds"
+}
+
 test_tier() {
     local tier=quick only_compiles=false argument filters=()
     for argument in "$@"; do
         case $argument in
-            --slow | --extended) tier=${argument#--} ;;
+            --slow | --extended | --properties) tier=${argument#--} ;;
             --no-run) only_compiles=true ;;
             -h | --help) usage && return ;;
             -*) die "./dev test has no option $argument. See ./dev help" ;;
@@ -336,7 +362,7 @@ test_tier() {
     prepare_tier "$tier" "${filters[@]}"
     if [[ $tier == slow && ${#filters[@]} -eq 0 ]]; then prepare_client_tests; fi
     if $only_compiles; then return; fi
-    if [ ${#filters[@]} -eq 0 ]; then "test_$tier"; else run_tests; fi
+    if [[ ${#filters[@]} -eq 0 || $tier == properties ]]; then "test_$tier"; else run_tests; fi
 }
 
 # The edit loop, for tests of all tiers. It installs neither a browser nor Prometheus.

@@ -174,8 +174,6 @@ fn a_time_is_never_guessed() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
     /// A response may be sent back in a request, and a forwarded call is normalized again.
     #[test]
     fn normalization_is_idempotent(given in "(.|[ \r\n\u{200b}\u{200d}\u{3164}\u{301}\u{1100}\u{1161}a/.]){0,12}") {

@@ -5,7 +5,6 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use scheduler::command::{
     ClearCompleted, CommandKind, Drop, Fail, Label, RaiseFloor, Schedule, SetTopic, TopicSettings,
 };
@@ -113,7 +112,7 @@ fn ids<'a>(views: impl IntoIterator<Item = &'a TriggerView>) -> Vec<String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
     fn lists_and_totals_agree_with_single_reads(
