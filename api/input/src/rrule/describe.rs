@@ -47,17 +47,12 @@ impl Rrule {
 
     /// Describes what happens to the dates of the rule that do not always exist.
     fn describe_missing_date_policy(&self) -> String {
-        // Release 0.2.0 described rules without BYSETPOS, RSCALE and SKIP without this text, and their descriptions
-        // must not change.
-        if self.has_only_basic_parts {
-            return String::new();
-        }
         let (missing_day_text, missing_month_text) = match self.missing_date_policy {
             MissingDatePolicy::Omit => ("it is skipped", "are skipped"),
             MissingDatePolicy::Backward => ("the day before it is used", "use the regular month of the same number"),
             MissingDatePolicy::Forward => ("the day after it is used", "use the next month"),
         };
-        let days_min = if self.calendar_scale == CalendarScale::KoreanLunar { 29 } else { 28 };
+        let days_min = self.shortest_month_days();
         let mut text = String::new();
         if self.frequency == Frequency::Yearly && self.months.iter().any(|month| month.is_leap) {
             text += &format!(" Years without that leap month {missing_month_text}.");
@@ -66,6 +61,19 @@ impl Rrule {
             text += &format!(" If a month has no such day, {missing_day_text}.");
         }
         text
+    }
+
+    /// Returns the length of the shortest month in which the rule can have a date.
+    fn shortest_month_days(&self) -> i32 {
+        if self.calendar_scale == CalendarScale::KoreanLunar {
+            return 29;
+        }
+        let lengths = self.months.iter().map(|month| match month.number {
+            2 => 28,
+            4 | 6 | 9 | 11 => 30,
+            _ => 31,
+        });
+        lengths.min().unwrap_or(28)
     }
 }
 

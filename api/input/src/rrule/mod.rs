@@ -38,9 +38,6 @@ pub struct Rrule {
     calendar_scale: CalendarScale,
     missing_date_policy: MissingDatePolicy,
     end: RuleEnd,
-    /// Whether the rule has none of BYSETPOS, RSCALE and SKIP. Release 0.2.0 accepted only such rules, and their
-    /// descriptions must not change.
-    has_only_basic_parts: bool,
     /// The period that was listed last, and its dates. Callers test consecutive days.
     last_period_cache: Mutex<Option<(DayRange, BTreeSet<Date>)>>,
 }

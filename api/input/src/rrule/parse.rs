@@ -35,7 +35,6 @@ impl Rrule {
             calendar_scale: CalendarScale::Gregorian,
             missing_date_policy: MissingDatePolicy::Omit,
             end: RuleEnd::Never,
-            has_only_basic_parts: true,
             last_period_cache: Mutex::default(),
         };
         let text = text.to_ascii_uppercase().replace(' ', "");
@@ -52,8 +51,6 @@ impl Rrule {
         }
         let has_numbered_weekday = rule.ordinals_and_weekdays.iter().any(|(number, _)| *number != 0);
         let has_days = ["BYDAY", "BYMONTHDAY", "BYMONTH"].iter().any(|name| part_names.contains(name));
-        // Release 0.2.0 accepted only rules without these parts, and their descriptions must not change.
-        rule.has_only_basic_parts = !["BYSETPOS", "RSCALE", "SKIP"].iter().any(|name| part_names.contains(name));
         match rule.frequency {
             _ if !part_names.contains("FREQ") => Err("expected FREQ, as in \"FREQ=WEEKLY;BYDAY=WE\"".into()),
             _ if part_names.contains("COUNT") && part_names.contains("UNTIL") => {

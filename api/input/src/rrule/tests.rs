@@ -93,6 +93,11 @@ fn describes_rules() {
             "FREQ=YEARLY;BYDAY=FR,SA,SU;BYSETPOS=111",
             "Every year at 09:00, on Friday or Saturday or Sunday, only the 111th of these days in each year.",
         ),
+        (
+            "FREQ=MONTHLY;BYMONTHDAY=31",
+            "Every month at 09:00, on the 31st day. If a month has no such day, it is skipped.",
+        ),
+        ("FREQ=YEARLY;BYMONTH=3;BYMONTHDAY=31", "Every year at 09:00, on the 31st day, in March."),
         ("RSCALE=DANGI;FREQ=DAILY;BYMONTHDAY=1", "Every day at 09:00, on the 1st day of the lunar month."),
         (
             "FREQ=MONTHLY;BYDAY=SA,SU;BYSETPOS=1,-1",

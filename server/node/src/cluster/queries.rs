@@ -114,7 +114,7 @@ struct QueryRequest {
     /// How long the sender waits. Unset for a [`NodeQuery`].
     #[prost(uint32, optional, tag = "4")]
     timeout_ms: Option<u32>,
-    /// The namespace in whose turns the query reads. Unset for background work, and by releases before 0.7.0.
+    /// The namespace in whose turns the query reads. Unset for background work.
     #[prost(string, optional, tag = "5")]
     namespace: Option<String>,
     #[prost(bool, tag = "6")]

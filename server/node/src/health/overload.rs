@@ -100,7 +100,7 @@ fn is_suspect(usage: &UsageSummary) -> bool {
     usage.rejections > 0 || (is_held_back(usage) && usage.load() >= LARGE_LOAD)
 }
 
-/// Returns the alarms about the load and the disks of all nodes in a survey. Nodes before release 0.7.0 report nothing.
+/// Returns the alarms about the load and the disks of all nodes in a survey.
 pub fn alarms(survey: &Survey) -> Vec<String> {
     let reports: Vec<&OverloadReport> =
         survey.values().flatten().filter_map(|report| report.overload.as_ref()).collect();
@@ -238,9 +238,9 @@ mod tests {
         OverloadReport { lacks_processor_time: true, ..node(users) }
     }
 
-    /// Returns the alarms, one on each line, of a cluster that also has a node of an earlier release.
+    /// Returns the alarms, one on each line.
     fn alarms_of<const NODES: usize>(reports: [OverloadReport; NODES]) -> String {
-        let reports = reports.map(Some).into_iter().chain([None]);
+        let reports = reports.map(Some);
         let survey = (1..).zip(reports.map(|overload| Ok(HealthReport { overload, ..Default::default() }))).collect();
         alarms(&survey).join("\n")
     }

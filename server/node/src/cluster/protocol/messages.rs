@@ -75,10 +75,9 @@ pub struct HealthReport {
     pub orders_in_review: BTreeMap<String, u64>,
     #[prost(message, repeated, tag = "88")]
     pub provider_errors: Vec<ProviderError>,
-    /// The errors about templates. They have their own list, because older nodes would raise alarms for them.
+    /// The errors about templates. They have their own list, because they raise no alarm.
     #[prost(message, repeated, tag = "95")]
     pub template_errors: Vec<ProviderError>,
-    /// Absent before release 0.7.0.
     #[prost(message, optional, tag = "100")]
     pub overload: Option<OverloadReport>,
 }

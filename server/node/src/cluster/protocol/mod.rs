@@ -1,5 +1,5 @@
-//! The queries to a node that earlier releases know by an opcode, their first byte. The list is closed: a new request
-//! is a [`Query`](super::queries::Query) or a [`NodeQuery`](super::queries::NodeQuery).
+//! The queries to a node that are identified by an opcode, their first byte. The list is closed: a new request is a
+//! [`Query`](super::queries::Query) or a [`NodeQuery`](super::queries::NodeQuery).
 //!
 //! They share a connection with Raft's heartbeats, so they must be small, and their handlers must not block.
 

@@ -1,7 +1,6 @@
 //! The rights that a key of the role `support` or `inspector` can be denied.
 //!
-//! The node that receives a call enforces the denials, so they apply even if the partition's leader runs an older
-//! release.
+//! The node that receives a call enforces the denials.
 
 use serde::Deserialize;
 

@@ -422,7 +422,7 @@ mod tests {
         let valid = format!("node_secrets = ['{SECRET}']");
         write(&valid);
         let keys = ApiKeys::open(Some(file.path())).expect("valid");
-        // Release 0.6.0 reports this hash for the same file.
+        // Nodes compare this hash, so the previous release must report the same one.
         let hash = Sha256::digest(format!(r#"{{"node_secrets":["{SECRET}"]}}"#));
         for (text, is_rejected, has_same_hash) in [
             (valid.clone(), false, true),
