@@ -53,10 +53,16 @@ pub(super) fn rows(golden: &mut Golden) {
         former_lease_durations: Default::default(),
         business_label_keys: Vec::new(),
         history_gap: Some(HistoryGap { ended_before_ms: 5_000, visible_until_ms: 9_000 }),
+        former_retention_end_ms: 0,
         lane_marks: Default::default(),
     };
     let of_business = Topic { business_label_keys: vec!["gift".into()], ..topic.clone() };
-    for (name, topic) in [("topic-with-history", topic), ("topic-with-business-labels", of_business)] {
+    let with_former_retention = Topic { former_retention_end_ms: 9_000, ..topic.clone() };
+    for (name, topic) in [
+        ("topic-with-history", topic),
+        ("topic-with-business-labels", of_business),
+        ("topic-with-former-retention", with_former_retention),
+    ] {
         golden.value(name, topic, Topic::encode, |kept| Topic::decode(TopicId(7), &kept).unwrap());
     }
 }

@@ -154,6 +154,7 @@ fn values_of_every_table(golden: &mut Golden) {
         former_lease_durations: Default::default(),
         business_label_keys: Vec::new(),
         history_gap: None,
+        former_retention_end_ms: 0,
         lane_marks: lanes,
     };
     golden.value("topic", topic, Topic::encode, |kept| Topic::decode(TopicId(7), &kept).unwrap());
@@ -278,6 +279,7 @@ fn pauses(golden: &mut Golden) {
         former_lease_durations: Default::default(),
         business_label_keys: Vec::new(),
         history_gap: None,
+        former_retention_end_ms: 0,
         lane_marks: lanes,
     };
     golden.value("topic-paused", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
@@ -458,6 +460,7 @@ fn shares(golden: &mut Golden) {
         former_lease_durations: Default::default(),
         business_label_keys: Vec::new(),
         history_gap: None,
+        former_retention_end_ms: 0,
         lane_marks: Default::default(),
     };
     golden.value("topic-with-share", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
@@ -565,6 +568,7 @@ fn deletions(golden: &mut Golden) {
         former_lease_durations: Default::default(),
         business_label_keys: Vec::new(),
         history_gap: None,
+        former_retention_end_ms: 0,
         lane_marks: Default::default(),
     };
     let mut lowered = Topic { deleted: false, ..topic.clone() };

@@ -154,14 +154,20 @@ pub(super) fn write_blocks(
     Ok(())
 }
 
+/// Returns when the last of the triggers expires that have ended in a topic so far.
+fn retention_end_ms(topic: &Topic, now: Timestamp) -> u64 {
+    let under_present_settings = trigger_state::visible_until(now, topic.settings.retention_ms);
+    under_present_settings.as_millis().max(topic.former_retention_end_ms)
+}
+
 /// Records that the triggers that have ended in a topic so far have no history, so that searches can report it.
 pub(super) fn record_gap(partition: &mut PartitionWriter<'_, '_>, id: TopicId) -> Result<(), StoreError> {
     let Some(topic) = partition.topics.topic(id) else { return Ok(()) };
     if read::has_ended_rows(partition.buffered_store, id)? {
-        let visible_until = trigger_state::visible_until(partition.now, topic.settings.retention_ms);
+        let earlier_gap = topic.history_gap.unwrap_or_default();
         let gap = HistoryGap {
             ended_before_ms: partition.now.next_millisecond().as_millis(),
-            visible_until_ms: visible_until.as_millis().max(topic.history_gap.unwrap_or_default().visible_until_ms),
+            visible_until_ms: retention_end_ms(topic, partition.now).max(earlier_gap.visible_until_ms),
         };
         let topic = Topic { history_gap: Some(gap), ..topic.clone() };
         rewrite_topic(partition, topic);
@@ -169,16 +175,24 @@ pub(super) fn record_gap(partition: &mut PartitionWriter<'_, '_>, id: TopicId) -
     Ok(())
 }
 
-/// Calls [`record_gap`] for a topic that keeps no history. Call it before the topic's settings change.
-pub(super) fn record_gap_if_none_is_kept(
+/// Records what a topic's present settings mean for its ended triggers: how long they stay, and whether they lack
+/// history. Call it before the settings change.
+pub(super) fn record_outgoing_settings(
     partition: &mut PartitionWriter<'_, '_>,
     namespace: &str,
     name: &str,
 ) -> Result<(), StoreError> {
-    match partition.topics.find(namespace, name) {
-        Some(topic) if topic.settings.history() == HistoryLevel::None => record_gap(partition, topic.id),
-        _ => Ok(()),
+    let Some(topic) = partition.topics.find(namespace, name) else { return Ok(()) };
+    let id = topic.id;
+    let history = topic.settings.history();
+    if partition.has(ApplyRule::RememberFormerRetention) && read::has_ended_rows(partition.buffered_store, id)? {
+        let topic = Topic { former_retention_end_ms: retention_end_ms(topic, partition.now), ..topic.clone() };
+        rewrite_topic(partition, topic);
     }
+    if history == HistoryLevel::None {
+        record_gap(partition, id)?;
+    }
+    Ok(())
 }
 
 /// Records the label keys of a new trigger of a business, so that a search by those keys can report its topic.

@@ -35,6 +35,9 @@ pub struct Topic {
     pub former_lease_durations: LeaseDurationHistory,
     /// Since feature level 6.
     pub history_gap: Option<HistoryGap>,
+    /// When the triggers expire that ended before the last change of its settings. They keep the retention that they
+    /// ended with, which may be longer than the present one. Since feature level 8.
+    pub former_retention_end_ms: u64,
     /// The label keys of the triggers that businesses schedule here, which keep no history. Since feature level 6.
     pub business_label_keys: Vec<String>,
     /// Indexed by class.
@@ -76,6 +79,8 @@ struct TopicRow {
     history_gap: Option<HistoryGap>,
     #[prost(string, repeated, tag = "11")]
     business_label_keys: Vec<String>,
+    #[prost(uint64, tag = "12")]
+    former_retention_end_ms: u64,
 }
 
 /// The topics outside `bosingak.*` that the server schedules into.
@@ -162,6 +167,7 @@ impl Topic {
             share: self.share.clone(),
             former_lease_durations: self.former_lease_durations.0.clone(),
             history_gap: self.history_gap,
+            former_retention_end_ms: self.former_retention_end_ms,
             business_label_keys: self.business_label_keys.clone(),
         };
         encode_message(&row)
@@ -182,6 +188,7 @@ impl Topic {
             share: row.share,
             former_lease_durations: LeaseDurationHistory(row.former_lease_durations),
             history_gap: row.history_gap,
+            former_retention_end_ms: row.former_retention_end_ms,
             business_label_keys: row.business_label_keys,
             lane_marks: Default::default(),
         })

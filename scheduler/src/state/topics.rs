@@ -208,6 +208,7 @@ mod tests {
             former_lease_durations: Default::default(),
             business_label_keys: Vec::new(),
             history_gap: None,
+            former_retention_end_ms: 0,
             lane_marks: lanes,
         }
     }

@@ -113,4 +113,10 @@ crate::define_apply_rules! {
         /// Receipts and failures keep the time of their delivery, and a failure that of its requeue.
         KeepAttemptTimes,
     }
+
+    LEVEL_0_8 {
+        /// A topic records when the triggers expire that ended under its former settings, and a gap in its history
+        /// lasts until then.
+        RememberFormerRetention,
+    }
 }

@@ -257,6 +257,42 @@ fn jobs_that_ended_before_the_upgrade_are_a_gap_for_their_retention() {
     assert_eq!(read::search_gaps(&partition.store, &search(1)).unwrap(), []);
 }
 
+/// Completes a job under the default retention of a week, and then gives its topic each of these settings in turn. The
+/// job's row is deleted while the topic keeps no history.
+fn job_that_lost_its_history(changes: &[(HistoryLevel, u64)]) -> Partition {
+    let mut partition = Partition::default();
+    let positions = schedule_jobs(&mut partition, 1..2);
+    partition.one(10, run(LANE, &positions));
+    for (version, &(level, retention_ms)) in (1..).zip(changes) {
+        let settings = Some(TopicSettings { history: level.into(), retention_ms, ..default_topic_settings() });
+        let change = SetTopic { namespace: NAMESPACE.into(), topic: "mail".into(), version, settings };
+        assert_eq!(partition.one(20, CommandKind::SetTopic(change)), Reply::Done);
+        if level == HistoryLevel::None {
+            raise_floor(&mut partition);
+        }
+    }
+    partition
+}
+
+#[test]
+fn a_gap_lasts_for_the_retention_that_its_jobs_ended_with() {
+    use HistoryLevel::{Labels, None};
+    let shortened_with_history_off = [(None, 1_000), (Labels, 1_000)];
+    let shortened_before = [(Labels, 2_000), (Labels, 1_000), (None, 1_000), (Labels, 1_000)];
+    let shortened_after = [(None, WEEK_MS), (Labels, 1_000)];
+    for changes in [&shortened_with_history_off[..], &shortened_before, &shortened_after] {
+        let mut partition = job_that_lost_its_history(changes);
+        let gap = SearchGap { topic: "mail".into(), ended_before: Some(Timestamp::from_millis(21)) };
+
+        partition.at(WEEK_MS, Vec::new());
+        assert_eq!(history(&partition, "j1").level, None, "{changes:?}");
+        assert_eq!(read::search_gaps(&partition.store, &search(1)).unwrap(), [gap], "{changes:?}");
+
+        partition.at(WEEK_MS + 20, vec![job("later", 1), cancel("later")]);
+        assert_eq!(read::search_gaps(&partition.store, &search(1)).unwrap(), [], "{changes:?}");
+    }
+}
+
 #[test]
 fn a_removal_covers_fewer_large_rows() {
     let mut partition = Partition::default();

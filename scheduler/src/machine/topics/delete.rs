@@ -26,7 +26,7 @@ pub(crate) fn delete_topic(
             .buffered_store
             .put(&keys::highest_deleted_topic_version(), encode_highest_deleted_topic_version(version));
     }
-    history::record_gap_if_none_is_kept(partition, namespace, name)?;
+    history::record_outgoing_settings(partition, namespace, name)?;
     let Some(mut topic) = partition.topics.find(namespace, name).cloned() else { return Ok(Reply::Done) };
     if topic.settings_version > 0 && version <= topic.settings_version {
         return Err(Refusal::StaleTopicVersion { given: version, found: topic.settings_version }.into());

@@ -64,6 +64,7 @@ pub(crate) fn find_or_create_topic(
         former_lease_durations: Default::default(),
         business_label_keys: Vec::new(),
         history_gap: None,
+        former_retention_end_ms: 0,
         lane_marks: Default::default(),
     };
     if id.0 < next_unused {

@@ -54,7 +54,7 @@ pub(crate) fn set_topic(partition: &mut PartitionWriter<'_, '_>, command: SetTop
     }
 
     let id = find_or_create_for_settings(partition, &command.namespace, &command.topic)?;
-    history::record_gap_if_none_is_kept(partition, &command.namespace, &command.topic)?;
+    history::record_outgoing_settings(partition, &command.namespace, &command.topic)?;
 
     partition.topics.change(id, |topic| {
         if ApplyRule::LimitShares.applies_at(partition.feature_level) {
