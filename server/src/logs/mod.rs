@@ -1,10 +1,8 @@
 //! Sets up logging, as text or as one JSON object per line.
 //!
-//! `alerts` raises an alert for each logged error or panic. `released_targets` keeps a `log.filter` working that names
-//! the modules of earlier releases.
+//! `alerts` raises an alert for each logged error or panic.
 
 pub mod alerts;
-mod released_targets;
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -20,7 +18,7 @@ use alerts::{ErrorAlertLayer, install_panic_alert_hook};
 ///
 /// Every JSON line begins with `cluster` and `node`, so that collected logs show which node wrote a line.
 pub fn start(config: &Config) -> anyhow::Result<()> {
-    let filter = EnvFilter::try_new(released_targets::add_moved_modules_to_filter(&config.log_filter))
+    let filter = EnvFilter::try_new(&config.log_filter)
         .map_err(|error| anyhow::anyhow!("log.filter = {:?}: {error}", config.log_filter))?;
     let builder = logging::subscriber(filter);
     match config.log_json {
