@@ -123,22 +123,18 @@ async fn errors_name_the_invalid_field() {
     one.stop().await;
 }
 
-/// Fails if a client that drops unknown fields clears settings by changing another one, or if a new client cannot.
+/// Fails if the server guesses from the output fields of a request which settings its caller meant to keep.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_update_by_a_client_of_0_3_0_keeps_the_settings_that_it_does_not_know() {
+async fn a_put_clears_the_settings_that_it_leaves_out() {
     let (one, http) = start(Clock::real()).await.with_http().await;
     let mut sale = open(1);
-    (sale["closeWhenSoldOut"], sale["rejectionTopic"]) = (true.into(), "missed".into());
-    (sale["line"], sale["items"][0]["duration"]) = (json!({ "rejoinMax": 1, "restrictReads": true }), "60s".into());
-    sale["items"][0]["description"] = "Tea".into();
+    sale["rejectionTopic"] = "missed".into();
     let spring = format!("{SALES}/spring");
-    let mut expected = http.put(&spring, sale).await.json;
+    let stored = http.put(&spring, sale).await.json;
+    assert_eq!(stored["rejectionTopic"], "missed");
+
     let mut update = open(2);
-    (update["state"], update["line"]) = (expected["state"].clone(), json!({}));
-    (expected["version"], expected["items"][0]["stock"], expected["items"][0]["free"]) =
-        ("2".into(), 2.into(), 2.into());
-    assert_eq!(http.put(&format!("{spring}?expectedVersion=1"), update.clone()).await.json, expected);
-    update["availability"] = expected["availability"].take();
-    assert_eq!(http.put(&format!("{spring}?expectedVersion=2"), update).await.json["rejectionTopic"], "");
+    update["state"] = stored["state"].clone();
+    assert_eq!(http.put(&format!("{spring}?expectedVersion=1"), update).await.json["rejectionTopic"], "");
     one.stop().await;
 }

@@ -1,13 +1,11 @@
 //! The part of commerce in the authorization and auditing of calls.
 //!
 //! - `user_rates` limits the calls of signed-in users, and `sale_topics` the topics that a marketer sets in a sale.
-//! - `old_clients` fills in the fields that clients of earlier releases drop.
 //! - `id_lookups`, `listed_records` and `replaced_record` complete audit entries, and `shop_returns` limits their number.
 //! - `personal_data` masks responses.
 
 mod id_lookups;
 mod listed_records;
-mod old_clients;
 mod personal_data;
 mod replaced_record;
 mod sale_topics;
@@ -28,7 +26,6 @@ use prost::Message;
 use proto::admin::v1::AuditEntry;
 use proto::calls::{Call, Request};
 use proto::gift::v1::BatchBeginSendRequest;
-use proto::sale::v1::PutSaleRequest;
 use protojson::prost_reflect::DynamicMessage;
 use rpc::audit::{AuditClass, subject};
 use rpc::auth::session_token::SessionToken;
@@ -89,14 +86,7 @@ impl CallHooks for CommerceHooks {
     }
 
     fn intercept<'a>(&'a self, checked: CheckedCall<'a>, request: &Bytes) -> Option<ResponseFuture<'a>> {
-        if checked.caller.is_end_user() {
-            return Some(self.answer_end_user(checked, request.clone()).boxed());
-        }
-        (checked.handler.declaration.name == PutSaleRequest::METHOD).then(|| {
-            old_clients::keep_unknown_sale_settings(&checked.gateway.handlers, request.clone(), checked.call)
-                .and_then(move |request| checked.audit_and_run(request))
-                .boxed()
-        })
+        checked.caller.is_end_user().then(|| self.answer_end_user(checked, request.clone()).boxed())
     }
 
     fn audit_class(&self, declaration: &Call) -> AuditClass {
