@@ -70,17 +70,42 @@ async fn no_bulk_change_reaches_beyond_its_list() {
     let shop = Shop::start().await;
     shop.schedule("failing", 1, job("mail", "0s", json!({}))).await;
     shop.work("mail", 1, json!({ "retry": { "error": "busy", "retryAfter": "600s" } })).await;
-    shop.schedule("both", 1, job("mail", "1h", json!({ "a": "1", "b": "2" }))).await;
-    shop.schedule("one", 1, job("mail", "1h", json!({ "a": "1" }))).await;
     let operator = shop.person("operator").await;
-    operator.open("triggers?label=a%3D1").await.assert_shows(&["Change all"], &[]);
-    for filter in ["label=a%3D1&label=b%3D2", "topic=mail&state=RETRYING"] {
-        let list = operator.open(&format!("triggers?{filter}")).await;
-        assert_eq!(prefixes(&list).len(), 1);
-        list.assert_shows(&[], &["Change all"]);
-        let forced = operator.open(&format!("bulk?{filter}&action=abort")).await;
-        assert!(forced.status == 400 && forced.forms.iter().all(|form| form.action != "bulk"), "{}", forced.text);
+    operator.open("triggers?topic=mail").await.assert_shows(&["Change all"], &[]);
+    let list = operator.open("triggers?topic=mail&state=RETRYING").await;
+    assert_eq!(prefixes(&list), ["failing"]);
+    list.assert_shows(&[], &["Change all"]);
+    let forced = operator.open("bulk?topic=mail&state=RETRYING&action=abort").await;
+    assert!(forced.status == 400 && forced.forms.iter().all(|form| form.action != "bulk"), "{}", forced.text);
+}
+
+/// Fails if the link of the list, the form of the filter or the confirmation loses one of the labels.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bulk_change_by_two_labels_reaches_only_the_jobs_with_both() {
+    let shop = Shop::start().await;
+    for (prefix, count, labels) in [
+        ("both", 2, json!({ "a": "1", "b": "2" })),
+        ("first", 1, json!({ "a": "1" })),
+        ("second", 1, json!({ "b": "2" })),
+        ("other", 1, json!({ "a": "1", "b": "3" })),
+    ] {
+        shop.schedule(prefix, count, job("mail", "1h", labels)).await;
     }
+    let operator = shop.person("operator").await;
+    let first_label_cleared = operator.open("bulk?label=&label=b%3D2&action=cancel").await;
+    first_label_cleared.assert_shows(&["Cancel 3 triggers"], &[]);
+
+    let list = operator.open("triggers?label=a%3D1&label=b%3D2").await;
+    let filter = operator.open(list.href("Change all that match")).await.get_form("bulk");
+    let preview = operator.submit(&filter.with("action", "cancel")).await;
+    preview.assert_shows(&["Cancel 2 triggers"], &[]);
+    let done = operator.submit(&preview.post_form("bulk").with("reason", "wrong list")).await;
+    done.assert_shows(&["Cancelled 2 triggers"], &[]);
+
+    let scheduled = operator.open("triggers?topic=mail&state=SCHEDULED").await;
+    let mut left = prefixes(&scheduled);
+    left.sort_unstable();
+    assert_eq!(left, ["first", "other", "second"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -41,7 +41,7 @@ fn requested_change(cx: &Cx) -> Result<BulkChange, Error> {
     let action = offered_actions(cx).find(|(name, ..)| *name == cx.param("action"));
     let (_, action, ..) =
         action.ok_or_else(|| cx.invalid_field("action", "작업을 선택하세요.", "Choose an action."))?;
-    let is_narrowed = ["topic", "label", "from", "to"].iter().any(|name| cx.has_non_empty_param(name));
+    let is_narrowed = filter::is_narrowed(&change_params(cx));
     if !is_narrowed && filter::selected_state(cx)? == Some(TriggerState::DeadLettered) {
         // This selects all dead letters, as the list does.
         filter.dead_letters.get_or_insert_default();
@@ -60,7 +60,8 @@ fn requested_change(cx: &Cx) -> Result<BulkChange, Error> {
         return Err(cx.invalid_field("by", "10년 이내로 입력하세요.", "Enter at most ten years."));
     }
     let by = by.and_then(|by| by.try_into().ok());
-    // The previous release sends these states too, and the token of a preview is valid only with the same filter.
+    // These states are implied, but the stored record of a shift has them. Without them, the preview would not
+    // recognize an unfinished shift as the same one, and would offer to start it again.
     let dead_letter_state = filter.dead_letters.is_some().then_some(TriggerState::DeadLettered);
     filter.states =
         Vec::from_iter(dead_letter_state.or(filter.blocked.then_some(TriggerState::Scheduled)).map(i32::from));
@@ -313,10 +314,8 @@ pub async fn apply(cx: &Cx) -> ScreenResult {
         }
         page => page?,
     };
-    let mut changed = 0;
     let mut too_late_count = 0;
     loop {
-        changed += page.changed;
         // `outstanding` counts the triggers that executors hold, which cannot be skipped.
         too_late_count += page.fired + page.outstanding;
         if page.next_page_token.is_empty() {
@@ -329,7 +328,7 @@ pub async fn apply(cx: &Cx) -> ScreenResult {
         page = retry_idempotent_call(|| cx.call_unaudited(request.clone())).await.map_err(unfinished)?;
     }
     // Unlike the sum of the pages, `changed_total` includes the calls whose response was lost.
-    let count = cx.format_trigger_count(page.changed_total.unwrap_or(changed));
+    let count = cx.format_trigger_count(page.changed_total());
     let mut notice = match action {
         BulkAction::Shift => tr!(cx, "{count}를 옮겼습니다.", "Shifted {count}."),
         BulkAction::Abort => tr!(cx, "{count}를 중단했습니다.", "Aborted {count}."),

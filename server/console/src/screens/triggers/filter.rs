@@ -130,10 +130,7 @@ pub fn applicable_bulk_actions(cx: &Cx) -> &'static [&'static str] {
 
 fn bulk_actions_for(params: &[(&str, &str)]) -> &'static [&'static str] {
     let selects_dead_letters = DEAD_LETTER_PARAMS.iter().any(|name| !param_value(params, name).is_empty());
-    let label_count = params.iter().filter(|(name, value)| *name == "label" && !value.is_empty()).count();
     match param_value(params, "state") {
-        // A node of an earlier release could get the form, and would read only the first label.
-        _ if label_count > 1 => &[],
         "" | "UNSPECIFIED" if !selects_dead_letters => {
             &["cancel", "later", "earlier", "abort", "skip", "requeue", "drop"]
         }
@@ -143,6 +140,11 @@ fn bulk_actions_for(params: &[(&str, &str)]) -> &'static [&'static str] {
         "" | "UNSPECIFIED" | DEAD_LETTERED => &["requeue", "drop"],
         _ => &[],
     }
+}
+
+/// Returns whether the parameters have a topic, a label or a due time. Any of several labels can be empty.
+pub fn is_narrowed(params: &[(&str, &str)]) -> bool {
+    params.iter().any(|(name, value)| ["topic", "label", "from", "to"].contains(name) && !value.is_empty())
 }
 
 fn param_value<'a>(params: &[(&str, &'a str)], name: &str) -> &'a str {
@@ -161,8 +163,7 @@ pub fn bulk_change_link(cx: &Cx, text: &str, params: &[(&str, &str)]) -> Option<
     };
     // A bulk change needs a filter narrower than all pending work of a namespace, and cannot touch the server's own
     // topics.
-    let is_narrow = param_value(params, "state") == DEAD_LETTERED
-        || ["topic", "label", "from", "to"].iter().any(|name| !param_value(params, name).is_empty());
+    let is_narrow = param_value(params, "state") == DEAD_LETTERED || is_narrowed(params);
     cx.link_if_permitted(text, "bulk", params)
         .filter(|_| is_offered && is_narrow && !topic.starts_with(INTERNAL_NAME_PREFIX))
 }
