@@ -181,7 +181,7 @@ async fn the_export_form_needs_a_reason_and_the_audit_log_keeps_it() {
     for _ in 0..2 {
         assert!(lee.submit(&form("3월 정산")).await.html.contains("order-77"));
     }
-    // The GET of release 0.5.0 still works for a key, but a link cannot give a reason in the person's name.
+    // A GET works for a key, but a link cannot give a reason in the person's name.
     assert!(lee.open("orders.csv?id=spring&reason=link").await.html.contains("order-77"));
     let entries = shop.audit_entries("ExportOrders").await;
     assert_eq!(entries.len(), 3, "{entries:?}");

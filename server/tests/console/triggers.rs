@@ -151,7 +151,6 @@ async fn dead_letters_are_chosen_by_error_and_time_of_death() {
     let all = operator.open(figure(&attention, "9")).await;
     assert_eq!(prefixes(&all), [vec!["old"; 2], vec!["gone"; 3], vec!["outage"; 4]].concat());
     all.assert_shows(&["order * timed out hook 6 2027-02-13 12:00 KST 2027-02-13 14:00 KST", "9 triggers"], &[]);
-    assert_eq!(prefixes(&operator.open("attention?topic=hook").await).len(), 9);
     let searched = operator.submit(&all.get_form("dead-letters").with("error", "GONE")).await;
     assert_eq!(prefixes(&searched), ["gone"; 3]);
     operator.open(searched.href("Drop all")).await.assert_shows(&["Drop 3 triggers"], &[]);

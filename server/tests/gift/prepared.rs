@@ -201,9 +201,9 @@ async fn no_turn_begins_on_a_channel_that_the_executor_lacks_or_cannot_serve_now
     // The response was lost, and the executor repeats its request.
     assert_eq!(begin(Email).await, (Sms, false, 1));
 
-    // An executor of release 0.3.0 names no channels, and may have KakaoTalk.
-    let older = turns(&world, &["g1"]).await.remove(0);
-    assert_eq!((older.channel(), older.resumed, older.turn), (Sms, true, 2));
+    // An executor that names no channels may have KakaoTalk.
+    let turn = turns(&world, &["g1"]).await.remove(0);
+    assert_eq!((turn.channel(), turn.resumed, turn.turn), (Sms, true, 2));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -154,7 +154,7 @@ async fn a_token_is_good_for_its_own_place_only() {
             (answer.status().as_u16(), answer.headers().contains_key("access-control-allow-origin")),
             (200, is_allowed)
         );
-        assert_eq!(answer.headers()["vary"], "origin, access-control-request-method, access-control-request-headers");
+        assert_eq!(answer.headers()["vary"], "origin, access-control-request-headers");
         let mut request = socket_url(&shop, &kim).into_client_request().expect("a request");
         request.headers_mut().insert("origin", site.parse().expect("a value"));
         assert_eq!(within(connect_async(request)).await.is_ok(), is_allowed);

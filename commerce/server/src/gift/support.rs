@@ -20,8 +20,6 @@ impl LeaderHandler<v1::ResendGiftRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         message: v1::ResendGiftRequest,
     ) -> Result<v1::ResendGiftResponse, Error> {
-        // Older nodes ignore `phone`. It is validated before the other fields, so that a client can tell from the error
-        // whether this node supports it.
         let phone = match people::parse_contact(&message.phone) {
             _ if message.phone.is_empty() => None,
             Some(people::Contact::Phone(phone)) => Some(phone),

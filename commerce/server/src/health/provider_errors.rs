@@ -1,7 +1,7 @@
 //! Keeps the recent errors that executors have reported about providers, for alarms and metrics.
 //!
-//! A node's health report takes them from its memory. From feature level 7 on they are also stored, and each leader
-//! copies those of its partitions into its memory.
+//! A node's health report takes them from its memory. They are also stored, and each leader copies those of its
+//! partitions into its memory.
 
 use commerce_rules::provider_errors::{self, ProviderErrorBusiness, RecordError, ReportedError};
 use node::Node;
@@ -31,10 +31,8 @@ pub async fn record(node: &Node, replica: &Replica, error: ReportedError) -> Res
     }
     let namespace = error.namespace.clone();
     let command = RecordError { kept_trigger_id: longest_waiting_trigger(node, replica, &error), error };
-    match replica.commit_even_if_disk_low::<ProviderErrorBusiness>(&namespace, command).await {
-        Ok(_) | Err(Error::UpgradeUnfinished { .. }) => Ok(()),
-        Err(error) => Err(error),
-    }
+    replica.commit_even_if_disk_low::<ProviderErrorBusiness>(&namespace, command).await?;
+    Ok(())
 }
 
 /// Returns the other trigger of this alarm that is retried last. The alarm must last until then, even if the trigger of

@@ -41,8 +41,8 @@ pub(super) fn notification_to_proto(gift_id: &str, stored: NotificationWithTrigg
 }
 
 /// Returns a notification's state, and the time at which it ended. A result that an executor reported is final.
-/// Otherwise the trigger is more current than the record: it may have been requeued from the dead letters, and older
-/// executors report no result.
+/// Otherwise the trigger is more current than the record: it may have been requeued from the dead letters, and an
+/// executor need not report a result.
 fn state_and_end(notification: &Notification, trigger: Option<&TriggerView>) -> (v1::NotificationState, Option<u64>) {
     use v1::NotificationState as State;
     let ended_at = Some(notification.ended_at);

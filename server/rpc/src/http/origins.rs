@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::{HeaderMap, header};
-use tower_http::cors::{AllowHeaders, AllowOrigin, Any, CorsLayer, Vary};
+use tower_http::cors::{AllowHeaders, AllowOrigin, Any, CorsLayer};
 
 /// Adds CORS for these sites. Credentials such as cookies are never allowed.
 pub fn allow_origins(router: Router, origins: &[String]) -> Router {
@@ -16,8 +16,6 @@ pub fn allow_origins(router: Router, origins: &[String]) -> Router {
         .allow_methods(Any)
         .allow_headers(AllowHeaders::mirror_request())
         .expose_headers(Any)
-        // Without this, the layer would derive a shorter `Vary` header than earlier releases sent.
-        .vary(Vary::default())
         .max_age(Duration::from_secs(3_600));
     router.layer(cors)
 }

@@ -29,8 +29,7 @@ use tokio::sync::oneshot;
 use super::passes::{BulkPass, needs_several_passes, retain_without_selected_waiters};
 use super::plan::{BulkAction, BulkEffect, BulkPlan};
 use super::token::{BulkToken, encode_cursor};
-use super::total::{self, ChangeTally};
-use super::{BulkHandler, shifts};
+use super::{BulkHandler, shifts, total};
 
 /// The interval for checking whether a dispatcher has stopped delivering a paused topic.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -84,9 +83,6 @@ impl BulkHandler {
         if progress.preview_log_positions.len() != self.node.partitions().len() {
             return Err(Error::invalid("token", "expected the token from the last page of a preview"));
         }
-        if message.page_token.is_empty() {
-            progress.tally = Some(ChangeTally::default());
-        }
         let partition = self.node.partition(progress.partition)?;
         if let Some(response) = self.node.forward_unless_leader(partition, message, call).await? {
             return Ok(response);
@@ -98,10 +94,9 @@ impl BulkHandler {
             shifts::record_start_or_end(partition, plan, message, false).await?;
         }
         let preview_position = progress.preview_log_positions[progress.partition as usize].clone();
-        // Without the count of the preview there is no total.
-        let mut tally = progress.tally.filter(|_| preview_position.trigger_count.is_some());
+        let mut tally = progress.tally.unwrap_or_default();
         let mut next_pass = None;
-        let (mut response, cursor) = if let Some(tally) = tally.as_mut().filter(|tally| tally.is_recounting()) {
+        let (mut response, cursor) = if tally.is_recounting() {
             let query = total::recount_query(plan);
             let page = partition.read_linearizable(|rows| read::list(rows, &query, progress.cursor())).await?;
             tally.add_recounted(
@@ -125,14 +120,12 @@ impl BulkHandler {
             }
             (response, cursor)
         };
-        if let Some(tally) = &mut tally {
-            tally.add_changed_and_unchanged(response.changed, response.fired + response.outstanding);
-            if cursor.is_none() && next_pass.is_none() {
-                tally.finish_partition_or_recount(preview_position.trigger_count());
-            }
+        tally.add_changed_and_unchanged(response.changed, response.fired + response.outstanding);
+        if cursor.is_none() && next_pass.is_none() {
+            tally.finish_partition_or_recount(preview_position.trigger_count);
         }
-        progress.tally = tally;
-        let starts_recount = cursor.is_none() && tally.is_some_and(|tally| tally.is_recounting());
+        progress.tally = Some(tally);
+        let starts_recount = cursor.is_none() && tally.is_recounting();
         response.next_page_token = if starts_recount || next_pass.is_some() {
             BulkToken { encoded_cursor: Default::default(), ..progress }.to_text()
         } else {
@@ -141,7 +134,7 @@ impl BulkHandler {
         if response.next_page_token.is_empty() {
             // If the change is a shift of due times, record its end (`true`).
             shifts::record_start_or_end(partition, plan, message, true).await?;
-            response.changed_total = tally.map(|tally| tally.total);
+            response.changed_total = Some(tally.total);
         }
         Ok(response)
     }

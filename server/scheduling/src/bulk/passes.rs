@@ -83,10 +83,7 @@ impl BulkPass {
         if self == BulkPass::Only && plan.action != BulkAction::Requeue {
             return read::list(rows, &query, after).map(|page| (page.items, page.next_cursor.map(encode_cursor)));
         }
-        // A cursor in time order has the default lane. One in a token of release 0.4.0 is in the order of lanes
-        // instead, so the pass begins again.
-        let after = after.filter(|after| after.lane == LaneId::default()).map(|after| after.position);
-        let mut page = read::list_by_time(rows, &query, after, PAGE_ROWS_MAX)?;
+        let mut page = read::list_by_time(rows, &query, after.map(|after| after.position), PAGE_ROWS_MAX)?;
         page.items.sort_by_key(|view| Some(view.content.as_ref()?.links.as_ref()?.queue_position()));
         Ok((page.items, page.next.map(|position| encode_cursor(Cursor { lane: LaneId::default(), position }))))
     }

@@ -96,8 +96,7 @@ impl BulkPlan {
             }
         };
         let mut filter = change.filter.unwrap_or_default();
-        // Release 0.3.0 ignores `blocked` and `dead_letters`, and would change too many triggers. It rejects `states`,
-        // so clients add the matching state to make it fail. Remove that state here.
+        // `blocked` and `dead_letters` each imply a state, which the filter may repeat.
         let is_for_dead_letters = filter.dead_letters.is_some();
         if filter.blocked && filter.states().eq([v1::TriggerState::Scheduled])
             || is_for_dead_letters && filter.states().eq([v1::TriggerState::DeadLettered])

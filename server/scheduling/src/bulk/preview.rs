@@ -78,7 +78,7 @@ impl BulkHandler {
             progress.preview_log_positions.push(PreviewLogPosition {
                 applied_index: meta.applied_index,
                 watermark_ms: meta.watermark_ms,
-                trigger_count: Some(0),
+                trigger_count: 0,
             });
         }
         let mut response = v1::PreviewBulkResponse::default();
@@ -111,9 +111,8 @@ impl BulkHandler {
             }
         }
         // Here `first` still has a sample for every counted trigger of the page.
-        if let Some(counted) = &mut progress.preview_log_positions[progress.partition as usize].trigger_count {
-            *counted = counted.saturating_add(response.first.len() as u64);
-        }
+        let counted = &mut progress.preview_log_positions[progress.partition as usize].trigger_count;
+        *counted = counted.saturating_add(response.first.len() as u64);
         response.next_page_token =
             progress.next_page_token(page.next_cursor.map(encode_cursor), self.node.config().partition_count);
         if response.next_page_token.is_empty() {
@@ -137,5 +136,5 @@ fn may_be_counted_already(view: &TriggerView, preview_position: &PreviewLogPosit
     let has_waited = view.content.as_ref().is_some_and(|content| content.blocked_ms > 0);
     has_waited
         && view.due.as_millis().saturating_sub(1) > preview_position.watermark_ms
-        && preview_position.trigger_count() > 0
+        && preview_position.trigger_count > 0
 }

@@ -29,7 +29,7 @@ pub(super) async fn record_start_or_end(
     }
     let preview = BulkToken::parse_for_plan("token", &message.token, plan)?;
     // The token has an entry for each partition. A shift whose preview counted no triggers in any is not recorded.
-    if preview.preview_log_positions.iter().any(|position| position.trigger_count != Some(0)) {
+    if preview.preview_log_positions.iter().any(|position| position.trigger_count > 0) {
         // Only the parts of the token that identify the preview are stored, so that start and end match.
         let token = BulkToken {
             change_hash: preview.change_hash,

@@ -23,9 +23,10 @@ pub(super) struct PreviewLogPosition {
     pub applied_index: u64,
     #[prost(uint64, tag = "2")]
     pub watermark_ms: u64,
-    /// The triggers that the preview counted in this partition. Unset in a token that release 0.2.0 returned.
-    #[prost(uint64, optional, tag = "3")]
-    pub trigger_count: Option<u64>,
+    /// The triggers that the preview counted in this partition. Even 0 is encoded, because the records of a shift are
+    /// matched by the bytes of their tokens.
+    #[prost(uint64, required, tag = "3")]
+    pub trigger_count: u64,
 }
 
 /// The progress of a preview or a change. It is neither signed nor stored: a caller who may make the call may change
@@ -44,7 +45,7 @@ pub(super) struct BulkToken {
     /// The cursor in that partition; empty at its beginning.
     #[prost(bytes = "bytes", tag = "4")]
     pub encoded_cursor: Bytes,
-    /// The counts of the earlier pages of a change. Unset in a token that release 0.2.0 returned.
+    /// The counts of the earlier pages of a change.
     #[prost(message, optional, tag = "5")]
     pub tally: Option<ChangeTally>,
     /// The current pass of a change over `partition`.

@@ -83,7 +83,7 @@ pub(super) fn validated_rule_from_proto(requested: &v1::Series, zones: &TimeZone
         }
         // The text has the same meaning without a dialect. Store none, so that the series equals one stored by release
         // 0.2.0.
-        Ok(CronDialect::Unix) if means_same_in_release_0_2(&rule.cron, requested.cron_dialect) => {}
+        Ok(CronDialect::Unix) if means_same_without_dialect(&rule.cron, requested.cron_dialect) => {}
         Ok(dialect) => rule.dialect = dialect.into(),
         Err(_) => v.push("cron_dialect", "expected UNIX, SPRING or QUARTZ"),
     }
@@ -116,9 +116,9 @@ pub(super) fn validated_rule_from_proto(requested: &v1::Series, zones: &TimeZone
     Ok(rule)
 }
 
-/// Returns whether release 0.2.0, which has no dialects, gives this text the same dates.
-fn means_same_in_release_0_2(text: &str, dialect_number: i32) -> bool {
-    Cron::parse(text, dialect_from_proto(dialect_number)).is_ok_and(|cron| cron.means_same_in_release_0_2())
+/// Returns whether this text has the same dates when it is stored without a dialect.
+fn means_same_without_dialect(text: &str, dialect_number: i32) -> bool {
+    Cron::parse(text, dialect_from_proto(dialect_number)).is_ok_and(|cron| cron.means_same_without_dialect())
 }
 
 fn normalize_rule_text(v: &mut Violations, field: &str, requested: &str) -> String {

@@ -5,30 +5,21 @@ use node::admission::NamespaceAdmission;
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::partition::Replica;
-use node::partition::commands::require_feature_level;
 use proto::series::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
-use scheduler::upgrade::{LEVEL_0_7, PREVIOUS_RELEASE_LEVEL};
 
 use super::calendar::RuleWithDaysOff;
 use super::days_off::CalendarSnapshot;
 use super::{SeriesHandler, convert, plan, work};
 
 impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
-    fn feature_level_needed(message: &v1::PutSeriesRequest) -> u32 {
-        if message.only_if_new { LEVEL_0_7 } else { PREVIOUS_RELEASE_LEVEL }
-    }
-
     async fn handle_on_leader(
         &self,
         leader: LeaderContext<'_>,
         mut message: v1::PutSeriesRequest,
     ) -> Result<v1::PutSeriesResponse, Error> {
-        if message.only_if_new {
-            require_feature_level(leader.replica, LEVEL_0_7)?;
-        }
         leader.call.fill_traceparent(&mut message.traceparent);
         let traceparent = node::wire::trace::parse_traceparent(&message.traceparent)?;
         let requested = message.series.unwrap_or_default();
@@ -131,10 +122,6 @@ impl PagedList for SeriesList {
 }
 
 impl LeaderHandler<v1::DeleteSeriesRequest> for SeriesHandler {
-    fn feature_level_needed(message: &v1::DeleteSeriesRequest) -> u32 {
-        if message.expected_version != 0 { LEVEL_0_7 } else { PREVIOUS_RELEASE_LEVEL }
-    }
-
     async fn handle_on_leader(
         &self,
         leader: LeaderContext<'_>,
@@ -142,10 +129,7 @@ impl LeaderHandler<v1::DeleteSeriesRequest> for SeriesHandler {
     ) -> Result<v1::DeleteSeriesResponse, Error> {
         let command = match message.expected_version {
             0 => CommandKind::Delete(()),
-            version => {
-                require_feature_level(leader.replica, LEVEL_0_7)?;
-                CommandKind::DeleteVersion(version)
-            }
+            version => CommandKind::DeleteVersion(version),
         };
         let (_, replayed) = self.change_series(leader, message.id.clone(), command).await?;
         // `replayed` means that there was nothing to delete. Abort the work even then, so that a retry finishes an

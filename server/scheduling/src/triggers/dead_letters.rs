@@ -76,7 +76,7 @@ impl AnyNodeHandler<v1::ListDeadLettersRequest> for TriggerHandler {
             died_from: message.died_from,
             died_to: message.died_to,
         };
-        // Releases before 0.4.0 ignore the order and these conditions, so the response confirms that they were used.
+        // Clients of 0.7.0 fail without this confirmation.
         let options_applied = message.order != 0 || conditions != v1::DeadLetterFilter::default();
         let selection = check_selection(&mut v, namespace, message.topic.clone(), conditions);
         let (triggers, next_page_token) =

@@ -10,7 +10,6 @@ use rpc::calls::AnyNodeHandler;
 use rpc::response_size::{PageBudget, RESPONSE_ITEMS_BYTES_MAX};
 use scheduler::command::Label;
 use scheduler::read::{self, Cursor, DeadLetterFilter, HistoryUse, ListQuery};
-use scheduler::upgrade::LEVEL_0_7;
 
 use super::TriggerHandler;
 use super::list_by_time::ListSelection;
@@ -35,12 +34,8 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
         let mut v = Violations::new();
         let filter = message.filter.clone().unwrap_or_default();
         let query = filter_to_query(&mut v, namespace.to_owned(), filter.clone());
-        // Releases before 0.4.0 ignore these two options, so the response confirms that they were used. Order 0 is the
-        // default.
+        // Clients of 0.7.0 fail without this confirmation. Order 0 is the default.
         let options_applied = message.order != 0 || filter.dead_letters.is_some();
-        if message.retrying {
-            self.node.check_all_nodes_support_level(self.node.partition(0)?, LEVEL_0_7)?;
-        }
         let needs_time_order = message.running || message.retrying;
         let order = if needs_time_order && message.order == 0 { v1::ListOrder::Time.into() } else { message.order };
         let time_ordered_page = self.parse_page_if_time_ordered(&mut v, order, message.page_size, &message.page_token);

@@ -296,7 +296,7 @@ impl RunningWatch {
     async fn send(&self, kind: v1::WatchEventKind, trigger: Option<v1::Trigger>) {
         // A listing cannot be resumed: the next watch lists again.
         let cursor = if kind == v1::WatchEventKind::Listed { String::new() } else { self.progress.lock().cursor() };
-        // Releases before 0.4.0 ignore the filter `dead_letters`, so the response confirms that it was applied.
+        // Clients of 0.7.0 fail without this confirmation.
         let options_applied = self.selection.filter.dead_letters.is_some();
         // If the client has disconnected, the task ends through `events.closed()`.
         let _ = self.events.send(Ok(v1::WatchResponse { kind: kind as i32, trigger, cursor, options_applied })).await;

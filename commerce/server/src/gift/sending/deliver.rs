@@ -96,8 +96,8 @@ impl GiftHandler {
         if turn.over {
             return Ok(v1::BeginSendResponse { over: true, ..Default::default() });
         }
-        // An older executor would take a response without a channel to mean that the sender must forward
-        // the gift.
+        // An executor that does not set `can_wait` would take a response without a channel to mean that the sender must
+        // forward the gift.
         if turn.later && !message.can_wait {
             let why = "all channels rejected the gift: check the provider account (key, balance, sender)";
             return Err(Error::WrongState { why });

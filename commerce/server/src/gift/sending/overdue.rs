@@ -53,7 +53,7 @@ impl OverdueMessages {
         is_any_overdue
     }
 
-    /// A leader that does not respond, or that runs an earlier release, holds nothing back.
+    /// A leader that does not respond holds nothing back.
     async fn ask_leaders(&self) -> bool {
         let call = CallContext::with_timeout(QUERY_TIMEOUT);
         let ask = |partition| self.node.query_partition(partition, &OverdueQuery {}, call);

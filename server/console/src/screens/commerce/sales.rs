@@ -255,8 +255,8 @@ pub async fn submit_export(cx: &Cx) -> ScreenResult {
     export_orders(cx, cx.read_required_reason()?).await
 }
 
-/// Answers a GET without a reason, on which scripts for release 0.5.0 rely. An API key could list the same orders
-/// through the API. A company sign-in cannot, so it gets the form, as does a POST that was rejected.
+/// Answers a script's GET, which has no reason. An API key could list the same orders through the API. A company
+/// sign-in cannot, so it gets the form, as does a POST that was rejected.
 pub async fn export_for_script(cx: &Cx) -> ScreenResult {
     let is_company_sign_in = matches!(cx.caller()?, Caller::ApiKey(key) if key.subject().is_some());
     if is_company_sign_in || cx.is_post { export_form(cx).await } else { export_orders(cx, String::new()).await }

@@ -11,15 +11,11 @@ use proto::gift::v1::{Gift, ListAttentionRequest};
 use proto::sale::v1::{ListOrdersRequest, Order};
 use proto::v1::{ListTopicsRequest, Topic, Trigger};
 
-use super::{dead_letters, filter, trigger_links};
+use super::{filter, trigger_links};
 use crate::context::Cx;
 use crate::view::{Block, Cell, Link, PAGE_SIZE, Page, ScreenResult};
 
 pub async fn show(cx: &Cx) -> ScreenResult {
-    // Release 0.3.0 listed the dead letters of a topic under this URL.
-    if cx.has_non_empty_param("topic") {
-        return dead_letters::show(cx).await;
-    }
     // "settle" is the screen on which an operator resolves a manual review.
     let reviews =
         OptionFuture::from(cx.may_open_screen("settle").then(|| join(gifts_to_review(cx), orders_to_review(cx))));

@@ -7,30 +7,22 @@ use domain::calendar::{self, Calendar};
 use domain::series::{self, Rule, Series, Settings, State};
 use node::admission::NamespaceAdmission;
 use node::error::{Error, invalid_field_from_refusal};
-use node::partition::commands::require_feature_level;
 use node::sharing::turns;
 use node::time::deadline;
 use node::validate::Violations;
 use proto::series::v1::{self, PreviewSeriesChangeResponse as Response};
 use rpc::calls::{LeaderContext, LeaderHandler};
-use scheduler::upgrade::LEVEL_0_7;
 
 use super::calendars;
 use super::runs::{self, Schedule};
 use crate::series::{CalendarSnapshot, RuleWithDaysOff, SeriesHandler, convert, plan};
 
 impl LeaderHandler<v1::PreviewSeriesChangeRequest> for SeriesHandler {
-    fn feature_level_needed(_: &v1::PreviewSeriesChangeRequest) -> u32 {
-        LEVEL_0_7
-    }
-
     async fn handle_on_leader(
         &self,
         leader: LeaderContext<'_>,
         message: v1::PreviewSeriesChangeRequest,
     ) -> Result<Response, Error> {
-        // The conditional changes that follow a preview need this level.
-        require_feature_level(leader.replica, LEVEL_0_7)?;
         let v1::PreviewSeriesChangeRequest { id, series: wanted, keep_payload, calendars, .. } = message;
         series::check_id("series.id", &id).map_err(invalid_field_from_refusal)?;
         let stored = leader.replica.read_few_rows_linearizable(|rows| series::get(rows, leader.namespace, &id)).await?;

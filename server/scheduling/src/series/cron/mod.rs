@@ -128,9 +128,9 @@ impl Cron {
 
     /// Returns whether release 0.2.0, which has no dialects, gives the same text the same dates. Such a rule is stored
     /// without a dialect, so that repeating the `PutSeries` call for a series of that release changes nothing.
-    pub fn means_same_in_release_0_2(&self) -> bool {
+    pub fn means_same_without_dialect(&self) -> bool {
         // Apart from UNIX rules, that release accepts only macros such as `@daily`, and they mean the same in SPRING.
-        self.has_only_fields && unix::is_valid_in_release_0_2(&self.rule)
+        self.has_only_fields && unix::is_valid_for_croner(&self.rule)
     }
 }
 

@@ -51,7 +51,7 @@ fn times_have_seconds_and_are_in_order() {
 
 #[test]
 fn a_rule_with_one_meaning_needs_no_dialect() {
-    for (rule, dialect, is_valid_in_0_2) in [
+    for (rule, dialect, needs_no_dialect) in [
         ("0 9 * * FRI-SUN", Unix, true),
         ("@daily", Unix, true),
         ("0 9 * * FRI-MON", Unix, false),
@@ -65,7 +65,7 @@ fn a_rule_with_one_meaning_needs_no_dialect() {
         ("cron(0 9 * * ? *)", Quartz, false),
     ] {
         let cron = Cron::parse(rule, None).unwrap();
-        assert_eq!((cron.dialect(), cron.means_same_in_release_0_2()), (dialect, is_valid_in_0_2), "{rule}");
+        assert_eq!((cron.dialect(), cron.means_same_without_dialect()), (dialect, needs_no_dialect), "{rule}");
     }
 }
 

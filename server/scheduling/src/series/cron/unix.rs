@@ -16,24 +16,24 @@ const NEAREST_WEEKDAY_FLAG: u8 = 1 << 7;
 pub fn parse(rule: &str) -> Result<Pattern, String> {
     let fields: Vec<&str> = rule.split_whitespace().collect();
     let parsed = match fields[..] {
-        [_, _, _, _, _] => parse_as_release_0_2(rule).or_else(|_| {
+        [_, _, _, _, _] => parse_with_croner(rule).or_else(|_| {
             let kinds = [MINUTE, HOUR, DAY, MONTH, WEEKDAY];
             let fields: Vec<String> =
                 kinds.iter().zip(&fields).map(|(kind, text)| expand_wrapping_ranges(kind, text)).collect();
-            parse_as_release_0_2(&fields.join(" "))
+            parse_with_croner(&fields.join(" "))
         }),
-        _ => parse_as_release_0_2(rule.trim()),
+        _ => parse_with_croner(rule.trim()),
     };
     parsed.map(|parsed| to_pattern(&parsed))
 }
 
-/// Returns whether release 0.2.0 accepts the rule.
-pub fn is_valid_in_release_0_2(rule: &str) -> bool {
-    parse_as_release_0_2(rule).is_ok()
+/// Returns whether croner accepts the rule as it is, which means that it has no wrapping range.
+pub fn is_valid_for_croner(rule: &str) -> bool {
+    parse_with_croner(rule).is_ok()
 }
 
-/// Parses a rule with croner alone, as Bosingak 0.2.0 does.
-fn parse_as_release_0_2(rule: &str) -> Result<CronPattern, String> {
+/// Parses a rule with croner alone.
+fn parse_with_croner(rule: &str) -> Result<CronPattern, String> {
     let count = rule.split_whitespace().count();
     if count != 5 && !(count == 1 && rule.starts_with('@')) {
         return Err(format!("expected five fields (minute, hour, day, month, weekday), got {count}"));
