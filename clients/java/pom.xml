@@ -187,7 +187,7 @@
         </plugins>
       </build>
     </profile>
-    <!-- scripts/check-java-api runs this. It compares each jar with the released one in the folder released.jars. -->
+    <!-- This compares each jar with the one in the folder released.jars. scripts/check-java-api reads the reports. -->
     <profile>
       <id>released-api</id>
       <activation>
@@ -208,14 +208,12 @@
                 </file>
               </oldVersion>
               <parameter>
-                <breakBuildOnBinaryIncompatibleModifications>true</breakBuildOnBinaryIncompatibleModifications>
-                <breakBuildOnSourceIncompatibleModifications>true</breakBuildOnSourceIncompatibleModifications>
                 <ignoreMissingOldVersion>false</ignoreMissingOldVersion>
                 <onlyModified>true</onlyModified>
                 <!--
                   The packages that the Javadoc leaves out. japicmp takes a new element of an annotation for an abstract
                   method. If it has a default, list it here, as in io.bosingak.spring.TriggerHandler#name(),
-                  until it is released.
+                  and delete that line after the release.
                 -->
                 <excludes>
                   <exclude>io.bosingak.internal</exclude>

@@ -1,12 +1,14 @@
-"""Checks that the package still has the names and signatures that the files in `released` list for each release.
+"""Checks that the package has the names and signatures of the last release, but for the breaks in the changelog.
 
-It needs no cluster. To record a release, run this file with that release installed, and save the output there.
+It needs no cluster. To record a release, run this file with that release installed, and replace the file in `released`
+with the output.
 """
 
 import dataclasses
 import inspect
 import re
 import socket
+import subprocess
 import typing
 import unittest
 from collections.abc import Callable, Iterator
@@ -20,25 +22,28 @@ import bosingak.testing
 
 # A name or a statement about one, such as `Retry extends Exception`, and the signature if it can be called.
 Entry = tuple[str, Signature | None]
+# The name of what has changed, and how it has changed.
+Break = tuple[str, str]
 
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 PROTOCOLS = ("__enter__", "__exit__", "__aenter__", "__aexit__")
+TESTS = Path(__file__).resolve().parent
 
 
 class Released(unittest.TestCase):
-    def test_the_api_of_every_release_still_works(self) -> None:
-        present = dict(public_api())
-        files = sorted((Path(__file__).parent / "released").glob("*.txt"))
-        self.assertTrue(files)
-        problems = []
-        for file in files:
-            for name, old in map(parse, file.read_text().splitlines()):
-                if name not in present:
-                    problems.append(f"{file.stem}: `{name}` is gone")
-                elif old is not None:
-                    problems += [f"{file.stem}: {name}: {one}" for one in breaks(old, present[name])]
-        self.assertFalse(problems, "\n" + "\n".join(problems))
+    def test_the_changelog_lists_each_break(self) -> None:
+        (file,) = (TESTS / "released").glob("*.txt")
+        released = dict(map(parse, file.read_text().splitlines()))
+        lines = "".join(f"{name}\t{reason}\n" for name, reason in api_breaks(released, dict(public_api())))
+        command = [TESTS.parents[2] / "scripts/check-breaks", "Python", file.stem]
+        result = subprocess.run(command, input=lines, capture_output=True, text=True, check=False)
+        self.assertEqual(result.returncode, 0, "\n" + result.stderr)
+
+    def test_a_break_is_named_after_the_outermost_thing_that_has_changed(self) -> None:
+        old = dict(map(parse, ["A(a)", "A extends B", "await A.f()", "AB(a, b)", "await AB.f()", "AB.g()"]))
+        new = dict(map(parse, ["AB(a)", "AB.f()", "AB.g"]))
+        self.assertEqual([name for name, _ in api_breaks(old, new)], ["A", "AB(b)", "AB.f", "AB.g"])
 
     def test_only_compatible_changes_of_a_signature_are_accepted(self) -> None:
         old = signature_from("(a, b=1, *, c=2)")
@@ -52,33 +57,47 @@ class Released(unittest.TestCase):
             ("(a, b=5, *, c)", ["b has another default", "c is now required"]),
             ("(a, b=1, *, c=2, d)", ["d is new and has no default"]),
         ]:
-            self.assertEqual(list(breaks(old, signature_from(new))), expected, new)
-        self.assertEqual(list(breaks(signature_from("(*args)"), signature_from("(a=1)"))), ["*args is gone"])
+            self.assertEqual(list(map(" ".join, breaks(old, signature_from(new)))), expected, new)
+        self.assertEqual(list(breaks(signature_from("(*args)"), signature_from("(a=1)"))), [("*args", "is gone")])
 
 
-def breaks(old: Signature, new: Signature | None) -> Iterator[str]:
-    """Yields the reasons why a call that fits `old` could fail or behave differently with `new`."""
-    if new is None:
-        yield "it can no longer be called"
-        return
+def api_breaks(released: dict[str, Signature | None], present: dict[str, Signature | None]) -> Iterator[Break]:
+    """Yields the breaks of an API. A class that is gone is one break, and a parameter is named like `f(a)`."""
+    gone = released.keys() - present.keys()
+    prefixes = tuple(name + separator for name in gone for separator in ". ")
+    for entry, old in released.items():
+        name = entry.removeprefix("await ").removeprefix("async for ")
+        if entry in gone:
+            if not name.startswith(prefixes):
+                yield name, f"`{entry}` is gone"
+        elif old is None:
+            continue
+        elif (new := present[entry]) is None:
+            yield name, "can no longer be called"
+        else:
+            yield from ((f"{name}({parameter})", reason) for parameter, reason in breaks(old, new))
+
+
+def breaks(old: Signature, new: Signature) -> Iterator[Break]:
+    """Yields the parameters for which a call that fits `old` could fail or behave differently with `new`."""
     for position, (name, was) in enumerate(old.parameters.items()):
         now = new.parameters.get(name)
         if was.kind in VARIADIC:
             if all(one.kind != was.kind for one in new.parameters.values()):
-                yield f"{was} is gone"
+                yield str(was), "is gone"
         elif now is None or now.kind in VARIADIC:
-            yield f"{name} is gone"
+            yield name, "is gone"
         elif was.kind in POSITIONAL and (now.kind not in POSITIONAL or list(new.parameters).index(name) != position):
-            yield f"{name} has moved"
+            yield name, "has moved"
         elif now.kind == Parameter.POSITIONAL_ONLY != was.kind:
-            yield f"{name} is no longer a keyword"
+            yield name, "is no longer a keyword"
         elif was.default is not Parameter.empty and now.default is Parameter.empty:
-            yield f"{name} is now required"
+            yield name, "is now required"
         elif was.default not in (Parameter.empty, ..., now.default):
-            yield f"{name} has another default"
+            yield name, "has another default"
     for name, now in new.parameters.items():
         if name not in old.parameters and now.default is Parameter.empty and now.kind not in VARIADIC:
-            yield f"{name} is new and has no default"
+            yield name, "is new and has no default"
 
 
 def parse(line: str) -> Entry:

@@ -1,27 +1,33 @@
-/** Checks that the package still has the API that the files in `released` list for each release. */
+/** Checks that the package has the API of the last release, but for the breaks in the changelog. */
 
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { basename } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
 import { breaks, parse, publicApi } from './released/api.mjs';
 
 const FOLDER = new URL('released/', import.meta.url);
-const RELEASES = readdirSync(FOLDER)
-  .filter((file) => file.endsWith('.txt'))
-  .map((file) => parse(readFileSync(new URL(file, FOLDER), 'utf8')));
+const LISTS = readdirSync(FOLDER).filter((file) => file.endsWith('.txt'));
+const PRESENT = publicApi(fileURLToPath(new URL('../dist', import.meta.url)));
 
-test('the declarations have the exports, members and parameters of every release', () => {
-  const present = publicApi(fileURLToPath(new URL('../dist', import.meta.url)));
-  assert.notEqual(RELEASES.length, 0);
-  assert.deepEqual(RELEASES.flatMap((released) => [...breaks(released, present)]), []);
+test('the changelog lists each break of the exports, members and parameters', () => {
+  assert.equal(LISTS.length, 1, 'keep only the list of the last release');
+  const released = parse(readFileSync(new URL(LISTS[0], FOLDER), 'utf8'));
+  // The changelog names a path without its positions: `Client.get.(1).signal` is `Client.get.signal`.
+  const nameOf = (path) => path.replace(/\.[(<]\d*[)>]/g, '');
+  const input = [...breaks(released, PRESENT)].map(([path, why]) => `${nameOf(path)}\t${path} ${why}\n`).join('');
+  const script = fileURLToPath(new URL('../../../scripts/check-breaks', import.meta.url));
+  const { status, stderr } = spawnSync(script, ['TypeScript', basename(LISTS[0], '.txt')], { input, encoding: 'utf8' });
+  assert.equal(status, 0, stderr);
 });
 
-test('each released class and function can be imported and required', async () => {
+test('each declared class and function can be imported and required', async () => {
   const require = createRequire(import.meta.url);
-  for (const [path, { isInput, types }] of RELEASES.flatMap((released) => [...released])) {
+  for (const [path, { isInput, types }] of PRESENT) {
     const isValue = !isInput && !path.includes('.') && (types.has('class') || types.has('function'));
     if (!isValue) continue;
     const [, module, name] = /^(.+)\/(.+)$/.exec(`bosingak/${path}`);
@@ -36,10 +42,11 @@ test('only compatible changes are accepted', () => {
     [`${old}\nf.(1) accepts number | undefined\nf.().due is Date\ng is function\ng.(0) accepts string`, []],
     [old.replace('undefined', 'undefined | object\nf.(0).id accepts string'), []],
     [old.replace('.id', '.name'), ['f.().id is gone']],
+    [old.replaceAll(/^f/gm, 'g'), ['f is gone']],
     [old.replace(' | undefined', ''), ['f.(0) has lost undefined']],
     [`${old} | null`, ['f.().id can now be null']],
     [`${old}\nf.(1) accepts number`, ['f.(1) is new and required']],
   ]) {
-    assert.deepEqual([...breaks(parse(old), parse(changed))], expected, changed);
+    assert.deepEqual([...breaks(parse(old), parse(changed))].map((one) => one.join(' ')), expected, changed);
   }
 });

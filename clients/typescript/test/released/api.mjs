@@ -1,7 +1,8 @@
 /**
  * Lists the public API of a built package from its type declarations, and compares two such lists.
  *
- * To record a release, build it and run `node test/released/api.mjs ITS_DIST > test/released/VERSION.txt`.
+ * To record a release, build it and run `node test/released/api.mjs ITS_DIST > test/released/VERSION.txt`. Delete the
+ * earlier list.
  *
  * A line is `PATH accepts TYPES` for a value that the application supplies, and `PATH is TYPES` for one that it gets.
  * In a path, `.(0)` is the first parameter, `.()` the result, and `.<0>` the first type parameter or argument.
@@ -21,27 +22,29 @@ const INPUTS = /Options$|^(Handler|Interceptor|LocalTime|Logger|Operation|Schedu
 /** @typedef {Map<string, { isInput: boolean, types: Set<string> }>} Api */
 
 /**
- * Yields the reasons why a program that was written for `released` could fail with `present`.
+ * Yields `[path, reason]` for each change that could break a program that was written for `released`.
  * @param {Api} released
  * @param {Api} present
  */
 export function* breaks(released, present) {
+  const parentOf = (path) => path.split('.').slice(0, -1).join('.');
+  const isGone = (path) => path !== '' && ((released.has(path) && !present.has(path)) || isGone(parentOf(path)));
   for (const [path, { isInput, types }] of released) {
     const now = present.get(path)?.types;
     if (!now) {
-      yield `${path} is gone`;
+      // The members of something that is gone are no further breaks.
+      if (!isGone(parentOf(path))) yield [path, 'is gone'];
       continue;
     }
-    for (const type of types) if (!now.has(type)) yield `${path} has lost ${type}`;
-    for (const type of now) if (!isInput && !types.has(type)) yield `${path} can now be ${type}`;
+    for (const type of types) if (!now.has(type)) yield [path, `has lost ${type}`];
+    for (const type of now) if (!isInput && !types.has(type)) yield [path, `can now be ${type}`];
   }
-  const parentOf = (path) => path.split('.').slice(0, -1).join('.');
   for (const [path, { isInput, types }] of present) {
     if (released.has(path) || !isInput || types.has('undefined')) continue;
     // A new alternative, such as an object in place of a string, may have required members.
     const before = released.get(parentOf(path))?.types;
     const hadSameForms = before?.size === present.get(parentOf(path))?.types.size;
-    if (before && (hadSameForms || before.has('object'))) yield `${path} is new and required`;
+    if (before && (hadSameForms || before.has('object'))) yield [path, 'is new and required'];
   }
 }
 
