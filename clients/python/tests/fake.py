@@ -12,8 +12,6 @@ from support import PATIENCE, until
 HANG_UP = object()
 
 _COUNTER = itertools.count(1)
-_UNKNOWN_TO_OLD = {"pollId", "lostPollIds", "notStarted", "omitReceipts", "release", "snooze", "atLeast", "cause"}
-_UNKNOWN_TO_OLD |= {"acceptsOffers", "handlers", "reportsOccupancy"}
 
 
 def delivery(id, *, epoch=1, **more):
@@ -45,13 +43,13 @@ def outcomes(handler, *deliveries, lost=(), interceptors=()):
 class Node(http.server.ThreadingHTTPServer):
     """Answers each poll with the next item of `responses`: deliveries, a function that returns them, or HANG_UP.
 
-    It rejects a request that contains a string of `rejected`; with `is_old`, these are the fields that 0.2.0 does not
-    know. It reports the ids in `lost` as lost. Reports wait while `takes_reports` is cleared.
+    It rejects a request that contains a string of `rejected`. It reports the ids in `lost` as lost. Reports wait while
+    `takes_reports` is cleared.
     """
 
-    def __init__(self, *responses, is_old=False):
+    def __init__(self, *responses):
         super().__init__(("127.0.0.1", 0), _Requests)
-        self.address, self.rejected = f"127.0.0.1:{self.server_port}", _UNKNOWN_TO_OLD if is_old else set()
+        self.address, self.rejected = f"127.0.0.1:{self.server_port}", set()
         self.takes_reports = threading.Event()
         self.takes_reports.set()
         self.responses = queue.SimpleQueue()

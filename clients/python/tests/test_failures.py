@@ -251,14 +251,14 @@ class Delays(Case):
 
 class Reports(unittest.TestCase):
     def test_a_rejected_outcome_does_not_affect_the_others(self):
-        errors = {"new": Retry("x", at_least=2), "bad": GiveUp("poison"), "waits": Snooze("x", after=2)}
+        errors = {"fails": Retry("x", after=2), "bad": GiveUp("poison"), "waits": Snooze("x", after=2)}
 
         def handle(job):
             if job.id in errors:
                 raise errors[job.id]
 
         with Node([delivery("first")]) as node, self.assertLogs("bosingak") as logs:
-            node.rejected = {"atLeast", "poison"}
+            node.rejected = {"poison"}
             node.takes_reports.clear()
             worker = Worker(node.client())
             worker.handler("t")(handle)
@@ -268,8 +268,8 @@ class Reports(unittest.TestCase):
                 node.responses.put([delivery(id) for id in [*errors, "good"]])
                 until(lambda: len(worker._leases._outcomes) == 5)
                 node.takes_reports.set()
-        self.assertEqual(node.kinds(), {"first": "success", "new": "retry", "waits": "snooze", "good": "success"})
-        self.assertEqual(reported(node, "new"), retry("x", "2.000000s"))
+        self.assertEqual(node.kinds(), {"first": "success", "fails": "retry", "waits": "snooze", "good": "success"})
+        self.assertEqual(reported(node, "fails"), retry("x", "2.000000s"))
         self.assertIn("the outcome of bad was rejected", "".join(logs.output))
 
     def test_a_malformed_response_ends_neither_reports_nor_renewals(self):

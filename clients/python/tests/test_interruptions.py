@@ -43,29 +43,6 @@ class Interruptions(unittest.TestCase):
         self.assertRegex("\n".join(logs.output), "of checks .*drain timeout")
         self.assertTrue(renewed.is_set())
 
-    def interrupt_several(self, rejected):
-        """Returns the kinds of the outcomes, and the number of reports, at a node that rejects a field."""
-        ids, started = "abcdefgh", []
-        with Node(list(map(delivery, ids))) as node, self.assertLogs("bosingak"):
-            node.rejected, node.complete = {rejected}, mock.Mock(wraps=node.complete)
-            node.takes_reports.clear()
-            worker = Worker(node.client(), drain_timeout=0)
-            worker.handler("t")(lambda job: started.append(job) or job.lease_lost.wait())
-            with worker:
-                until(lambda: len(started) == len(ids))
-                worker.stop()
-                until(lambda: len(worker._leases._outcomes) == len(ids))
-                node.takes_reports.set()
-        return {node.kinds()[id] for id in ids}, node.complete.call_count
-
-    def test_a_server_that_knows_no_causes_gets_plain_snoozes_in_batches(self):
-        kinds, reports = self.interrupt_several("cause")
-        self.assertEqual(kinds, {"snooze"})
-        self.assertLessEqual(reports, 2)
-
-    def test_a_server_that_knows_no_snoozes_gets_retries(self):
-        self.assertEqual(self.interrupt_several("snooze")[0], {"retry"})
-
     @mock.patch.multiple("bosingak._worker", _DRAIN_GRACE_S=0.1, _DRAIN_REPORTS_S=0.1)
     def test_an_outage_delays_neither_the_interruption_nor_the_end(self):
         def handle(job):

@@ -100,12 +100,6 @@ class Reports(unittest.TestCase):
                 until(lambda: sum(bool(poll["lostPollIds"]) for poll in node.polls) > 2)
         self.assertEqual([report["pollId"] for report in node.reports[1:]], node.polls[-1]["lostPollIds"])
 
-    def test_a_server_that_rejects_them_still_gets_the_fields_that_it_knows(self):
-        with Node() as node:
-            node.rejected = {"reportsOccupancy"}
-            with Jobs(node.client()):
-                self.assertLessEqual({"acceptsOffers", "handlers"}, until(lambda: node.polls)[0].keys())
-
 
 class RunAlone(unittest.TestCase):
     def test_it_waits_for_other_jobs_and_its_run_time_does_not_count(self):

@@ -38,25 +38,11 @@ class Outputs(unittest.TestCase):
         node = outcomes(handler, delivery("json"), delivery("none"))
         self.assertEqual((output(node, "json"), node.outcomes["none"]["success"]), (b"null", {}))
 
-    def test_an_output_waits_for_an_upgrade_and_delays_no_other_report(self) -> None:
-        def handler(job: Delivery) -> None:
-            job.set_output(job.id.removeprefix("plain"))
-
-        with Node([delivery("a"), delivery("plain")]) as node, self.assertLogs("bosingak") as logs:
-            node.rejected = {"output"}
-            with working(node, handler):
-                until(lambda: logs.output and "plain" in node.outcomes)
-                node.extensions.clear()
-                self.assertIn("a", [lease["id"] for lease in until(lambda: node.extensions)[0]["leases"]])
-                node.rejected = set()
-                until(lambda: "a" in node.outcomes)
-        self.assertEqual((output(node, "a"), len(logs.output)), (b"a", 1))
-
     def test_a_rejected_output_makes_a_dead_letter_unless_the_error_is_temporary(self) -> None:
         errors = {
             "invalid": {"status": 400, "reason": "INVALID_FIELD", "detail": "reserved"},
             "sealed": {"status": 409, "reason": "NOT_CONFIGURED", "detail": "no key"},
-            "upgrade": {"status": 503, "reason": "UPGRADE_UNFINISHED", "detail": "level 3"},
+            "upgrade": {"status": 503, "reason": "UPGRADE_UNFINISHED", "detail": "not yet"},
             "busy": {"status": 429, "reason": "OVERLOADED", "detail": "full"},
         }
         with Node([delivery(id) for id in errors]) as node, self.assertLogs("bosingak"):
@@ -104,15 +90,3 @@ class Progress(unittest.TestCase):
             finally:
                 finish.set()
         self.assertNotIn("progress", json.dumps(node.outcomes))
-
-    def test_a_server_that_rejects_progress_still_renews_the_lease(self) -> None:
-        def handler(job: Delivery) -> None:
-            job.progress(1, 2)
-            node.extensions.clear()
-            until(lambda: len(node.extensions) >= 2)
-
-        with Node([delivery("a")]) as node:
-            node.rejected = {"progress"}
-            with working(node, handler):
-                until(lambda: node.outcomes)
-        self.assertEqual(node.kinds(), {"a": "success"})

@@ -4,7 +4,7 @@ import threading
 import unittest
 from unittest import mock
 
-from bosingak import Client, Snooze, Worker
+from bosingak import Client, Worker
 from fake import HANG_UP, Node, delivery
 from support import PATIENCE, until
 
@@ -58,32 +58,11 @@ class Polls(unittest.TestCase):
         ids = [poll["pollId"] for poll in node.polls]
         self.assertEqual(node.polls[18]["lostPollIds"], ids[:8] + ids[10:18])
 
-    def test_work_that_an_old_server_sends_after_a_stop_is_run(self):
-        # An old server sends no key, and would count the return of the job as an attempt.
-        with Node(is_old=True) as node:
-            jobs = Jobs(node.client())
-            node.responses.put(lambda: jobs.worker.stop() or [delivery("quick", idempotencyKey="")])
-            with jobs:
-                jobs.worker.join()
-        self.assertEqual((jobs.started, node.kinds()), (["quick"], {"quick": "success"}))
-
     def test_a_lack_of_threads_releases_all_jobs_of_the_poll(self):
         no_threads = mock.patch("bosingak._threads.Threads.run", side_effect=RuntimeError("no threads"))
         with Node([delivery("a"), delivery("b")]) as node, no_threads, self.assertLogs("bosingak"):
             self.assertRaisesRegex(RuntimeError, "no threads", Jobs(node.client()).worker.run)
         self.assertEqual(node.kinds(), {"a": "release", "b": "release"})
-
-    def test_an_old_server_gets_a_retry_for_a_snooze(self):
-        with Node([delivery("a", idempotencyKey="")], is_old=True) as node:
-            worker = Worker(node.client())
-
-            @worker.handler("t")
-            def handle(job):
-                raise Snooze(job.idempotency_key, after="1m")
-
-            with worker:
-                until(lambda: node.outcomes)
-        self.assertEqual(node.outcomes["a"]["retry"], {"error": "default/a/7", "retryAfter": "60.000000s"})
 
     def test_a_lower_epoch_is_rejected(self):
         for stale, logged in [([delivery("quick-stale", epoch=1)], "epoch 1 is lower than 9"), ([], "a poll failed")]:
@@ -104,7 +83,7 @@ class Offers(unittest.TestCase):
         with mock.patch("bosingak._queue._WAIT_MAX_S", 3600), node, Jobs(node.client(), concurrency=1) as jobs:
             until(lambda: jobs.started)
             await_renewals(node)
-            claimed = {lease["id"] for one in node.extensions if "notStarted" not in one for lease in one["leases"]}
+            claimed = {lease["id"] for one in node.extensions if not one["notStarted"] for lease in one["leases"]}
             node.takes_reports.set()
             self.assertEqual(claimed, {"quick-1"})
             until(lambda: jobs.started == ["quick-1", "quick-2"])
@@ -115,12 +94,6 @@ class Offers(unittest.TestCase):
             with Jobs(node.client(), concurrency=1) as jobs:
                 until(lambda: node.outcomes)
         self.assertEqual(jobs.started, ["quick"])
-
-    def test_a_server_without_offers_still_gets_poll_ids(self):
-        with Node() as node:
-            node.rejected = {"acceptsOffers"}
-            with Jobs(node.client()):
-                self.assertIn("pollId", until(lambda: node.polls)[0])
 
 
 class Redeliveries(unittest.TestCase):
@@ -142,12 +115,10 @@ class Redeliveries(unittest.TestCase):
         self.assertEqual(jobs.started, ["a"])
 
     def test_a_stop_returns_it_while_it_waits(self):
-        for is_old, key, kind in [(False, "key", "release"), (True, "", "retry")]:
-            node = Node(*[[delivery("a", idempotencyKey=key)] for _ in range(2)], is_old=is_old)
-            with self.subTest(is_old=is_old), node, Jobs(node.client()) as jobs:
-                until(node.responses.empty)
-                jobs.worker.stop()
-                self.assertEqual((until(node.kinds), jobs.started), ({"a": kind}, ["a"]))
+        with Node([delivery("a")], [delivery("a")]) as node, Jobs(node.client()) as jobs:
+            until(node.responses.empty)
+            jobs.worker.stop()
+            self.assertEqual((until(node.kinds), jobs.started), ({"a": "release"}, ["a"]))
 
     @mock.patch("bosingak._isolation._HANG_S", 0)
     def test_one_that_runs_alone_also_waits_for_a_handler_that_has_run_for_long(self):

@@ -51,7 +51,6 @@ class Counts(unittest.TestCase):
             ([0] * 999 + [1], {}, 0),
             ([0] * 999, {"payload": "AAAA" * 20_000}, 8),
             ([0] * 999, {"labels": {"a": "x" * 20_000}}, 26),
-            ([0] * 999, {"idempotencyKey": ""}, 0),
         ]:
             with self.subTest(run_times=run_times[-1:], more=list(more)):
                 self.assertEqual(self.after(run_times, **more).count, count)
@@ -173,7 +172,7 @@ class Waiting(unittest.TestCase):
 
         def restarts(id):
             """Returns whether each renewal of the job has restarted its run time."""
-            return ["notStarted" in one for one in node.extensions if id in [lease["id"] for lease in one["leases"]]]
+            return [one["notStarted"] for one in node.extensions if id in [lease["id"] for lease in one["leases"]]]
 
         with Node([delivery("a"), delivery("b", maxRunTime="3600s")]) as node:
             worker = Worker(node.client(), concurrency=1)

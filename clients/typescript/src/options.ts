@@ -8,8 +8,6 @@ export const clockChange = check.oneOf('compatible', 'earlier', 'later', 'reject
 const LOCAL = { dateTime: check.text, timeZone: check.text, policy: clockChange };
 const children = check.object({ waitForDeadLetters: check.flag });
 const listedKey = check.matching(/^[^=]*$/, 'keys without "=", which a filter cannot express');
-/** Omits a query parameter that is false, because older servers reject unknown ones. */
-const onlyIfTrue = (field: string, value: boolean) => check.flag(field, value) || undefined;
 
 export const CALL = {
   /** Cancels the call, which may still take effect. */
@@ -101,7 +99,7 @@ export const PAGES = { ...CALL, pageSize: check.whole(1, 1000) };
 export const GET = {
   ...CALL,
   /** Adds a trigger's `history`, and the content that it has kept after its end. */
-  withHistory: onlyIfTrue,
+  withHistory: check.flag,
 };
 
 export const LIST = {
@@ -114,16 +112,16 @@ export const LIST = {
   /** Exclusive. */
   dueTo: check.moment,
   /** True selects the triggers that their links keep from firing. False is no condition. */
-  blocked: onlyIfTrue,
+  blocked: check.flag,
   /**
    * As for `get`. Labels then match ended triggers too. If the list may lack a match, it throws an
    * `IncompleteListError` after its last trigger.
    */
-  withHistory: onlyIfTrue,
+  withHistory: check.flag,
   /** Selects the triggers that a worker holds now, in order of time. It implies `withHistory`. */
-  running: onlyIfTrue,
+  running: check.flag,
   /** Selects the triggers that have failed or were snoozed, and will run again, in order of time. */
-  retrying: onlyIfTrue,
+  retrying: check.flag,
   /** Orders by time, with the latest first. */
   newestFirst: check.flag,
   /** Is called between pages. A list with history in order of time passes the time that it has reached. */

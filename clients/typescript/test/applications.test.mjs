@@ -82,7 +82,7 @@ test('a made delivery behaves like a real one', () => {
   delivery.checkLease();
   assert.deepEqual([delivery.text(), delivery.due, delivery.signal.aborted], ['안녕', START, false]);
   assert.throws(() => delivery.json(), UnreadablePayload);
-  assert.throws(() => delivery.json(), { name: 'GiveUp' });
+  assert.throws(() => delivery.json(), { name: 'UnreadablePayload' });
 });
 
 const skip = process.env.BOSINGAK_DATABASES === 'skip';

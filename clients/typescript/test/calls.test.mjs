@@ -240,12 +240,11 @@ test('history has failures and running jobs, and a search reports its progress a
   assert.match(logger.warn.mock.calls[0].arguments[0], /more triggers may match: history is missing for erased$/);
 });
 
-test('a new leader or missing coverage is not an empty list, and unused options are not sent', async (t) => {
+test('a new leader or missing coverage is not an empty list', async (t) => {
   for (const [coverage, cause] of [[{ gaps: [], newLeader: true }, /new leader/], [undefined, /all topics/]]) {
-    const { address, requests } = await fake(t, () => ({ triggers: [], nextPageToken: '', coverage }));
+    const { address } = await fake(t, () => ({ triggers: [], nextPageToken: '', coverage }));
     const own = new bosingak.Client({ addresses: address });
-    await idsOf(own.list({ withHistory: false, running: false, newestFirst: false }));
-    assert.equal(String(requests[0].query), '');
+    assert.deepEqual(await idsOf(own.list({ withHistory: false, running: false, newestFirst: false })), []);
     await assert.rejects(idsOf(own.list({ running: true })), cause);
   }
 });

@@ -133,20 +133,6 @@ test('an offer starts only after its claim, and keeps its place until it is repo
   assert.deepEqual(started, ['first']);
 });
 
-test('an older server is polled without the fields that it rejects', async (t) => {
-  const newer = ['acceptsOffers', 'handlers', 'reportsOccupancy'];
-  for (const known of [[], ['acceptsOffers', 'handlers']]) {
-    const { node } = await working(t, () => {});
-    node.on.poll = (body) => {
-      const field = newer.find((name) => name in body && !known.includes(name));
-      return field && problem(400, 'INVALID_FIELD', { errors: [{ field, expected: 'no such field' }] });
-    };
-    node.give('a');
-    await node.outcome('a');
-    assert.deepEqual(newer.filter((name) => name in node.bodies('poll').at(-1)), known);
-  }
-});
-
 test('a long outage keeps the first and the last lost polls, for a minute', async (t) => {
   const [skip, bodies] = [clock(t), []];
   const exchange = async ({ body }) => {

@@ -39,8 +39,6 @@ class Lease:
         self.is_interrupted = False
         # The server has rejected a report that contained the outcome.
         self.was_rejected = False
-        # The cluster accepts no outputs yet, so the outcome is reported again at this time. Otherwise 0.
-        self.report_at = 0.0
         # The handler receives the signal, so a return after it may leave the work unfinished.
         self.is_watched = False
         self.on_lost: Callable[[], None] | None = None

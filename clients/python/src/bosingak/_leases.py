@@ -31,9 +31,6 @@ _TEXT_WEIGHT = 16
 # For the same reason, an output counts once more for each of these bytes, and fewer leases with progress share a call.
 _BYTES_PER_WEIGHT = 1024
 _PROGRESS_ITEMS_MAX = 250
-# A server that rejected progress is tried again after this time, because it may have been upgraded.
-_PROBE_EVERY_S = 60.0
-_POSTPONE_S = 1.0
 
 
 class Leases:
@@ -52,9 +49,6 @@ class Leases:
         self._held: set[Lease] = set()
         self._outcomes: dict[Lease, Json] = {}
         self._abandoned: set[Lease] = set()
-        # Servers before 0.3.0 reject this.
-        self._report_options: Json = {"omitReceipts": True}
-        self._send_progress_from = 0.0
         # The reason why all handlers are interrupted, and when those that still run are abandoned.
         self._interruption, self._abandon_at = "", math.inf
 
@@ -150,7 +144,7 @@ class Leases:
 
     def renew(self, leases: list[Lease], *, not_started: bool) -> None:
         """Renews the leases once. A failure is only logged, because the next renewal follows soon."""
-        has_progress = time.monotonic() >= self._send_progress_from and any(lease.progress for lease in leases)
+        has_progress = any(lease.progress for lease in leases)
         count = _PROGRESS_ITEMS_MAX if has_progress else _ITEMS_MAX
         for first in range(0, len(leases), count):
             self._renew(leases[first : first + count], not_started, has_progress)
@@ -158,20 +152,11 @@ class Leases:
     def _renew(self, leases: list[Lease], not_started: bool, has_progress: bool) -> None:
         now, by_key = time.monotonic(), {lease.key: lease for lease in leases}
         names = [lease.with_progress() if has_progress else lease.name for lease in leases]
-        # Servers before 0.3.0 reject the field, even if it is false.
-        body = {"leases": names, **({"notStarted": True} if not_started else {})}
         try:
-            answer = self._call("extend", body, _RENEW_TIMEOUT_S)
+            answer = self._call("extend", {"leases": names, "notStarted": not_started}, _RENEW_TIMEOUT_S)
             extended, lost = ([by_key[key_of(name)] for name in answer[part]] for part in ("extended", "lost"))
         except Exception as error:
-            if has_progress and isinstance(error, InvalidError):
-                # Servers before 0.4.0 reject it.
-                self._send_progress_from = now + _PROBE_EVERY_S
-                self._renew(leases, not_started, has_progress=False)
-            elif not_started and isinstance(error, InvalidError):
-                self.renew(leases, not_started=False)
-            else:
-                log.debug("leases were not renewed: %s", error)
+            log.debug("leases were not renewed: %s", error)
             return
         for lease in extended:
             lease.renewed = now
@@ -231,7 +216,7 @@ class Leases:
                 oldest = list(_fitting(self._outcomes))
             # After a rejected report its outcomes are sent one by one, so that a bad one affects no others.
             batch = dict(oldest[:1] if any(lease.was_rejected for lease, _ in oldest) else oldest)
-            again = self._report(batch) if batch else {}
+            again = self._report(batch)
             if again != batch:
                 reported = time.monotonic()
             with self.changed:
@@ -257,23 +242,9 @@ class Leases:
         """Reports outcomes, and returns those to report again."""
         outcomes = [{**lease.name, "partition": lease.partition, **outcome} for lease, outcome in batch.items()]
         try:
-            results = self._call("complete", {"outcomes": outcomes, **self._report_options})["results"]
+            results = self._call("complete", {"outcomes": outcomes, "omitReceipts": True})["results"]
             failures = [_failure(lease, result) for lease, result in zip(batch, results, strict=True)]
         except Exception as error:
-            if isinstance(error, InvalidError):
-                if error.fields.keys() & self._report_options.keys():
-                    self._report_options = {}
-                    return batch
-                # Servers before 0.4.0 reject the whole report. Its other outcomes are sent again at once.
-                with_output = [lease for lease, outcome in batch.items() if _outcomes.output(outcome)]
-                if with_output and any(field.endswith("output") for field in error.fields):
-                    for lease in with_output:
-                        _postpone(lease)
-                    return batch
-                # All at once, because a stop leaves no time to send each outcome twice by itself.
-                older = {lease: _outcomes.without(outcome, error.fields) for lease, outcome in batch.items()}
-                if older != batch:
-                    return older
             if len(batch) > 1 and not is_transient(error):
                 for lease in batch:
                     lease.was_rejected = True
@@ -285,15 +256,11 @@ class Leases:
                 continue
             # The reason matters only for a success with an output, which is never reported without it.
             reason = failure.reason if isinstance(failure, BosingakError) and _outcomes.output(outcome) else None
-            if reason == "UPGRADE_UNFINISHED":
-                _postpone(lease)
             if not is_rejection(failure):
                 again[lease] = outcome
             elif reason == "NOT_CONFIGURED" or (reason is not None and isinstance(failure, InvalidError)):
                 log.error("the output of %s was rejected, which makes it a dead letter: %s", lease.id, failure)
                 again[lease] = {"fail": {"error": f"the output was rejected: {failure}"}}
-            elif isinstance(failure, InvalidError) and (retry := _outcomes.for_old_server(outcome)):
-                again[lease] = retry
             else:
                 log.error("the outcome of %s was rejected; its work will come again: %s", lease.id, failure)
         return again
@@ -304,10 +271,8 @@ class Leases:
 
 def _fitting(outcomes: dict[Lease, Json]) -> Iterator[tuple[Lease, Json]]:
     """Yields the oldest outcomes, as many as fit into one report."""
-    room, now = _ITEMS_MAX, time.monotonic()
+    room = _ITEMS_MAX
     for lease, outcome in outcomes.items():
-        if lease.report_at > now:
-            continue
         if output := _outcomes.output(outcome):
             room -= 2 + len(output) // _BYTES_PER_WEIGHT
         else:
@@ -315,12 +280,6 @@ def _fitting(outcomes: dict[Lease, Json]) -> Iterator[tuple[Lease, Json]]:
         if room < 0:
             return
         yield lease, outcome
-
-
-def _postpone(lease: Lease) -> None:
-    if not lease.report_at:
-        log.warning("the output of %s waits until all nodes run 0.4.0 or later", lease.id)
-    lease.report_at = time.monotonic() + _POSTPONE_S
 
 
 def _log_unreported(leases: Collection[Lease]) -> None:

@@ -35,7 +35,7 @@ def short(name: str, prefix: str) -> Any:
 
 
 def optional(answer: Json, field: str, prefix: str) -> Any:
-    """Returns the short name of an enum value, or None if it is unspecified or an older server omits the field."""
+    """Returns the short name of an enum value, or None if it is unspecified or missing."""
     name = short(answer.get(field, ""), prefix)
     return None if name in ("", "unspecified") else name
 
@@ -68,7 +68,7 @@ class RetryPolicy:
     jitter_percent: int | None = None
 
     def __post_init__(self) -> None:
-        # The protocol cannot tell these zeros from omitted fields, and released programs may rely on that.
+        # The protocol cannot tell these zeros from omitted fields.
         if 0 in (self.max_attempts, self.multiplier_percent):
             log.warning("a max_attempts or multiplier_percent of 0 selects the topic's value; the least are 1 and 100")
 
@@ -131,7 +131,7 @@ class Scheduled:
     Attributes:
         replayed: An earlier request stored it. It may have run or been cancelled since, so check `state`.
         existed: `if_exists` "keep", "replace" or "restart" found a trigger with this id.
-        state: The present state of the trigger. None after `reschedule`, and from servers before 0.3.0.
+        state: The present state of the trigger. None after `reschedule`.
     """
 
     id: str
@@ -183,7 +183,6 @@ class Work:
 
     `dependencies` is in the order of `depends_on`. `child_counts` is set for a parent, until it ends.
     `requested_due` is the due time of the request, if that was in the past or links have delayed the trigger.
-    Deliveries of servers before 0.5.0 lack it.
     """
 
     id: str

@@ -4,7 +4,6 @@ import base64
 import contextlib
 import logging
 import traceback
-from collections.abc import Collection
 from typing import Any
 
 from . import _causes
@@ -16,9 +15,6 @@ from ._work import GiveUp, LeaseLost, Retry, retry_delay, snooze_delay
 
 RELEASE: Json = {"release": {}}
 
-# Servers before 0.4.0 reject these.
-_NEW_FIELDS = ("atLeast", "cause")
-
 
 def of_return(lease: Lease) -> Json:
     """Returns the outcome of a handler that has returned."""
@@ -27,7 +23,6 @@ def of_return(lease: Lease) -> Json:
             return of_loss(lease)
         # The server may have counted a failed attempt already.
         _log(logging.WARNING, lease, "finished late", lease.lost_reason)
-    # Servers before 0.4.0 reject the field, even if it is empty.
     return {"success": {"output": base64.b64encode(lease.output).decode()} if lease.output else {}}
 
 
@@ -56,24 +51,6 @@ def of_error(lease: Lease, error: BaseException) -> Json:
         return {"retry": {"error": text}}
 
 
-def without(outcome: Json, rejected: Collection[str]) -> Json:
-    """Returns the outcome without those fields of 0.4.0 that a server has rejected, as `outcomes[3].snooze.cause`."""
-    unknown = {field.rpartition(".")[2] for field in rejected} & set(_NEW_FIELDS)
-    return {kind: {name: fields[name] for name in fields if name not in unknown} for kind, fields in outcome.items()}
-
-
-def for_old_server(outcome: Json) -> Json | None:
-    """Returns what replaces an outcome that an older server rejects, or None if every server knows it."""
-    if (older := without(outcome, _NEW_FIELDS)) != outcome:
-        return older
-    # Since 0.3.0.
-    if snooze := outcome.get("snooze"):
-        return {"retry": {"error": snooze["reason"], "retryAfter": snooze["after"]}}
-    if "release" in outcome:
-        return {"retry": {"error": "the worker returned the job without starting it", "retryAfter": "0.001s"}}
-    return None
-
-
 def _of_failure(lease: Lease, error: BaseException) -> Json:
     requests = [(*_request(one), one) for one in _causes.signals(error)]
     kind, delay, is_minimum, signal = max(
@@ -95,7 +72,6 @@ def _of_failure(lease: Lease, error: BaseException) -> Json:
     failure: Json = {"error": text}
     if delay:
         failure["retryAfter"] = duration("after", delay)
-    # Servers before 0.4.0 reject the field, even if it is false.
     if is_minimum:
         failure["atLeast"] = True
     return {kind: failure}

@@ -1,4 +1,4 @@
-"""Polls for work: recovers lost responses, adapts to older servers, and rejects a cluster that was replaced."""
+"""Polls for work: recovers lost responses, and rejects a cluster that was replaced."""
 
 import contextlib
 import json
@@ -6,7 +6,7 @@ import secrets
 import threading
 import time
 
-from ._errors import BosingakError, InvalidError, UnavailableError, is_rejection
+from ._errors import BosingakError, UnavailableError, is_rejection
 from ._log import log
 from ._models import Json
 from ._outcomes import RELEASE
@@ -19,8 +19,6 @@ _WAIT_S = 1.0
 _OCCUPANCY_TIMEOUT_S = 3.0
 # The protocol sets both limits.
 _LOST_POLLS_MAX, _LOST_POLL_S = 16, 60.0
-# A field that a server has rejected is tried again after this time, because it may have been upgraded.
-_PROBE_EVERY_S = 60.0
 _STALE_PAUSE_S = 0.5
 _SEARCH_EVERY_S = 5.0
 
@@ -34,7 +32,6 @@ class Poller:
         # The id of each poll whose response never arrived, and the time of the failure.
         self._lost: list[tuple[int, float]] = []
         self._lost_lock = threading.Lock()
-        self._omitted_until: dict[str, float] = {}
         # The highest cluster epoch so far, the epoch of the last work from each node, and the logged rejections.
         self._epoch = 0
         self._node_epochs: dict[int, int] = {}
@@ -64,26 +61,26 @@ class Poller:
         return deliveries, answer.get("idleDemand")
 
     def _request(self, count: int, poll_id: int, wait: float, occupancy: str | None) -> tuple[int, Json]:
-        body = {"executor": self._executor, "topics": self._topics, "max": count, "wait": f"{wait}s"}
-        timeout = self._transport.timeout
-        if occupancy:
-            body |= {"reportsOccupancy": True, "occupancy": occupancy}
-            timeout = _OCCUPANCY_TIMEOUT_S
         now = time.monotonic()
         with self._lost_lock:
             self._lost = [(id, failed) for id, failed in self._lost if now < failed + _LOST_POLL_S]
-        # A server rejects the fields of later releases: these are from 0.3.0, 0.5.0 and 0.6.0.
-        newer = {"pollId": str(poll_id), "lostPollIds": [str(id) for id, _ in self._lost], "acceptsOffers": True}
-        newer |= {"handlers": self._handlers, "reportsOccupancy": True}
-        while True:
-            newer = {name: value for name, value in newer.items() if now >= self._omitted_until.get(name, 0)}
-            try:
-                # A poll is not idempotent.
-                return self._transport.post_once("work/poll", json.dumps(body | newer).encode(), timeout, wait)
-            except InvalidError as error:
-                if not (unknown := error.fields.keys() & newer.keys()):
-                    raise
-                self._omitted_until |= dict.fromkeys(unknown, now + _PROBE_EVERY_S)
+        body = {
+            "executor": self._executor,
+            "topics": self._topics,
+            "max": count,
+            "wait": f"{wait}s",
+            "pollId": str(poll_id),
+            "lostPollIds": [str(id) for id, _ in self._lost],
+            "acceptsOffers": True,
+            "handlers": self._handlers,
+            "reportsOccupancy": True,
+        }
+        timeout = self._transport.timeout
+        if occupancy:
+            body["occupancy"] = occupancy
+            timeout = _OCCUPANCY_TIMEOUT_S
+        # A poll is not idempotent.
+        return self._transport.post_once("work/poll", json.dumps(body).encode(), timeout, wait)
 
     def _remember_lost(self, poll_id: int) -> None:
         if len(self._lost) == _LOST_POLLS_MAX:

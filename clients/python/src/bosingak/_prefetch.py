@@ -30,9 +30,7 @@ class Prefetch:
         if len(deliveries) < asked:
             # The backlog is gone, and the next one may consist of slow jobs.
             self.count = min(self.count, len(deliveries))
-        if not all(delivery._can_release for delivery in deliveries):
-            self._limit = 0
-        elif deliveries:
+        if deliveries:
             self._limit = min(self._count_max, _BYTES_MAX * len(deliveries) // sum(map(_size, deliveries)))
         self.count = min(self.count, self._limit)
 

@@ -97,17 +97,15 @@ class Queue:
         self.add([])
 
     def _release(self) -> None:
-        """Releases all waiting jobs, except those of an older server, which would count that as an attempt."""
+        """Releases all waiting jobs."""
         waiting, self._waiting = self._waiting, collections.deque()
         for delivery in waiting:
             if delivery._lease.lost.is_set():
                 self._leases.forget(delivery._lease)
-            elif delivery._can_release:
+            else:
                 self._leases.finish(delivery._lease, RELEASE)
                 self._released.append(delivery._lease)
                 self._released_at = time.monotonic()
-            else:
-                self._waiting.append(delivery)
         self._prefetch.throttle()
 
     def _room(self) -> int:
@@ -128,7 +126,7 @@ class Queue:
         starting = []
         places = self._concurrency - len(self._reporting)
         while self._waiting and self._leases.unfinished - len(self._waiting) < places:
-            if self.isolation.is_paused() and self._waiting[0]._can_release and not self._waiting[0].run_alone:
+            if self.isolation.is_paused() and not self._waiting[0].run_alone:
                 break
             delivery = self._waiting.popleft()
             if delivery._lease.lost.is_set():

@@ -179,7 +179,7 @@ def _random_id(body: Json) -> str:
 
 
 def _links(given: LinkedContent) -> Json:
-    """Returns only the fields that are used, because servers before 0.4.0 reject them."""
+    """Returns the fields of the links that are used."""
     body: Json = {}
     if (depends_on := given.get("depends_on")) is not None and (ids := _dependencies(depends_on)):
         body["dependsOn"] = ids
@@ -256,7 +256,7 @@ def content(given: Mapping[str, Any], known: Collection[str] = Content.__annotat
 
 
 def flag(is_set: bool | None) -> str | None:
-    """Returns a query parameter that is omitted unless it is set, because older servers reject unknown ones."""
+    """Returns a query parameter that is omitted unless it is set."""
     return "true" if is_set else None
 
 

@@ -224,8 +224,7 @@ class SeriesCalls:
     @intercepted("series.delete")
     def delete(self, id: str, *, abort_pending: bool = False) -> None:
         """Removes the series, if there is one. `abort_pending` also aborts its unfinished work, such as retries."""
-        # Servers before 0.3.0 reject the parameter, even if it is false.
-        self._transport.call("DELETE", _path(id), query={"abortPending": "true" if abort_pending else None})
+        self._transport.call("DELETE", _path(id), query={"abortPending": _requests.flag(abort_pending)})
 
     @intercepted("series.run_now")
     def run_now(self, id: str, *, request_id: str | None = None) -> SeriesRun:

@@ -30,7 +30,6 @@ class Retry(Exception):
     Args:
         after: Replaces the backoff.
         at_least: Can only lengthen the backoff, or `after`. Use it to pass on the `Retry-After` of another system.
-            Servers before 0.4.0 treat it like `after`.
     """
 
     after: float | None
@@ -46,7 +45,7 @@ class Snooze(Exception):
     """Raise it in a handler to run again `after` a delay, without using an attempt.
 
     The delay is clamped to between 1 ms and 24 hours. One that is no duration is one second.
-    It counts as a failed attempt after 1,000 snoozes of the trigger, and on servers before 0.3.0.
+    It counts as a failed attempt after 1,000 snoozes of the trigger.
     """
 
     after: float
@@ -74,8 +73,8 @@ class Delivery(Work):
 
     Attributes:
         idempotency_key: The same for all attempts, also after a requeue. Pass it to downstream systems.
-        created: The time at which the id was first scheduled; None from servers before 0.3.0. A new or restored
-            cluster can reuse an idempotency key, so store this with it.
+        created: The time at which the id was first scheduled. A new or restored cluster can reuse an idempotency key,
+            so store this with it.
         traceparent: The W3C trace context of the call that scheduled the trigger, or empty.
         run_alone: It may have crashed a worker, so it runs while no other job runs in the process.
         max_run_time: The topic's limit for one attempt in seconds, if it has one.
@@ -88,7 +87,6 @@ class Delivery(Work):
     run_alone: bool = False
     max_run_time: float | None = None
     _lease: Lease = field(repr=False, compare=False)
-    _can_release: bool = field(default=False, repr=False, compare=False)
 
     @property
     def lease_lost(self) -> threading.Event:
@@ -139,13 +137,11 @@ class Delivery(Work):
             **cls._fields(answer),
             attempt=answer["attempt"],
             token=lease.key[1],
-            idempotency_key=answer.get("idempotencyKey") or f"{answer['namespace']}/{name['id']}/{name['generation']}",
+            idempotency_key=answer["idempotencyKey"],
             created=moment(answer.get("created")),
             run_alone=answer.get("runAlone", False),
             max_run_time=seconds(answer.get("maxRunTime") or "0s") or None,
             _lease=lease,
-            # The key and the outcome "release" were both added in 0.3.0.
-            _can_release=bool(answer.get("idempotencyKey")),
         )
 
 

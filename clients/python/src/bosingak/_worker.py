@@ -323,9 +323,6 @@ class Worker:
         self._leases.renew([lease], not_started=True)
         if lease.lost.is_set():
             self._leases.forget(lease)
-        elif self._is_stopping() and self._leases.wait_for(lambda held: [one.id for one in held].count(lease.id) > 1):
-            # It must not run beside its earlier handler, even if an older server counts the release as an attempt.
-            self._leases.finish(lease, RELEASE)
         else:
             self._queue.add([delivery])
 

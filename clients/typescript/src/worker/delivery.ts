@@ -23,7 +23,7 @@ export class Delivery<Payload = unknown, Output = unknown> {
   readonly idempotencyKey!: string;
   readonly token!: FencingToken;
   readonly due: Date;
-  /** The due time of the request, if that was in the past or links have delayed the job. Needs servers of 0.5.0. */
+  /** The due time of the request, if that was in the past or links have delayed the job. */
   readonly requestedDue?: Date;
   /** The time at which the id was first scheduled. A restored cluster can reuse an idempotency key, but not this. */
   readonly created: Date;

@@ -15,12 +15,8 @@ const LOST_POLLS_MAX = 16;
 const LOST_POLL_MS = 60_000;
 const SEARCH_EVERY_MS = 5000;
 const LOG_EVERY_MS = 60_000;
-/** A field that a server has rejected is tried again after this time, because it may have been upgraded. */
-const PROBE_EVERY_MS = 60_000;
 /** No job starts during a report of idleness. One node gets at most half of this time. */
 const OCCUPANCY_TIMEOUT_MS = 3000;
-/** Servers before 0.5.0 reject all of these, and 0.5.0 rejects the last. */
-const NEWER_FIELDS = ['acceptsOffers', 'handlers', 'reportsOccupancy'];
 
 type Subscription = { executor: string; topics: string[]; handlers: number };
 type Answer = { deliveries: Polled[]; idleDemand?: string };
@@ -32,7 +28,6 @@ export class Poller {
   #failures = 0;
   #logFrom = 0;
   #wasAnswered = false;
-  readonly #omittedUntil = new Map<string, number>();
   /** The highest cluster epoch so far, and the epoch of the last work from each node since then. */
   #epoch = 0n;
   #nodeEpochs = new Map<URL, bigint>();
@@ -52,15 +47,14 @@ export class Poller {
 
   /** Reports the occupancy. It throws after any failure. */
   report(occupancy: string): Promise<Answer> {
-    return this.#request({ max: 1, reportsOccupancy: true, occupancy }, OCCUPANCY_TIMEOUT_MS, 0);
+    return this.#request({ max: 1, occupancy }, OCCUPANCY_TIMEOUT_MS, 0);
   }
 
   async #request(fields: object, timeoutMs: number, waitMs: number): Promise<Answer> {
     const pollId = String(randomInt(1, 2 ** 48));
     this.#lost = this.#lost.filter(({ failed }) => performance.now() < failed + LOST_POLL_MS);
     const lostPollIds = this.#lost.map(({ id }) => id);
-    const worker: Record<string, unknown> = { ...this.worker, acceptsOffers: true, reportsOccupancy: true };
-    for (const [field, until] of this.#omittedUntil) if (performance.now() < until) worker[field] = undefined;
+    const worker = { ...this.worker, acceptsOffers: true, reportsOccupancy: true };
     const body = { ...worker, ...fields, wait: seconds(waitMs), pollId, lostPollIds };
     // Each poll tries every node only once, so that an outage is logged at once and delays no stop.
     const limits = { timeoutMs, waitMs, isOnce: true, isOneRound: true };
@@ -82,9 +76,6 @@ export class Poller {
 
   async #failed(error: BosingakError): Promise<void> {
     const now = performance.now();
-    const unknown = NEWER_FIELDS.filter((field) => isRejection(error) && field in error.fields);
-    for (const field of unknown) this.#omittedUntil.set(field, now + PROBE_EVERY_MS);
-    if (unknown.length > 0) return;
     // A proxy may answer with a page of its own while its nodes are down.
     if (isRejection(error) || !(this.#wasAnswered || isTransient(error))) throw error;
     if (now >= this.#logFrom) {

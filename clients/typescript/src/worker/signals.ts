@@ -30,5 +30,3 @@ export class UnreadablePayload extends GiveUp {}
 export class LeaseLost extends Error {}
 
 brand({ Retry, Snooze, GiveUp, UnreadablePayload, LeaseLost });
-// Programs for 0.4.0 may recognize this error by its name.
-UnreadablePayload.prototype.name = 'GiveUp';

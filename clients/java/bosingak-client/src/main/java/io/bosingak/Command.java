@@ -63,8 +63,7 @@ public record Command(Operation operation, String namespace, String id, String r
      * Returns whether this command closes a parent, as one from {@link Commands#closeChildren} does.
      *
      * <p>The operation of a close is RESCHEDULE, and its body has {@code "closeChildren": true} instead of a due time.
-     * So a command that is rebuilt from the five components is still a close. A client of release 0.3.0 cannot send
-     * it: the cluster rejects the call as invalid, and changes nothing.
+     * So a command that is rebuilt from the five components is still a close.
      */
     public boolean closesChildren() {
         return operation == Operation.RESCHEDULE && Closes.isMarked(body);

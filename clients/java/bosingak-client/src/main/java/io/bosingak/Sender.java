@@ -25,7 +25,6 @@ import java.util.Iterator;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.TimeUnit;
 import java.util.function.LongSupplier;
 import java.util.stream.Collectors;
 import org.jspecify.annotations.Nullable;
@@ -33,9 +32,6 @@ import org.jspecify.annotations.Nullable;
 /** Sends commands, singly or in batches. */
 final class Sender {
     static final int ITEMS_MAX = 1000;
-
-    // Nodes that have no batch calls are asked again after this time, because they may have been upgraded.
-    private static final long PROBE_EVERY_NANOS = TimeUnit.MINUTES.toNanos(1);
 
     private record Group(int round, String namespace, Command.Kind kind) {}
 
@@ -95,7 +91,6 @@ final class Sender {
     }
 
     private final Transport transport;
-    private volatile long batchesFrom = System.nanoTime();
 
     Sender(Transport transport) {
         this.transport = transport;
@@ -105,8 +100,9 @@ final class Sender {
         return System.nanoTime() + transport.timeout().toNanos();
     }
 
+    /** The recorder of unit tests takes only single calls. */
     boolean hasBatches() {
-        return System.nanoTime() - batchesFrom >= 0;
+        return !transport.hasResponder();
     }
 
     /** Sends one command with its own call. */
@@ -203,14 +199,10 @@ final class Sender {
         List<Map<String, Object>> results;
         try {
             results = Json.asObjects(
-                    transport.sendOptional(request, until(deadline)).body().get("results"));
+                    transport.send(request, until(deadline), false).body().get("results"));
         } catch (BosingakException e) {
-            if (e instanceof UnavailableException absent && e.status() == 404) {
-                items.forEach(item -> item.unknown |= absent.outcomeUnknown());
-                batchesFrom = System.nanoTime() + PROBE_EVERY_NANOS;
-            }
             // Single calls show which command is invalid.
-            if (e.status() == 404 || e instanceof InvalidException) {
+            if (e instanceof InvalidException) {
                 return false;
             }
             items.forEach(item -> item.fail(e));

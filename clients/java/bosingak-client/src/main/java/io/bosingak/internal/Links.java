@@ -113,7 +113,6 @@ public final class Links {
         if (key != null) {
             checkTag("concurrency.key", key, id);
         }
-        // A relay of release 0.4.0 recognizes links only in this order, at the start of the body.
         return Json.object(
                 "dependsOn", dependsOn.isEmpty() ? null : dependsOn,
                 "concurrency", key == null ? null : Json.object("key", key, "limit", limit, "strict", isStrict),

@@ -103,21 +103,20 @@ public final class Transport {
 
     /** Sends a request, and parses some fields of its response with their own readers. */
     public Response send(Request request, Duration limit, Map<String, Json.Reader> readers) {
-        return send(request, limit, false, false, readers);
+        return send(request, limit, false, readers);
     }
 
     /** Sends a request for at most {@code limit}. {@code unknown} means that an earlier attempt may have applied it. */
     public Response send(Request request, Duration limit, boolean unknown) {
-        return send(request, limit, unknown, false, Map.of());
+        return send(request, limit, unknown, Map.of());
     }
 
-    /** Sends a request that has a fallback. The first 404 is an {@link UnavailableException} with that status. */
-    public Response sendOptional(Request request, Duration limit) {
-        return send(request, limit, false, true, Map.of());
+    /** Returns whether this is a transport for unit tests. */
+    public boolean hasResponder() {
+        return responder != null;
     }
 
-    private Response send(
-            Request request, Duration limit, boolean unknown, boolean optional, Map<String, Json.Reader> readers) {
+    private Response send(Request request, Duration limit, boolean unknown, Map<String, Json.Reader> readers) {
         byte[] body = request.body() == null ? new byte[0] : request.body().getBytes(UTF_8);
         // The node would close the connection during the upload, which looks like a node failure.
         Checks.require(body.length <= BODY_BYTES_MAX, "body", "at most 1 MiB", body.length);
@@ -151,8 +150,6 @@ public final class Transport {
                 }
                 if (failure instanceof UnavailableException unavailable) {
                     unknown |= unavailable.outcomeUnknown();
-                } else if (optional && failure.status() == 404) {
-                    throw new UnavailableException(failure.problem(), unknown, request.id(), null);
                 } else if (!mayAffectOneNode(failure) || (unfit.add(node) && unfit.size() == nodes)) {
                     throw failure;
                 }

@@ -1,6 +1,6 @@
 package io.bosingak.model;
 
-/** Whether an item can be ordered now, or why not. Nodes before 0.4.0 leave it UNSPECIFIED. */
+/** Whether an item can be ordered now, or why not. */
 public enum Availability {
     UNSPECIFIED,
     ON_SALE,

@@ -15,16 +15,4 @@ public record Debounced(
         int calls,
         boolean replayed,
         Receipt receipt,
-        String waitsFor) {
-    /** Creates a record with the components of release 0.3.0. */
-    public Debounced(
-            String triggerId,
-            Instant due,
-            Instant deadline,
-            long generation,
-            int calls,
-            boolean replayed,
-            Receipt receipt) {
-        this(triggerId, due, deadline, generation, calls, replayed, receipt, "");
-    }
-}
+        String waitsFor) {}

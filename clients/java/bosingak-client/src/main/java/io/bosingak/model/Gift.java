@@ -39,10 +39,5 @@ public record Gift(
     public record Product(String id, String name, String brand, long priceWon, int validDays) {}
 
     /** The result of a reservation. It has a warning if the gift can outlive the provider's deadline for refunds. */
-    public record Reserved(Gift gift, @Nullable Payment payment, boolean replayed, List<String> warnings) {
-        /** Creates a record with the components of release 0.3.0. */
-        public Reserved(Gift gift, @Nullable Payment payment, boolean replayed) {
-            this(gift, payment, replayed, List.of());
-        }
-    }
+    public record Reserved(Gift gift, @Nullable Payment payment, boolean replayed, List<String> warnings) {}
 }

@@ -7,7 +7,7 @@ import org.jspecify.annotations.Nullable;
 /**
  * The payload of a trigger of an item's topic. Events may repeat or overtake each other: the highest version counts.
  *
- * @param event the name of the event, such as {@code voucher.used}; empty before server 0.3.0
+ * @param event the name of the event, such as {@code voucher.used}
  * @param holderIds the holder of each voucher; empty unless one was passed to another user
  * @param startsAt the new start in {@code item.dates_changed}. That event has no order: of the other components, it
  *     sets only {@code saleId}, {@code itemId}, {@code formerStartsAt} and the sale's {@code version}
@@ -33,48 +33,4 @@ public record OrderEvent(
         long version,
         List<String> holderIds,
         @Nullable Instant startsAt,
-        @Nullable Instant formerStartsAt) {
-    /** Creates a record with the components of release 0.3.0. */
-    public OrderEvent(
-            String event,
-            String id,
-            String saleId,
-            String itemId,
-            String userId,
-            Order.State state,
-            int units,
-            List<String> seats,
-            int cancelledUnits,
-            int usedUnits,
-            long priceWon,
-            long refundWon,
-            long spentWon,
-            boolean awaitsApproval,
-            String rejection,
-            Instant placed,
-            long number,
-            long version) {
-        this(
-                event,
-                id,
-                saleId,
-                itemId,
-                userId,
-                state,
-                units,
-                seats,
-                cancelledUnits,
-                usedUnits,
-                priceWon,
-                refundWon,
-                spentWon,
-                awaitsApproval,
-                rejection,
-                placed,
-                number,
-                version,
-                List.of(),
-                null,
-                null);
-    }
-}
+        @Nullable Instant formerStartsAt) {}

@@ -25,35 +25,6 @@ public record Payment(
         @Nullable Instant refundableUntil,
         long owedWon,
         long owedNextWon) {
-    /** Creates a record with the components of release 0.3.0. */
-    public Payment(
-            String id,
-            State state,
-            String provider,
-            String method,
-            long amountWon,
-            long capturedWon,
-            long refundedWon,
-            RefundState refund,
-            String error,
-            @Nullable Instant capturedAt) {
-        this(
-                id,
-                state,
-                provider,
-                method,
-                amountWon,
-                capturedWon,
-                refundedWon,
-                refund,
-                error,
-                capturedAt,
-                false,
-                null,
-                0,
-                0);
-    }
-
     /** The stages of a payment. UNKNOWN means that the provider has not confirmed the outcome. */
     public enum State {
         READY,

@@ -15,20 +15,6 @@ public record Place(
         @Nullable Instant endsAt,
         boolean saleClosed,
         int rejoins) {
-    /** Creates a record with the components of release 0.3.0. */
-    public Place(
-            String userId,
-            State state,
-            long number,
-            int position,
-            boolean mayEnter,
-            int waitSeconds,
-            int pollAfterMs,
-            @Nullable Instant endsAt,
-            boolean saleClosed) {
-        this(userId, state, number, position, mayEnter, waitSeconds, pollAfterMs, endsAt, saleClosed, 0);
-    }
-
     /** The stages of a place. Only an ACTIVE user can order. */
     public enum State {
         WAITING,

@@ -17,18 +17,6 @@ public record Sale(
         Availability availability,
         boolean closeWhenSoldOut,
         String rejectionTopic) {
-    /** Creates a record with the components of release 0.3.0. */
-    public Sale(
-            String id,
-            String title,
-            State state,
-            @Nullable Instant opensAt,
-            @Nullable Instant closesAt,
-            List<Item> items,
-            long version) {
-        this(id, title, state, opensAt, closesAt, items, version, Availability.UNSPECIFIED, false, "");
-    }
-
     /** The stages of a sale. */
     public enum State {
         SCHEDULED,
@@ -54,48 +42,9 @@ public record Sale(
             String topic,
             Availability availability,
             String description,
-            @Nullable Duration duration) {
-        /** Creates a record with the components of release 0.3.0. */
-        public Item(
-                String id,
-                String name,
-                long priceWon,
-                boolean onSale,
-                int stock,
-                int free,
-                int held,
-                int sold,
-                int used,
-                int userLimit,
-                String show,
-                @Nullable Instant startsAt,
-                String topic) {
-            this(
-                    id,
-                    name,
-                    priceWon,
-                    onSale,
-                    stock,
-                    free,
-                    held,
-                    sold,
-                    used,
-                    userLimit,
-                    show,
-                    startsAt,
-                    topic,
-                    Availability.UNSPECIFIED,
-                    "",
-                    null);
-        }
-    }
+            @Nullable Duration duration) {}
 
     /** The names of an item's seats, by state. Offer free seats only if the item is ON_SALE. */
     public record Seats(
-            List<String> freeSeats, List<String> heldSeats, List<String> soldSeats, Availability availability) {
-        /** Creates a record with the components of release 0.3.0. */
-        public Seats(List<String> freeSeats, List<String> heldSeats, List<String> soldSeats) {
-            this(freeSeats, heldSeats, soldSeats, Availability.UNSPECIFIED);
-        }
-    }
+            List<String> freeSeats, List<String> heldSeats, List<String> soldSeats, Availability availability) {}
 }

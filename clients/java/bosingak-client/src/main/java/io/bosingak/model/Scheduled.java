@@ -8,7 +8,7 @@ import org.jspecify.annotations.Nullable;
  *
  * @param replayed the same request was made before, and this is its result
  * @param existed a trigger already had the id
- * @param state the present state; a replayed trigger may have run since. Null after a reschedule, and from servers before 0.3.0
+ * @param state the present state; a replayed trigger may have run since. Null after a reschedule
  */
 public record Scheduled(
         String id,

@@ -28,36 +28,6 @@ public record Series(
         List<String> calendars,
         DayOff dayOff,
         String weekend) {
-    /** Creates a record with the components of release 0.3.0. */
-    public Series(
-            String id,
-            String cron,
-            CronDialect cronDialect,
-            @Nullable Duration every,
-            String rrule,
-            String timeZone,
-            Missed missed,
-            Overlap overlap,
-            Template trigger,
-            Status status) {
-        this(
-                id,
-                cron,
-                cronDialect,
-                every,
-                rrule,
-                timeZone,
-                missed,
-                overlap,
-                trigger,
-                status,
-                "",
-                ClockChange.UNSPECIFIED,
-                List.of(),
-                DayOff.UNSPECIFIED,
-                "");
-    }
-
     /** The syntax of a cron expression. */
     public enum CronDialect {
         UNSPECIFIED,
@@ -125,12 +95,7 @@ public record Series(
             String shardKey,
             Priority priority,
             @Nullable RetryPolicy retry,
-            boolean unreadable) {
-        /** Creates a record with the components of release 0.3.0. */
-        public Template(String topic, byte[] payload, Map<String, String> labels, String shardKey) {
-            this(topic, payload, labels, shardKey, Priority.UNSPECIFIED, null, false);
-        }
-    }
+            boolean unreadable) {}
 
     /**
      * The progress of the series.
@@ -152,28 +117,12 @@ public record Series(
             @Nullable Occurrence waiting,
             List<Occurrence> notRun,
             List<String> excluded,
-            int skippedInARow) {
-        /** Creates a record with the components of release 0.3.0. */
-        public Status(
-                State state, long version, @Nullable Occurrence next, String lastTriggerId, @Nullable Counts counts) {
-            this(state, version, next, lastTriggerId, counts, "", List.of(), List.of(), null, List.of(), List.of(), 0);
-        }
-    }
+            int skippedInARow) {}
 
     /** The numbers of occurrences that ran, and that were skipped for each reason. */
     public record Counts(
-            long ran, long missed, long overlap, long excluded, long clockChange, long refused, long dayOff) {
-        /** Creates a record with the components of release 0.3.0. */
-        public Counts(long ran, long missed, long overlap, long excluded) {
-            this(ran, missed, overlap, excluded, 0, 0, 0);
-        }
-    }
+            long ran, long missed, long overlap, long excluded, long clockChange, long refused, long dayOff) {}
 
     /** One date of a series. {@code note} explains why a day off or a clock change moves or skips it. */
-    public record Occurrence(Instant due, String localTime, NotRunReason notRun, String note) {
-        /** Creates a record with the components of release 0.3.0. */
-        public Occurrence(Instant due, String localTime) {
-            this(due, localTime, NotRunReason.UNSPECIFIED, "");
-        }
-    }
+    public record Occurrence(Instant due, String localTime, NotRunReason notRun, String note) {}
 }

@@ -19,20 +19,6 @@ public record Voucher(
         @Nullable Instant expiresAt,
         @Nullable Instant usedAt,
         String holderId) {
-    /** Creates a record with the components of release 0.3.0. */
-    public Voucher(
-            String code,
-            State state,
-            String seat,
-            String shop,
-            long valueWon,
-            long balanceWon,
-            long spentWon,
-            @Nullable Instant expiresAt,
-            @Nullable Instant usedAt) {
-        this(code, state, seat, shop, valueWon, balanceWon, spentWon, expiresAt, usedAt, "");
-    }
-
     /** The stages of a voucher. */
     public enum State {
         ISSUED,

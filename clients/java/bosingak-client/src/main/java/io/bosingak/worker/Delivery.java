@@ -37,7 +37,7 @@ public final class Delivery {
             FencingToken token,
             Instant due,
             Instant fired,
-            @Nullable Instant created,
+            Instant created,
             byte[] payload,
             Map<String, String> labels,
             String shardKey,
@@ -49,99 +49,7 @@ public final class Delivery {
             @Nullable ChildCounts childCounts,
             List<Trigger.Dependency> dependencies,
             boolean first,
-            @Nullable Instant requestedDue) {
-        /** Creates a record with the components of release 0.4.0. */
-        public Fields(
-                String namespace,
-                String id,
-                String topic,
-                long generation,
-                int attempt,
-                int partition,
-                FencingToken token,
-                Instant due,
-                Instant fired,
-                @Nullable Instant created,
-                byte[] payload,
-                Map<String, String> labels,
-                String shardKey,
-                String traceparent,
-                String idempotencyKey,
-                boolean runAlone,
-                Duration lease,
-                @Nullable Duration maxRunTime,
-                @Nullable ChildCounts childCounts,
-                List<Trigger.Dependency> dependencies,
-                boolean first) {
-            this(
-                    namespace,
-                    id,
-                    topic,
-                    generation,
-                    attempt,
-                    partition,
-                    token,
-                    due,
-                    fired,
-                    created,
-                    payload,
-                    labels,
-                    shardKey,
-                    traceparent,
-                    idempotencyKey,
-                    runAlone,
-                    lease,
-                    maxRunTime,
-                    childCounts,
-                    dependencies,
-                    first,
-                    null);
-        }
-
-        /** Creates a record with the components of release 0.3.0. */
-        public Fields(
-                String namespace,
-                String id,
-                String topic,
-                long generation,
-                int attempt,
-                int partition,
-                FencingToken token,
-                Instant due,
-                Instant fired,
-                @Nullable Instant created,
-                byte[] payload,
-                Map<String, String> labels,
-                String shardKey,
-                String traceparent,
-                String idempotencyKey,
-                boolean runAlone,
-                Duration lease,
-                @Nullable Duration maxRunTime) {
-            this(
-                    namespace,
-                    id,
-                    topic,
-                    generation,
-                    attempt,
-                    partition,
-                    token,
-                    due,
-                    fired,
-                    created,
-                    payload,
-                    labels,
-                    shardKey,
-                    traceparent,
-                    idempotencyKey,
-                    runAlone,
-                    lease,
-                    maxRunTime,
-                    null,
-                    List.of(),
-                    false);
-        }
-    }
+            @Nullable Instant requestedDue) {}
 
     private static final Logger LOG = LoggerFactory.getLogger(Worker.class);
 
@@ -247,10 +155,7 @@ public final class Delivery {
         return fields.due();
     }
 
-    /**
-     * Returns the due time of the request if that was in the past or links have delayed the trigger, and else null.
-     * Servers before 0.5.0 never send it.
-     */
+    /** Returns the due time of the request if that was in the past or links have delayed the trigger, and else null. */
     public @Nullable Instant requestedDue() {
         return fields.requestedDue();
     }
@@ -261,10 +166,10 @@ public final class Delivery {
     }
 
     /**
-     * Returns the time when the id was first scheduled, or null before server 0.3.0. A restart keeps it, so use
-     * {@link #idempotencyKey()} to detect duplicates.
+     * Returns the time when the id was first scheduled. A restart keeps it, so use {@link #idempotencyKey()} to detect
+     * duplicates.
      */
-    public @Nullable Instant created() {
+    public Instant created() {
         return fields.created();
     }
 
@@ -288,9 +193,7 @@ public final class Delivery {
      * restored cluster can reuse a key, so store it with {@link #created()}.
      */
     public String idempotencyKey() {
-        return fields.idempotencyKey().isEmpty()
-                ? namespace() + "/" + id() + "/" + generation()
-                : fields.idempotencyKey();
+        return fields.idempotencyKey();
     }
 
     /** Returns whether it may have crashed a worker, so that it runs while no other job runs in the process. */

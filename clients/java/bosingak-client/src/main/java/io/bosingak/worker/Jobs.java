@@ -69,8 +69,7 @@ final class Jobs {
     }
 
     private boolean isUnwanted(Lease lease) {
-        // An older server cannot take work back without using an attempt, so its work runs even during a stop.
-        return lease.loss() != null || ((stopping.getAsBoolean() || Isolation.excludes(lease)) && lease.canRelease());
+        return lease.loss() != null || stopping.getAsBoolean() || Isolation.excludes(lease);
     }
 
     /** Gets threads for the jobs that have a free slot. The caller holds no lock, because those threads need it. */

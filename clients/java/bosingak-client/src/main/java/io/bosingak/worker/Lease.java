@@ -4,6 +4,7 @@ import io.bosingak.json.Json;
 import io.bosingak.model.FencingToken;
 import io.bosingak.model.Trigger;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import org.jspecify.annotations.Nullable;
@@ -82,7 +83,7 @@ final class Lease {
                 full.token(),
                 full.due(),
                 full.fired(),
-                null,
+                full.created(),
                 EMPTY,
                 Map.of(),
                 "",
@@ -90,18 +91,17 @@ final class Lease {
                 full.idempotencyKey(),
                 full.runAlone(),
                 full.lease(),
-                full.maxRunTime());
-    }
-
-    /** The key and the outcome "release" were both added in 0.3.0. */
-    boolean canRelease() {
-        return !job.idempotencyKey().isEmpty();
+                full.maxRunTime(),
+                null,
+                List.of(),
+                false,
+                null);
     }
 
     /** Returns whether jobs like this one may be prefetched. */
     boolean canWait() {
         Duration max = job.maxRunTime();
-        return canRelease() && (max == null || max.isZero() || max.compareTo(SHORT_RUN_TIME) >= 0);
+        return max == null || max.isZero() || max.compareTo(SHORT_RUN_TIME) >= 0;
     }
 
     /**
@@ -246,7 +246,7 @@ final class Lease {
             return failsIfStopped ? Outcome.fail(text) : Outcome.interrupted(text);
         }
         return lostWaitingFor == null || revoked
-                ? Outcome.retry(text, null)
+                ? Outcome.retry(text)
                 : Outcome.of(Outcome.unavailable(lostWaitingFor, text, job.fired()));
     }
 

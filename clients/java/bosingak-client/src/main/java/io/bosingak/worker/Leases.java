@@ -1,6 +1,5 @@
 package io.bosingak.worker;
 
-import io.bosingak.error.InvalidException;
 import io.bosingak.internal.Transport;
 import io.bosingak.json.Json;
 import io.bosingak.json.Records;
@@ -257,7 +256,6 @@ final class Leases {
         long now = System.nanoTime();
         Map<String, Object> response;
         try {
-            // Servers before 0.3.0 reject the field, even if it is false.
             response = calls.call(
                     "extend",
                     Json.object(
@@ -266,15 +264,10 @@ final class Leases {
                                     .map(lease -> Wire.lease(lease, withProgress))
                                     .toList(),
                             "notStarted",
-                            notStarted ? true : null),
+                            notStarted),
                     RENEW_TIMEOUT);
         } catch (RuntimeException e) {
-            // Servers before 0.4.0 reject progress, which must not cost the leases.
-            if ((withProgress || notStarted) && e instanceof InvalidException) {
-                renew(leases, withProgress && notStarted, false);
-            } else {
-                LOG.debug("Leases were not renewed: {}", e.getMessage());
-            }
+            LOG.debug("Leases were not renewed: {}", e.getMessage());
             return;
         }
         Set<Lease.Key> extended = keys(response.get("extended"));

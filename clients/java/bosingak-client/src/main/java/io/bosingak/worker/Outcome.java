@@ -7,16 +7,14 @@ import java.time.Instant;
 import java.util.Comparator;
 import java.util.Map;
 import java.util.Objects;
-import java.util.Set;
 import java.util.function.Supplier;
-import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /** An outcome that the worker reports: the name of its field in the request, and that field's content. */
 record Outcome(String kind, Map<String, Object> fields) {
     static final Outcome SUCCESS = new Outcome("success", Map.of());
     static final Outcome RELEASE = new Outcome("release", Map.of());
-    static final Outcome UNDESCRIBED = retry("the handler's exception cannot be described", null);
+    static final Outcome UNDESCRIBED = retry("the handler's exception cannot be described");
 
     // The shortest delay of the protocol.
     private static final Duration AT_ONCE = Duration.ofMillis(1);
@@ -35,7 +33,7 @@ record Outcome(String kind, Map<String, Object> fields) {
                 .max(Comparator.comparing(Outcome::delay))
                 .orElse(null);
         if (signal == null) {
-            return retry(describe(error), null);
+            return retry(describe(error));
         }
         Throwable failure = Throwables.failureBesideSnooze(error);
         if (failure != null) {
@@ -45,11 +43,10 @@ record Outcome(String kind, Map<String, Object> fields) {
         String message = Throwables.orNull(signal::getMessage);
         String text = describe(message == null ? Throwables.text(signal) : message, signal);
         if (signal instanceof SnoozeException) {
-            return snooze(text, delay(signal));
+            return new Outcome("snooze", Json.object("reason", text, "after", delay(signal)));
         } else if (signal instanceof RetryException retry) {
-            // Nodes before 0.4.0 reject the field, even if it is false.
-            Boolean atLeast = retry.atLeast ? true : null;
-            return new Outcome("retry", Json.object("error", text, "retryAfter", delay(signal), "atLeast", atLeast));
+            return new Outcome(
+                    "retry", Json.object("error", text, "retryAfter", delay(signal), "atLeast", retry.atLeast));
         }
         return fail(text);
     }
@@ -58,8 +55,8 @@ record Outcome(String kind, Map<String, Object> fields) {
         return new Outcome("fail", Json.object("error", shorten(error, ERROR_CHARS_MAX)));
     }
 
-    static Outcome retry(Object error, @Nullable Object after) {
-        return new Outcome("retry", Json.object("error", error, "retryAfter", after));
+    static Outcome retry(String error) {
+        return new Outcome("retry", Json.object("error", error));
     }
 
     /** Returns the outcome of a job that the worker's stop has interrupted. */
@@ -74,10 +71,6 @@ record Outcome(String kind, Map<String, Object> fields) {
                 Duration.ofSeconds(Duration.between(fired, Instant.now()).toSeconds() / 10);
         return new SnoozeException(
                 dependency + " is unavailable: " + cause, clamp(pause, OUTAGE_PAUSE_MIN, OUTAGE_PAUSE_MAX));
-    }
-
-    private static Outcome snooze(Object reason, Object after) {
-        return new Outcome("snooze", Json.object("reason", reason, "after", after));
     }
 
     /** Returns the last error of a failed attempt, or null if the outcome uses no attempt or is a success. */
@@ -102,25 +95,6 @@ record Outcome(String kind, Map<String, Object> fields) {
     @Nullable
     Object reason() {
         return fields.get("reason");
-    }
-
-    /**
-     * Returns the closest outcome for an older node that has rejected fields, such as {@code outcomes[3].snooze}. That
-     * is this outcome if it uses none of them.
-     */
-    Outcome without(Set<String> rejected) {
-        String unknown = Stream.of(kind, "atLeast", "cause")
-                .filter(name -> name.equals(kind) || fields.get(name) != null)
-                .filter(name -> rejected.stream().anyMatch(field -> field.endsWith(name)))
-                .findFirst()
-                .orElse("");
-        return switch (unknown) {
-            case "atLeast" -> retry(fields.get("error"), fields.get("retryAfter"));
-            case "cause" -> snooze(fields.get("reason"), fields.get("after"));
-            case "snooze" -> retry(fields.get("reason"), fields.get("after"));
-            case "release" -> retry("the worker returned the job without starting it", AT_ONCE);
-            default -> this;
-        };
     }
 
     private static Duration delay(Throwable signal) {

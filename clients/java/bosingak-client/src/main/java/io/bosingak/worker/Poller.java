@@ -19,7 +19,7 @@ import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** The polls of one pool. It recovers lost responses, adapts to older servers, and rejects a replaced cluster. */
+/** The polls of one pool. It recovers lost responses, and rejects a replaced cluster. */
 final class Poller {
     private static final Logger LOG = LoggerFactory.getLogger(Worker.class);
     private static final SecureRandom RANDOM = new SecureRandom();
@@ -40,7 +40,6 @@ final class Poller {
     private final List<LostPoll> lost = new CopyOnWriteArrayList<>();
     private final Map<Integer, Long> nodeEpochs = new ConcurrentHashMap<>();
     private final Set<String> logged = ConcurrentHashMap.newKeySet();
-    private final Map<String, Long> fieldsRejectedAt = new ConcurrentHashMap<>();
     private volatile long searchFrom = System.nanoTime();
 
     /** All pollers of a worker share {@code epoch}, the highest cluster epoch so far. */
@@ -79,25 +78,11 @@ final class Poller {
             lost.removeIf(poll -> System.nanoTime() - poll.failed() >= MINUTE_NANOS);
         }
         List<String> lostIds = lost.stream().map(LostPoll::id).toList();
-        // A server rejects the fields of later releases: these are from 0.3.0 to 0.6.0. It may be upgraded later.
-        Map<String, Object> newer = Json.object(
-                "pollId",
-                id,
-                "lostPollIds",
-                lostIds,
-                "acceptsOffers",
-                true,
-                "handlers",
-                handlers,
-                "reportsOccupancy",
-                true);
-        fieldsRejectedAt.values().removeIf(rejected -> System.nanoTime() - rejected >= MINUTE_NANOS);
-        newer.keySet().removeAll(fieldsRejectedAt.keySet());
-        Map<String, Object> body = Json.object("topics", topics, "max", count, "wait", wait);
-        body.putAll(newer);
+        Map<String, Object> body = Json.object("topics", topics, "max", count, "wait", wait, "handlers", handlers);
+        body.putAll(Map.of("pollId", id, "lostPollIds", lostIds, "acceptsOffers", true, "reportsOccupancy", true));
         Duration timeout = calls.transport().timeout();
         if (occupancy != null) {
-            body.putAll(Map.of("reportsOccupancy", true, "occupancy", occupancy));
+            body.put("occupancy", occupancy);
             timeout = OCCUPANCY_TIMEOUT;
         }
         try {
@@ -108,11 +93,6 @@ final class Poller {
             }
             return response;
         } catch (BosingakException e) {
-            newer.keySet().retainAll(e.fields().keySet());
-            if (!newer.isEmpty()) {
-                newer.keySet().forEach(field -> fieldsRejectedAt.put(field, System.nanoTime()));
-                return request(count, handlers, wait, occupancy);
-            }
             if (e instanceof UnavailableException outage ? outage.outcomeUnknown() : !WorkCalls.isRejection(e)) {
                 rememberLost(id);
             }

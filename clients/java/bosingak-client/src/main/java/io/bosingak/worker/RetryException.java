@@ -27,7 +27,7 @@ public class RetryException extends RuntimeException {
 
     /**
      * Returns an exception that asks for a retry after this delay or the backoff, whichever is longer. Use it to pass
-     * on the {@code Retry-After} of another system. Nodes before 0.4.0 wait for exactly this delay.
+     * on the {@code Retry-After} of another system.
      */
     public static RetryException atLeast(String message, Duration after) {
         return new RetryException(message, after, true);

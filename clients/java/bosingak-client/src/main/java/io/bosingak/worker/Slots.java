@@ -162,7 +162,7 @@ final class Slots {
             Lease lease = queued.remove();
             boolean isUnwanted = unwanted.test(lease);
             isOverdue |= !isUnwanted && free-- <= 0 && now - lease.since >= WAIT_MAX_NANOS;
-            if (isUnwanted || (isOverdue && lease.canRelease())) {
+            if (isUnwanted || isOverdue) {
                 withdrawn.add(lease);
             } else {
                 queued.add(lease);

@@ -39,8 +39,8 @@ final class HandlerBeans implements BeanPostProcessor {
     /**
      * An annotated method.
      *
-     * @param hidden whether the type that Spring knows is not the method's. Release 0.3.0 started without such a
-     *     method, so its errors must not stop the start.
+     * @param hidden whether the type that Spring knows is not the method's. The errors of such a method do not
+     *     stop the start.
      */
     record Found(String beanName, Class<?> type, Method method, boolean hidden) {
         String origin() {

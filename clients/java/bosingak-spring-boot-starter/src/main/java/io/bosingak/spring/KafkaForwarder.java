@@ -5,7 +5,6 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.bosingak.error.InvalidException;
 import io.bosingak.worker.Delivery;
 import io.bosingak.worker.HandlerOptions;
-import java.time.Instant;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -73,8 +72,7 @@ final class KafkaForwarder {
 
     /** A new or restored cluster can reuse an idempotency key, but not with the same creation time. */
     private static String idempotencyKey(Delivery delivery) {
-        Instant created = delivery.created();
-        return delivery.idempotencyKey() + "@" + (created == null ? 0 : created.toEpochMilli());
+        return delivery.idempotencyKey() + "@" + delivery.created().toEpochMilli();
     }
 
     /** Returns the context of this attempt's span, which links to the stored one. Without a span, returns that. */

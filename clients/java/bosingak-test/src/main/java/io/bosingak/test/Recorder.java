@@ -7,7 +7,6 @@ import io.bosingak.Command;
 import io.bosingak.Command.Operation;
 import io.bosingak.Commands;
 import io.bosingak.PayloadCodec;
-import io.bosingak.error.Problem;
 import io.bosingak.internal.Closes;
 import io.bosingak.internal.Request;
 import io.bosingak.internal.Transport;
@@ -33,8 +32,8 @@ import org.jspecify.annotations.Nullable;
  * succeeds, and nothing fires. Use {@link BosingakTest} to test those. A recorder is thread-safe.
  */
 public final class Recorder {
-    private static final Pattern PATH = Pattern.compile(
-            "/v1/namespaces/([^/]+)/(?:triggers(?:/([^/]+)/(reschedule|cancel|close-children))?|(batch)/\\w+)");
+    private static final Pattern PATH =
+            Pattern.compile("/v1/namespaces/([^/]+)/triggers(?:/([^/]+)/(reschedule|cancel|close-children))?");
 
     private final Clock clock;
     private final Bosingak client;
@@ -112,11 +111,6 @@ public final class Recorder {
     private Map<String, Object> respond(Request request) {
         Matcher path = PATH.matcher(request.path());
         boolean known = path.matches() && request.method().equals("POST");
-        if (known && path.group(4) != null) {
-            // The client then makes single calls, as it does for an old node.
-            throw Problem.of(404, "", "a Recorder does not support batch calls; use sendAll")
-                    .toException();
-        }
         // The requests of Bosingak.call, whose bodies are unchecked, have either a key or no id.
         if (!known || request.key() != null || request.id() == null) {
             throw new UnsupportedOperationException("a Recorder supports only schedule, reschedule, cancel and"

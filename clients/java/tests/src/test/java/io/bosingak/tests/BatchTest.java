@@ -67,41 +67,33 @@ class BatchTest {
     }
 
     @Test
-    void commandsFailSeparatelyAndApplyInOrderWithAndWithoutBatchCalls() throws IOException {
-        for (boolean old : List.of(false, true)) {
-            try (Proxy proxy = new Proxy(call -> old && call.path().startsWith("batch/")
-                    ? Proxy.Reply.problem(404, "NO_SUCH_CALL")
-                    : call.forward())) {
-                Bosingak client = proxy.client();
-                List<Command.Result> results = client.sendAll(List.of(
-                        client.cancellation("none").build(),
-                        client.schedule("t", "a").after(HOUR).build(),
-                        client.cancellation("a").build(),
-                        client.schedule("t", "a")
-                                .after(HOUR)
-                                .ifExists(IfExists.RESTART)
-                                .build(),
-                        client.schedule("t", "b").after(HOUR).build(),
-                        client.cancellation("b").build(),
-                        client.schedule("t", "b").after(HOUR).build(),
-                        new Command(
-                                Command.Operation.SCHEDULE,
-                                client.namespace(),
-                                "c",
-                                "c",
-                                "{\"id\":\"c\",\"topic\":\"t\"}"),
-                        client.reschedule("a").after(HOUR).build()));
-                assertEquals(
-                        List.of("NOT_FOUND", "ok", "ok", "ok", "ok", "ok", "ALREADY_ENDED", "INVALID_FIELD", "ok"),
-                        reasons(results));
-                assertEquals(
-                        results.get(8).scheduled().generation(), client.get("a").generation());
-                assertEquals(
-                        old ? List.of(1, 0) : List.of(2, 1),
-                        List.of(
-                                proxy.calls("batch/schedule").size(),
-                                proxy.calls("batch/cancel").size()));
-            }
+    void commandsFailSeparatelyAndApplyInOrder() throws IOException {
+        try (Proxy proxy = new Proxy(Proxy.Call::forward)) {
+            Bosingak client = proxy.client();
+            List<Command.Result> results = client.sendAll(List.of(
+                    client.cancellation("none").build(),
+                    client.schedule("t", "a").after(HOUR).build(),
+                    client.cancellation("a").build(),
+                    client.schedule("t", "a")
+                            .after(HOUR)
+                            .ifExists(IfExists.RESTART)
+                            .build(),
+                    client.schedule("t", "b").after(HOUR).build(),
+                    client.cancellation("b").build(),
+                    client.schedule("t", "b").after(HOUR).build(),
+                    new Command(
+                            Command.Operation.SCHEDULE, client.namespace(), "c", "c", "{\"id\":\"c\",\"topic\":\"t\"}"),
+                    client.reschedule("a").after(HOUR).build()));
+            assertEquals(
+                    List.of("NOT_FOUND", "ok", "ok", "ok", "ok", "ok", "ALREADY_ENDED", "INVALID_FIELD", "ok"),
+                    reasons(results));
+            assertEquals(
+                    results.get(8).scheduled().generation(), client.get("a").generation());
+            assertEquals(
+                    List.of(2, 1),
+                    List.of(
+                            proxy.calls("batch/schedule").size(),
+                            proxy.calls("batch/cancel").size()));
         }
     }
 
@@ -145,49 +137,44 @@ class BatchTest {
 
     @Test
     void concurrentSchedulesShareCallsAndGetTheirOwnResults() throws Exception {
-        for (boolean old : List.of(false, true)) {
-            CountDownLatch batched = new CountDownLatch(1);
-            AtomicBoolean congested = new AtomicBoolean();
-            ExecutorService threads = Executors.newCachedThreadPool();
-            try (Proxy proxy = new Proxy(call -> {
-                if (call.path().equals("batch/schedule")) {
-                    batched.countDown();
-                    return old ? Proxy.Reply.problem(404, "NO_SUCH_CALL") : call.forward();
-                }
-                if (congested.get()) {
-                    await(batched);
-                }
-                return call.forward();
-            })) {
-                Bosingak client = proxy.client();
-                client.schedule("other", "id-20").after(HOUR).send();
-                assertEquals(List.of(), proxy.calls("batch/schedule"));
-
-                congested.set(true);
-                List<Future<Command.Result>> results = threads.invokeAll(schedules(client, 64, 0).stream()
-                        .<Callable<Command.Result>>map(command -> () -> client.send(command))
-                        .toList());
-                assertEquals(0, batched.getCount());
-                assertInstanceOf(
-                        AlreadyExistsException.class,
-                        assertThrows(ExecutionException.class, results.get(20)::get)
-                                .getCause());
-                Map<String, Instant> dues = client.list().stream().collect(Collectors.toMap(Trigger::id, Trigger::due));
-                for (int i = 0; i < 64; i++) {
-                    if (i != 20) {
-                        Scheduled scheduled = results.get(i).get().scheduled();
-                        assertEquals(
-                                List.of("id-" + i, dues.get("id-" + i), false),
-                                List.of(scheduled.id(), scheduled.due(), scheduled.replayed()));
-                    }
-                }
-                long singles = proxy.calls("triggers").stream()
-                        .filter(call -> !call.body().isEmpty())
-                        .count();
-                assertTrue(old ? singles == 65 : singles < 65, singles + " single calls");
-            } finally {
-                threads.shutdown();
+        CountDownLatch batched = new CountDownLatch(1);
+        AtomicBoolean congested = new AtomicBoolean();
+        ExecutorService threads = Executors.newCachedThreadPool();
+        try (Proxy proxy = new Proxy(call -> {
+            if (call.path().equals("batch/schedule")) {
+                batched.countDown();
+            } else if (congested.get()) {
+                await(batched);
             }
+            return call.forward();
+        })) {
+            Bosingak client = proxy.client();
+            client.schedule("other", "id-20").after(HOUR).send();
+            assertEquals(List.of(), proxy.calls("batch/schedule"));
+
+            congested.set(true);
+            List<Future<Command.Result>> results = threads.invokeAll(schedules(client, 64, 0).stream()
+                    .<Callable<Command.Result>>map(command -> () -> client.send(command))
+                    .toList());
+            assertEquals(0, batched.getCount());
+            assertInstanceOf(
+                    AlreadyExistsException.class,
+                    assertThrows(ExecutionException.class, results.get(20)::get).getCause());
+            Map<String, Instant> dues = client.list().stream().collect(Collectors.toMap(Trigger::id, Trigger::due));
+            for (int i = 0; i < 64; i++) {
+                if (i != 20) {
+                    Scheduled scheduled = results.get(i).get().scheduled();
+                    assertEquals(
+                            List.of("id-" + i, dues.get("id-" + i), false),
+                            List.of(scheduled.id(), scheduled.due(), scheduled.replayed()));
+                }
+            }
+            long singles = proxy.calls("triggers").stream()
+                    .filter(call -> !call.body().isEmpty())
+                    .count();
+            assertTrue(singles < 65, singles + " single calls");
+        } finally {
+            threads.shutdown();
         }
     }
 }

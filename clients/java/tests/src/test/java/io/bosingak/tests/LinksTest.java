@@ -34,7 +34,6 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
-import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
@@ -61,11 +60,6 @@ class LinksTest {
                         .toList())
                 .forEach(Command.Result::orThrow);
         return ids;
-    }
-
-    private static Proxy.Reply unknownField(String field) {
-        List<?> errors = List.of(Map.of("field", field, "expected", "no such field"));
-        return new Proxy.Reply(400, Json.write(Map.of("status", 400, "reason", "INVALID_FIELD", "errors", errors)));
     }
 
     private void assertRejected(String field, Consumer<ScheduleBuilder<Command>> links) {
@@ -189,7 +183,7 @@ class LinksTest {
         assertEquals("CLOSE_CHILDREN " + client.namespace() + "/p", close.toString());
         assertFalse(client.reschedule("closeChildren").after(HOUR).build().closesChildren());
 
-        // A client of release 0.3.0 makes this call.
+        // The cluster does not take the body for a reschedule.
         Map<String, Object> fields = Json.parse(close.body().getBytes(UTF_8));
         String path = "/v1/namespaces/" + client.namespace() + "/triggers/p/reschedule";
         assertThrows(InvalidException.class, () -> client.call("POST", path, fields));
@@ -260,43 +254,6 @@ class LinksTest {
                 assertArrayEquals(output, slow.get(id).output());
             }
             assertEquals(ids.size(), runs.get());
-        }
-    }
-
-    @Test
-    void anOlderNodeCostsNeitherALeaseNorAnOutput() throws Exception {
-        AtomicBoolean isOld = new AtomicBoolean(true);
-        CountDownLatch renewed = new CountDownLatch(1);
-        try (Proxy proxy = new Proxy(call -> {
-            if (isOld.get() && call.body().contains("\"progress\"")) {
-                return unknownField("leases[0].progress");
-            } else if (isOld.get() && call.body().contains("\"output\"")) {
-                return unknownField("outcomes[0].success.output");
-            } else if (call.path().equals("work/extend") && !call.body().contains("progress")) {
-                renewed.countDown();
-            }
-            return call.forward();
-        })) {
-            Bosingak mixed = proxy.client();
-            scheduleNow(mixed, "job-", 2);
-            Worker worker = work(mixed, 2, delivery -> {
-                delivery.progress(1, 2);
-                Support.await(renewed);
-                delivery.setOutput(delivery.id().equals("job-0") ? "kept" : "");
-            });
-            assertEquals(Trigger.State.COMPLETED, mixed.await("job-1", PATIENCE).state());
-            until(
-                    "a repeated report",
-                    () -> proxy.calls("work/complete").stream()
-                                    .filter(call -> call.body().contains("output"))
-                                    .count()
-                            > 4);
-            isOld.set(false);
-            Trigger done = mixed.await("job-0", PATIENCE);
-            assertEquals(
-                    List.of("kept", 1),
-                    List.of(done.outputText(), done.receipt().attempt()));
-            worker.close();
         }
     }
 

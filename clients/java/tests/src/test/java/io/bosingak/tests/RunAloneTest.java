@@ -46,7 +46,7 @@ class RunAloneTest {
         proxy.close();
     }
 
-    /** With a demand, only an idle report gets such a job. Without one, any poll does, as with release 0.5.0. */
+    /** With a demand, only an idle report gets such a job. Without one, any poll does. */
     private Proxy.Reply answer(Proxy.Call call) throws Exception {
         if (!call.path().equals("work/poll") || !call.body().contains("alone")) {
             return call.forward();
@@ -108,7 +108,7 @@ class RunAloneTest {
         startLongJob("t");
         schedule("alone", "a");
         start("alone");
-        until("a renewal of the waiting job", () -> count("extend", "notStarted") > 0);
+        until("a renewal of the waiting job", () -> count("extend", "\"notStarted\":true") > 0);
         schedule("t", "later");
         assertEquals(List.of("long"), started);
         finishAndExpect("long", "a", "later");

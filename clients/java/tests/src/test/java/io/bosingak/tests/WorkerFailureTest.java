@@ -219,26 +219,18 @@ class WorkerFailureTest {
     }
 
     @Test
-    void anInterruptionNamesItsCauseUnlessTheNodeRejectsIt() throws Exception {
-        Map<String, String> effects = Map.of("snooze.cause", "snooze: ", "snooze", "retry: ");
-        for (String field : effects.keySet()) {
-            String problem =
-                    Json.write(Map.of("status", 400, "errors", List.of(Map.of("field", "outcomes[0]." + field))));
-            try (Proxy proxy = new Proxy(call -> call.body().contains("\"cause\":\"SNOOZE_CAUSE_INTERRUPTED\"")
-                    ? new Proxy.Reply(400, problem)
-                    : call.forward())) {
-                client = proxy.client();
-                job("t", "a").send();
-                CountDownLatch running = new CountDownLatch(1);
-                start(worker -> worker.drainTimeout(Duration.ZERO).handler("t", delivery -> {
-                    running.countDown();
-                    new CountDownLatch(1).await();
-                }));
-                await(running);
-                stopWorkers();
-                assertContains(proxy.calls("work/complete").get(0).body(), "SNOOZE_CAUSE_INTERRUPTED");
-                assertContains(reported("a"), effects.get(field));
-            }
+    void anInterruptionNamesItsCause() throws Exception {
+        try (Proxy proxy = new Proxy(Proxy.Call::forward)) {
+            client = proxy.client();
+            job("t", "a").send();
+            start(worker -> worker.drainTimeout(Duration.ZERO).handler("t", delivery -> {
+                started.countDown();
+                new CountDownLatch(1).await();
+            }));
+            await(started);
+            stopWorkers();
+            assertContains(proxy.calls("work/complete").get(0).body(), "SNOOZE_CAUSE_INTERRUPTED");
+            assertContains(reported("a"), "snooze: ");
         }
     }
 
@@ -333,15 +325,14 @@ class WorkerFailureTest {
             started.countDown();
             finish.acquire();
             finish.release();
-            // As a node of release 0.3.0 does, name only the first unknown field.
-            String field = call.body().contains("atLeast") ? "outcomes[1].retry.atLeast" : "body";
-            return call.body().contains("atLeast") || call.body().contains("garbled")
-                    ? new Proxy.Reply(400, Json.write(Map.of("status", 400, "errors", List.of(Map.of("field", field)))))
+            return call.body().contains("garbled")
+                    ? new Proxy.Reply(
+                            400, Json.write(Map.of("status", 400, "errors", List.of(Map.of("field", "body")))))
                     : call.forward();
         })) {
             client = proxy.client();
             Map<String, RuntimeException> errors = Map.of(
-                    "newer", RetryException.atLeast("throttled", HOUR),
+                    "retried", RetryException.atLeast("throttled", HOUR),
                     "bad", new GiveUpException("garbled"),
                     "snoozed", new SnoozeException("busy", HOUR));
             Set<Thread> threads = ConcurrentHashMap.newKeySet();
@@ -355,7 +346,7 @@ class WorkerFailureTest {
             // While the first report waits, the other outcomes collect for the second.
             job("t", "first").send();
             await(started);
-            List.of("good", "newer", "bad", "snoozed")
+            List.of("good", "retried", "bad", "snoozed")
                     .forEach(id -> job("t", id).send());
             until(
                     "the threads that threw to end",
@@ -363,12 +354,9 @@ class WorkerFailureTest {
             finish.release();
 
             untilState(client, "good", Trigger.State.COMPLETED);
-            assertEquals(List.of("retry: throttled", "snooze: busy"), List.of(reported("newer"), reported("snoozed")));
+            assertEquals(
+                    List.of("retry: throttled", "snooze: busy"), List.of(reported("retried"), reported("snoozed")));
             stopWorkers();
-            List<Proxy.Call> reports = proxy.calls("work/complete");
-            assertTrue(reports.stream().anyMatch(call -> call.body().contains("\"3600s\",\"atLeast\":true")));
-            assertTrue(
-                    reports.stream().anyMatch(call -> call.body().contains("\"throttled\",\"retryAfter\":\"3600s\"}")));
         }
     }
 
@@ -395,7 +383,7 @@ class WorkerFailureTest {
                     "the second job to wait or start",
                     () -> overlapped.isDone()
                             || proxy.calls("work/extend").stream()
-                                    .anyMatch(call -> call.body().contains("notStarted")));
+                                    .anyMatch(call -> call.body().contains("\"notStarted\":true")));
             finish.release();
             assertEquals(
                     1,

@@ -15,7 +15,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.bosingak.Bosingak;
 import io.bosingak.ScheduleBuilder;
 import io.bosingak.error.ConfigurationException;
-import io.bosingak.json.Json;
 import io.bosingak.model.OrderEvent;
 import io.bosingak.model.Receipt;
 import io.bosingak.model.Scheduled;
@@ -30,7 +29,6 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
@@ -43,7 +41,6 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.UnaryOperator;
 import java.util.stream.IntStream;
-import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 
@@ -352,48 +349,14 @@ class WorkerTest {
     }
 
     @Test
-    void anOlderServerGetsNoPollIdsAndARetryForASnooze() throws Exception {
-        try (Proxy proxy = new Proxy(call -> {
-            String field = Stream.of("pollId", "acceptsOffers", "reportsOccupancy", "snooze")
-                    .filter(call.body()::contains)
-                    .findFirst()
-                    .orElse(null);
-            return field == null
-                    ? call.forward()
-                    : new Proxy.Reply(
-                            400, Json.write(Map.of("status", 400, "errors", List.of(Map.of("field", field)))));
-        })) {
+    void reportsAskForNoReceipts() throws Exception {
+        try (Proxy proxy = new Proxy(Proxy.Call::forward)) {
             client = proxy.client();
             job("t", "a").send();
-            start(worker -> worker.handler("t", delivery -> {
-                if (delivery.attempt() == 1) {
-                    throw new SnoozeException("busy", Duration.ofMillis(1));
-                }
-            }));
-            assertEquals(2, attemptsToComplete("a"));
-            stopWorkers();
-        }
-    }
-
-    @Test
-    void receiptsAreOmittedUntilAServerRejectsThat() throws Exception {
-        AtomicBoolean isOld = new AtomicBoolean();
-        try (Proxy proxy = new Proxy(call -> isOld.get() && call.body().contains("omitReceipts")
-                ? Proxy.Reply.problem(400, "INVALID_FIELD")
-                : call.forward())) {
-            client = proxy.client();
             start(worker -> worker.handler("t", delivery -> {}));
-            for (String id : List.of("a", "b", "c")) {
-                job("t", id).send();
-                assertEquals(1, attemptsToComplete(id));
-                isOld.set(true);
-            }
+            assertEquals(1, attemptsToComplete("a"));
             stopWorkers();
-            assertEquals(
-                    List.of(true, true, false, false),
-                    proxy.calls("work/complete").stream()
-                            .map(call -> call.body().contains("\"omitReceipts\":true"))
-                            .toList());
+            assertContains(proxy.calls("work/complete").get(0).body(), "\"omitReceipts\":true");
         }
     }
 

@@ -8,7 +8,6 @@ import io.bosingak.worker.Delivery;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
-import java.time.Instant;
 import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
@@ -198,10 +197,9 @@ final class InboxTable implements AutoCloseable {
 
     private static PreparedStatementSetter key(Delivery delivery) {
         // A new or restored cluster can reuse an idempotency key, but not with the same creation time.
-        Instant created = delivery.created();
         return statement -> {
             statement.setBytes(1, delivery.idempotencyKey().getBytes(UTF_8));
-            statement.setLong(2, created == null ? 0 : created.toEpochMilli());
+            statement.setLong(2, delivery.created().toEpochMilli());
         };
     }
 

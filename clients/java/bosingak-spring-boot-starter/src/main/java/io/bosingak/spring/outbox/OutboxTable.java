@@ -111,8 +111,8 @@ final class OutboxTable {
     }
 
     /**
-     * Returns the {@code request_id} of the siblings that a child adds. Relays of every release send the request id of
-     * the body, so the column can name the child, and existing tables need no migration.
+     * Returns the {@code request_id} of the siblings that a child adds. The relay sends the request id of the
+     * body, so the column can name the child.
      */
     static String addedBy(String child) {
         return ADDED_BY + child.substring(0, Math.min(child.length(), ID_CHARS_MAX - ADDED_BY.length()));
