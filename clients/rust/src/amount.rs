@@ -1,8 +1,6 @@
 //! Number formatting shared by the programs of this workspace. It is not part of the client's API.
 
 pub use input::number::format_with_commas;
-/// The name in releases up to 0.4.0.
-pub use input::number::format_with_commas as grouped;
 
 #[cfg(test)]
 mod tests {

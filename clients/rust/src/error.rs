@@ -176,7 +176,7 @@ impl fmt::Display for Reason {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match (self.message.as_str(), self.code) {
-            // Older releases send no text for a method that they do not know.
+            // A proxy or another gRPC server may send no text for a method that it does not know.
             ("", Code::Unimplemented) => "the server does not support this call",
             (message, _) => message,
         })?;
@@ -281,21 +281,6 @@ impl Error {
     /// Creates an error for an argument that is rejected before the call is sent.
     pub fn invalid(field: impl Into<String>, message: impl Into<String>) -> Error {
         Error::Invalid { field: field.into(), message: message.into() }
-    }
-
-    /// Fails if a list request has an order or a filter that release 0.4 introduced, and an older node has ignored it.
-    /// `is_applied` is the response's `options_applied`.
-    pub(crate) fn check_list_options_applied(needs_release_0_4: bool, is_applied: bool) -> Result<(), Error> {
-        if is_applied || !needs_release_0_4 {
-            return Ok(());
-        }
-        Err(Error::old_node("the node runs a release before 0.4.0, which cannot order by time or filter dead letters"))
-    }
-
-    /// Creates the error for a request of which a node of an older release has ignored a field.
-    pub(crate) fn old_node(message: &str) -> Error {
-        let details = ErrorDetails::with_error_info(Reason::NoSuchCall.as_str(), "", []);
-        Error::refused(Code::Unimplemented, message, &pb::Status::default(), details)
     }
 
     /// Returns the error for a list that may lack a match, or `None` if its coverage is complete.
@@ -483,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_that_an_older_server_lacks_has_a_message() {
+    fn an_unimplemented_call_has_a_message() {
         let text = error(&Status::unimplemented("")).to_string();
         assert_eq!(text, "the server does not support this call (Unimplemented)");
     }

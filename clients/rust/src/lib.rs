@@ -64,11 +64,6 @@ mod transport;
 pub mod window;
 pub mod zoned;
 
-/// The name of [`coalescing`] in releases up to 0.3.0.
-pub mod gathered {
-    pub use crate::coalescing::CoalescingStream as Gathered;
-}
-
 pub use admin::backup::Backup;
 pub use builder::Builder;
 pub use call::Client;

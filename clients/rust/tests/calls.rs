@@ -145,15 +145,6 @@ async fn a_watch_resumes_at_its_cursor_when_its_node_stops() {
     assert_eq!(error.reason(), Some(&client::Reason::StaleCursor));
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_watch_fails_if_the_node_ignores_its_conditions_on_dead_letters() {
-    let net = Net::with(&["a:1"]);
-    net.truth.lock().events = vec![WatchResponse { cursor: "c1".into(), ..Default::default() }];
-    let filter = Some(proto::v1::TriggerFilter { dead_letters: Some(Default::default()), ..Default::default() });
-    let mut watch = net.client(&["a:1"]).connect_lazy().unwrap().watch(WatchRequest { filter, ..Default::default() });
-    assert_eq!(watch.next().await.unwrap_err().reason(), Some(&client::Reason::NoSuchCall));
-}
-
 /// Fails if `Watch::next_event` resets the attempts whenever a stream opens.
 #[tokio::test(start_paused = true)]
 async fn a_watch_that_always_fails_before_its_first_event_returns_the_error() {
@@ -279,7 +270,6 @@ async fn a_list_of_history_that_may_lack_a_match_ends_with_an_error() {
         (true, Some(ListCoverage::default()), "found"),
         (true, Some(gap.clone()), "found INCOMPLETE_LIST"),
         (true, Some(new_leader), "found INCOMPLETE_LIST"),
-        (true, None, "NO_SUCH_CALL"),
         (false, Some(gap), "found"),
         (false, None, "found"),
     ] {

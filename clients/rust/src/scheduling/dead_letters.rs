@@ -10,16 +10,9 @@ use crate::call::Client;
 use crate::error::Error;
 
 impl Client {
-    /// Returns one page of dead letters. See also [`Client::list_all_dead_letters`]. Fails with NO_SUCH_CALL if a node
-    /// of an older release has ignored the sort order, or a filter on the error or the time.
+    /// Returns one page of dead letters. See also [`Client::list_all_dead_letters`].
     pub async fn list_dead_letters(&self, request: ListDeadLettersRequest) -> Result<ListDeadLettersResponse, Error> {
-        let filters_by_error = !request.error_contains.is_empty() || !request.error_group.is_empty();
-        // An `order` of 0 is the default, one partition after another. `died_from` and `died_to` limit the time at
-        // which a trigger became a dead letter.
-        let needs_release_0_4 =
-            request.order != 0 || filters_by_error || request.died_from.or(request.died_to).is_some();
-        let page = self.send(request).await?;
-        Error::check_list_options_applied(needs_release_0_4, page.options_applied).map(|()| page)
+        self.send(request).await
     }
 
     /// Streams all dead letters, fetching pages as needed. The stream ends after the first error.

@@ -13,8 +13,7 @@ impl Client {
         self.send(request).await
     }
 
-    /// Deletes a series. With `abort_pending` it also aborts the work that has not ended, even if it has fired. Nodes
-    /// before 0.3.0 ignore that field, and the response's `aborted` is then `None`.
+    /// Deletes a series. With `abort_pending` it also aborts the work that has not ended, even if it has fired.
     pub async fn delete_series(&self, request: DeleteSeriesRequest) -> Result<DeleteSeriesResponse, Error> {
         self.send(request).await
     }

@@ -21,21 +21,8 @@ impl Client {
 
     /// Creates or changes a topic, and returns when every partition has applied the change. With an expected version,
     /// it is not retried after an unknown outcome, because the retry would be rejected.
-    ///
-    /// Fails with NO_SUCH_CALL if a node of an older release has ignored `history`. It has applied the other limits.
     pub async fn update_topic(&self, request: UpdateTopicRequest) -> Result<Topic, Error> {
-        // A program that reads the limits and writes them back sends the default, which must not fail.
-        let sets_history = matches!(
-            request.limits.unwrap_or_default().history(),
-            proto::v1::HistoryLevel::None | proto::v1::HistoryLevel::Full
-        );
-        let topic = self.send(request).await?.topic.unwrap_or_default();
-        if sets_history && topic.limits.is_none_or(|limits| limits.history.is_none()) {
-            return Err(Error::old_node(
-                "the node runs a release before 0.6.0, and applied all settings except history",
-            ));
-        }
-        Ok(topic)
+        Ok(self.send(request).await?.topic.unwrap_or_default())
     }
 
     /// Deletes a topic that has only ended triggers, with its settings. Returns false if it did not exist.

@@ -92,29 +92,13 @@ impl Client {
     /// Returns a trigger, using a linearizable read. Fails with NOT_FOUND if the id is unknown or past its retention.
     ///
     /// `with_history` adds its failures, the executor that holds it, and the content that it has kept after its end.
-    /// A node of a release before 0.6.0 leaves `history` unset.
     pub async fn get(&self, request: GetRequest) -> Result<Trigger, Error> {
         Ok(self.send(request).await?.trigger.unwrap_or_default())
     }
 
-    /// Returns one page of triggers. See also [`Client::list_all`]. Fails with NO_SUCH_CALL if a node of an older
-    /// release has ignored the order, the conditions on dead letters, `with_history`, `running` or `retrying`.
+    /// Returns one page of triggers. See also [`Client::list_all`].
     pub async fn list(&self, request: ListRequest) -> Result<ListResponse, Error> {
-        // An `order` of 0 is the default, one partition after another.
-        let needs_release_0_4 =
-            request.order != 0 || request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some());
-        let needs_history = request.with_history || request.running;
-        let only_retrying = request.retrying;
-        let page = self.send(request).await?;
-        if only_retrying && page.triggers.iter().any(|trigger| trigger.retry_at.is_none()) {
-            return Err(Error::old_node("the node runs a release before 0.7.0, which cannot select retrying triggers"));
-        }
-        if needs_history && page.coverage.is_none() {
-            return Err(Error::old_node(
-                "the node runs a release before 0.6.0, which lists no history or running triggers",
-            ));
-        }
-        Error::check_list_options_applied(needs_release_0_4, page.options_applied).map(|()| page)
+        self.send(request).await
     }
 
     /// Streams all matching triggers, fetching pages as needed. The stream ends after the first error.

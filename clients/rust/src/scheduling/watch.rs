@@ -41,12 +41,6 @@ impl Watch {
         loop {
             let (endpoint, failure) = match self.next_event().await {
                 Ok(event) => {
-                    // A node before release 0.4.0 ignores the filter on dead letters. Fail instead of returning wrong
-                    // events.
-                    let needs_release_0_4 =
-                        self.request.filter.as_ref().is_some_and(|filter| filter.dead_letters.is_some());
-                    Error::check_list_options_applied(needs_release_0_4, event.options_applied)
-                        .inspect_err(|_| self.stream = None)?;
                     self.reconnector.reset_attempts();
                     if !event.cursor.is_empty() {
                         self.request.cursor.clone_from(&event.cursor);
