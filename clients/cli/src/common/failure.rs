@@ -26,7 +26,7 @@ pub const EXIT_UNAVAILABLE: u8 = 6;
 pub const EXIT_DENIED: u8 = 7;
 
 /// The hint for a server that lacks a feature.
-pub const UPGRADE_HINT: &str = "upgrade the server, which is older than this program";
+const UPGRADE_HINT: &str = "upgrade the server, which is older than this program";
 
 /// The reason why a command stops early.
 #[derive(Debug)]

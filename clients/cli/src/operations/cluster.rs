@@ -327,8 +327,7 @@ fn second_cluster_alarm(status: &StatusResponse, others: &[(String, StatusRespon
     })
 }
 
-/// Counts the problems of the cluster as text, which is empty if it is healthy. Alarms alone are not enough: an older
-/// node may raise none for a missing leader or node.
+/// Counts the problems of the cluster as text, which is empty if it is healthy.
 fn problem_summary(status: &StatusResponse) -> String {
     if status.not_member {
         return "no member responds".into();

@@ -93,8 +93,7 @@ pub async fn run(context: &mut Context, options: RebalanceOptions) -> Result<(),
     if options.plan {
         return print_plan(context, replicas).await;
     }
-    // Only a person is asked. Earlier releases let scripts lower the count without --yes, and that must keep
-    // working.
+    // Only a person is asked. A script may lower the count without --yes.
     if options.confirm.can_prompt_user(context.out.format)
         && let Some(reduction) = describe_count_reduction(context, options.replicas).await?
     {

@@ -62,8 +62,6 @@ pub async fn fetch_verdict_and_findings(
     };
     let findings = match backlog {
         Ok(backlog) => backlog_findings(&client, &backlog, problems).await,
-        // Release 0.1.0 reports no backlog.
-        Err(error) if pause::is_unsupported_by_node(&error) => Vec::new(),
         Err(error) => vec![info_finding(format!("the state of the work is unknown: {error}"))],
     };
     // The backlog's finding about a pause also names its author and its reason, so it replaces the verdict's problem
@@ -72,9 +70,7 @@ pub async fn fetch_verdict_and_findings(
         problem.kind() != FindingKind::Paused
             || findings.iter().all(|finding| finding.remedy_command != remedy_command(problem))
     });
-    let reason =
-        |error| if pause::is_unsupported_by_node(&error) { "this release has none".into() } else { error.to_string() };
-    (verdict.map_err(reason), findings)
+    (verdict.map_err(|error| error.to_string()), findings)
 }
 
 /// Returns the handlers that a topic needs. Returns `None` if the verdict is unavailable or leaves the topic out.

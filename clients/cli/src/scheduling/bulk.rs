@@ -6,9 +6,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use proto::v1::{
-    ApplyBulkRequest, BulkAction, BulkChange, BulkShift, PreviewBulkRequest, PreviewBulkResponse, TriggerState,
-};
+use proto::v1::{ApplyBulkRequest, BulkAction, BulkChange, BulkShift, PreviewBulkRequest, PreviewBulkResponse};
 
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
@@ -111,9 +109,6 @@ pub async fn run(context: &mut Context, subcommand: BulkSubcommand) -> Result<u8
     };
     let BulkOptions { topic, labels, due_from, due_to, dry_run, token, reason, confirm } = options;
     let mut filter = FilterOptions { topic, labels, due_from, due_to, states: Vec::new() }.to_proto()?;
-    // A server of release 0.3.0 would ignore the conditions on dead letters, and so change too many. It rejects a
-    // filter with a state, so adding one makes the call fail there instead.
-    filter.states.extend(dead_letters.is_some().then_some(TriggerState::DeadLettered as i32));
     filter.dead_letters = dead_letters;
     let change = BulkChange {
         action: action.into(),
@@ -186,7 +181,7 @@ fn describe_result(
     result: &proto::v1::ApplyBulkResponse,
     preview_count: Option<u64>,
 ) -> String {
-    // `changed_total` includes the work of calls whose response was lost. Servers before 0.3.0 do not report it.
+    // `changed_total` includes the work of calls whose response was lost.
     let total = result.changed_total.unwrap_or(result.changed);
     let mut parts = vec![format!("{total} {past_verb}")];
     // `outstanding` counts the triggers that executors hold, and `fired` those that have fired since the preview.

@@ -8,7 +8,7 @@ use ::executor::options::WorkerOptions;
 use ::executor::{Delivery, Outcome, Reloader, Summary, Trouble};
 use clap::Subcommand;
 use parking_lot::Mutex;
-use proto::admin::v1::{ExecutorStatus, PartitionStatus, StatusResponse};
+use proto::admin::v1::{ExecutorStatus, StatusResponse};
 use serde_json::json;
 use tokio::sync::{Notify, mpsc};
 
@@ -77,12 +77,8 @@ pub fn all_executors(status: &StatusResponse) -> Vec<ExecutorStatus> {
 /// Returns the partitions whose executors a status lacks.
 pub fn partitions_missing_from_executor_list(status: &StatusResponse) -> Vec<u32> {
     // `executor_partitions` has the partitions whose leaders have reported their executors.
-    let is_listed = |partition: &PartitionStatus| match status.executor_partitions.as_slice() {
-        // Releases before 0.4.0 list the executors of the partitions that the node leads.
-        [] if !status.has_unlisted_executors() => partition.leader == status.node,
-        listed => listed.contains(&partition.partition),
-    };
-    status.partitions.iter().filter(|partition| !is_listed(partition)).map(|partition| partition.partition).collect()
+    let partitions = status.partitions.iter().map(|partition| partition.partition);
+    partitions.filter(|partition| !status.executor_partitions.contains(partition)).collect()
 }
 
 async fn run_executor(
@@ -220,13 +216,11 @@ fn print_summary(context: &mut Context, summary: Summary, prints_deliveries: boo
 pub fn table(executors: &[ExecutorStatus]) -> Table {
     let mut table = Table::new(&["EXECUTOR", "PARTITION", "TOPICS", "IN FLIGHT", "CREDIT"]);
     for executor in executors {
-        // `topics` lacks the topics that have had no trigger in this partition. `subscribed` has them all, but older
-        // nodes do not send it.
-        let topics = if executor.subscribed.is_empty() { &executor.topics } else { &executor.subscribed };
         table.add_row([
             executor.executor.clone(),
             executor.partition.to_string(),
-            topics.join(","),
+            // `topics` lacks the topics that have had no trigger in this partition.
+            executor.subscribed.join(","),
             executor.in_flight.to_string(),
             // An executor that polls has no credit between its polls.
             if executor.polls { "polls".to_owned() } else { executor.credit.to_string() },
@@ -237,17 +231,14 @@ pub fn table(executors: &[ExecutorStatus]) -> Table {
 
 #[cfg(test)]
 mod tests {
+    use proto::admin::v1::PartitionStatus;
+
     use super::*;
 
     #[test]
     fn partitions_without_a_report_are_unconfirmed() {
-        let led = |(partition, leader)| PartitionStatus { partition, leader, ..PartitionStatus::default() };
-        let partitions = (0..).zip([1, 2, 0]).map(led).collect();
-        let older = StatusResponse { node: 1, partitions, ..StatusResponse::default() };
-        assert_eq!(partitions_missing_from_executor_list(&older), [1, 2]);
-        assert_eq!(
-            partitions_missing_from_executor_list(&StatusResponse { executor_partitions: vec![1], ..older }),
-            [0, 2]
-        );
+        let partitions = (0..3).map(|partition| PartitionStatus { partition, ..PartitionStatus::default() }).collect();
+        let status = StatusResponse { partitions, executor_partitions: vec![1], ..StatusResponse::default() };
+        assert_eq!(partitions_missing_from_executor_list(&status), [0, 2]);
     }
 }

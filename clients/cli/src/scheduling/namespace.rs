@@ -71,7 +71,7 @@ pub async fn run(context: &mut Context, subcommand: NamespaceSubcommand) -> Resu
             let response =
                 context.client.send(PauseNamespaceRequest { namespace: name.clone(), reason: options.reason }).await?;
             let mut progress = PauseProgress {
-                outstanding_deliveries: Some(response.outstanding),
+                outstanding_deliveries: response.outstanding,
                 unconfirmed_partitions: response.unconfirmed,
             };
             if options.wait {
@@ -138,9 +138,8 @@ fn print_namespace(context: &mut Context, namespace: &Namespace) -> Result<(), F
 
 async fn list(context: &mut Context) -> Result<(), Failure> {
     let namespaces = context.client.send(ListNamespacesRequest { with_usage: true }).await?.namespaces;
-    if namespaces.iter().any(|namespace| namespace.usage.is_none_or(|usage| usage.partial)) {
-        let note = "the usage is incomplete, because a node did not respond or runs an earlier release";
-        print_note(context.out.format, note);
+    if namespaces.iter().any(|namespace| namespace.usage.is_some_and(|usage| usage.partial)) {
+        print_note(context.out.format, "the usage is incomplete, because a node did not respond");
     }
     context.out.print_json_or_table("namespaces", &namespaces, table)
 }
@@ -167,7 +166,8 @@ fn table(namespaces: &[Namespace]) -> Table {
             max => format!("{} of {max}", namespace.schedules_per_second_used),
         };
         let sealed = if namespace.sealed { "yes" } else { "no" }.to_owned();
-        let [calls, written, reading, waiting, rejected, stored, dead_letters] = usage_cells(namespace.usage);
+        let [calls, written, reading, waiting, rejected, stored, dead_letters] =
+            usage_cells(namespace.usage.unwrap_or_default());
         table.add_row([
             namespace.name.clone(),
             namespace.topics.to_string(),
@@ -187,9 +187,8 @@ fn table(namespaces: &[Namespace]) -> Table {
     table
 }
 
-/// Marks unknown usage with `?`, and a lower bound with `+`.
-fn usage_cells(usage: Option<ResourceUsage>) -> [String; 7] {
-    let Some(usage) = usage else { return ["?"; 7].map(String::from) };
+/// Marks a lower bound with `+`.
+fn usage_cells(usage: ResourceUsage) -> [String; 7] {
     let seconds = |time| format!("{:.1}s", duration::from_proto(time).unwrap_or_default().as_secs_f64());
     let mebibytes = |bytes: u64| format!("{:.1}MiB", bytes as f64 / f64::from(1 << 20));
     let cells = [

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use client::Reason;
 use proto::v1::{ListBacklogRequest, Pause};
 
 use crate::common::failure::{EXIT_PARTIAL_OR_UNHEALTHY, Failure};
@@ -24,8 +23,8 @@ pub struct PauseOptions {
 
 /// The progress of a pause.
 pub struct PauseProgress {
-    /// The number of deliveries that executors still hold, or `None` if the server is too old to report it.
-    pub outstanding_deliveries: Option<u64>,
+    /// The number of deliveries that executors still hold.
+    pub outstanding_deliveries: u64,
     /// The partitions that have not confirmed the pause.
     pub unconfirmed_partitions: Vec<u32>,
 }
@@ -42,13 +41,13 @@ impl PauseProgress {
         if !self.unconfirmed_partitions.is_empty() {
             return Ok(());
         }
-        if let Some(count @ 1..) = self.outstanding_deliveries {
+        if let count @ 1.. = self.outstanding_deliveries {
             print_note(
                 context.out.format,
                 &format!("paused; waiting for {} that executors hold", plural(count, "trigger")),
             );
         }
-        while self.outstanding_deliveries.is_some_and(|count| count > 0) {
+        while self.outstanding_deliveries > 0 {
             tokio::time::sleep(POLL_INTERVAL).await;
             let request = ListBacklogRequest { namespace: namespace.into(), topic: topic.into(), partition: None };
             let backlog = context.client.send(request).await?;
@@ -57,7 +56,7 @@ impl PauseProgress {
                 backlog.topics.iter().filter(|entry| entry.stopped).map(|entry| entry.outstanding).reduce(|a, b| a + b);
             if backlog.unconfirmed.is_empty() {
                 self.outstanding_deliveries =
-                    Some(outstanding.ok_or_else(|| Failure::error("another caller resumed the work during the wait"))?);
+                    outstanding.ok_or_else(|| Failure::error("another caller resumed the work during the wait"))?;
             }
         }
         Ok(())
@@ -72,22 +71,22 @@ impl PauseProgress {
     ) -> Result<u8, Failure> {
         if context.out.is_json() {
             let mut value = json::to_value(topic_or_namespace)?;
-            value["outstanding"] = self.outstanding_deliveries.map(|count| count.to_string()).into();
+            value["outstanding"] = self.outstanding_deliveries.to_string().into();
             value["unconfirmed"] = self.unconfirmed_partitions.clone().into();
             context.out.write_json(&value)?;
-        } else if let Some(count) = self.outstanding_deliveries {
-            context.out.write_line(&format!("{:<16} {count} with executors", "OUTSTANDING"))?;
+        } else {
+            context.out.write_line(&format!("{:<16} {} with executors", "OUTSTANDING", self.outstanding_deliveries))?;
         }
-        let warning = match (self.outstanding_deliveries, self.unconfirmed_partitions) {
-            (None, _) => "a node of an older release answered: work that has fired may still go out".to_owned(),
-            (_, partitions) if partitions.is_empty() => return Ok(0),
-            (_, partitions) => format!(
-                "partitions {partitions:?} did not confirm, and the counts lack them. They get the pause when they \
-                 have a leader. It is in force in all other partitions"
-            ),
-        };
+        if self.unconfirmed_partitions.is_empty() {
+            return Ok(0);
+        }
         context.out.flush()?;
-        print_note(context.out.format, &format!("{warning}. Repeat the command to check."));
+        let note = format!(
+            "partitions {:?} did not confirm, and the counts lack them. They get the pause when they have a leader. It \
+             is in force in all other partitions. Repeat the command to check.",
+            self.unconfirmed_partitions
+        );
+        print_note(context.out.format, &note);
         Ok(EXIT_PARTIAL_OR_UNHEALTHY)
     }
 }
@@ -101,13 +100,6 @@ pub fn warn_of_unconfirmed_resume(context: &mut Context, unconfirmed: &[u32]) ->
     let text = format!("partitions {unconfirmed:?} did not confirm the resume. They get it when they have a leader");
     warn(context.out.format, &text);
     Ok(EXIT_PARTIAL_OR_UNHEALTHY)
-}
-
-/// Returns whether the call failed because a node is of an older release.
-pub fn is_unsupported_by_node(error: &client::Error) -> bool {
-    error.refusal().is_some_and(|refusal| {
-        refusal.code == tonic::Code::Unimplemented || refusal.reason == Reason::from_wire("UPGRADE_UNFINISHED")
-    })
 }
 
 /// Formats a pause, as in `paused with namespace shop since … by kim: provider down`.

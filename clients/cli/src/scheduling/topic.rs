@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::Subcommand;
 use futures::StreamExt;
 use proto::v1::{
-    DeleteTopicRequest, GetTopicRequest, HistoryLevel, ListTopicsRequest, PauseDeliveryRequest, PauseTopicRequest,
-    ResumeTopicRequest, RetryPolicy, SetTopicTargetRequest, Topic, TopicLimits, UpdateTopicRequest,
+    DeleteTopicRequest, GetTopicRequest, HistoryLevel, ListTopicsRequest, PauseDeliveryRequest, ResumeTopicRequest,
+    RetryPolicy, SetTopicTargetRequest, Topic, TopicLimits, UpdateTopicRequest,
 };
 use tonic::Code;
 
@@ -190,24 +190,13 @@ fn print_topic(context: &mut Context, topic: &Topic) -> Result<(), Failure> {
     }
 }
 
-/// Pauses a topic with `PauseDelivery`. On nodes of an older release it falls back to `PauseTopic`, which does not hold
-/// back triggers that have already fired.
+/// Pauses a topic with `PauseDelivery`. Unlike `PauseTopic`, that also holds back triggers that have already fired.
 async fn pause_topic(context: &mut Context, name: String, options: pause::PauseOptions) -> Result<u8, Failure> {
-    let request = PauseDeliveryRequest { name: name.clone(), reason: options.reason, ..Default::default() };
-    let (topic, mut progress) = match context.client.send(request).await {
-        Ok(response) => (
-            response.topic.unwrap_or_default(),
-            PauseProgress {
-                outstanding_deliveries: Some(response.outstanding),
-                unconfirmed_partitions: response.unconfirmed,
-            },
-        ),
-        Err(error) if pause::is_unsupported_by_node(&error) => {
-            let topic = context.client.pause_topic(PauseTopicRequest { name, ..Default::default() }).await?;
-            (topic, PauseProgress { outstanding_deliveries: None, unconfirmed_partitions: Vec::new() })
-        }
-        Err(error) => return Err(error.into()),
-    };
+    let response =
+        context.client.send(PauseDeliveryRequest { name, reason: options.reason, ..Default::default() }).await?;
+    let topic = response.topic.unwrap_or_default();
+    let mut progress =
+        PauseProgress { outstanding_deliveries: response.outstanding, unconfirmed_partitions: response.unconfirmed };
     // `unconfirmed` lists the partitions that did not respond, and are missing from the counts.
     if topic.counts == Some(Default::default()) && topic.unconfirmed.is_empty() {
         print_note(
@@ -364,8 +353,7 @@ fn format_rate_limit(rate: Option<u32>) -> String {
     rate.filter(|rate| *rate > 0).map(|rate| format!("{rate}/s")).unwrap_or_default()
 }
 
-/// Formats the configured limit, and the effective limit if that is higher. Release 0.1.0 does not report the effective
-/// limit.
+/// Formats the configured limit, and the effective limit if that is higher.
 fn format_concurrency_limit(configured: u32, effective: u32) -> String {
     match configured {
         0 => String::new(),

@@ -100,7 +100,7 @@ fn a_product_is_read_as_it_is_typed() {
         let sent: Value = serde_json::from_slice(&put("--remind-days", typed).stdout).expect("it is JSON");
         assert_eq!((&sent["priceWon"], &sent["remindDays"]), (&"4500".into(), &days.into()));
     }
-    // As in release 0.1.0, 0 leaves the default to the server.
+    // 0 leaves the default to the server.
     let sent: Value = serde_json::from_slice(&put("--valid-days", "0").stdout).expect("it is JSON");
     assert_eq!(sent["validDays"], 0);
 }

@@ -28,6 +28,8 @@ fn exit_codes_distinguish_the_kinds_of_failure() {
         (&["trigger", "schedule", "--topic", "t", "--in", "5"], 2, "is not a duration"),
         (&["trigger", "list", "--due-from", "2027-02-15", "--due-to", "2027-02-14"], 2, "--due-to: the period ends"),
         (&["dead-letter", "list", "--died-from", "2027-02-15", "--died-to", "2027-02-14"], 2, "--died-to: the period"),
+        (&["trigger", "list", "--error", ""], 2, "--error"),
+        (&["dead-letter", "list", "--error", ""], 2, "--error"),
         (&["dead-letter", "drop", "x"], 2, "try: the same with --yes"),
         (&["gift", "cancel", "moved"], 4, "VERSION_MISMATCH"),
         (&["gift", "edit", "gift-1"], 2, "no change is given"),

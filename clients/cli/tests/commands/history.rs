@@ -1,4 +1,4 @@
-//! History where a healthy node cannot show it: searches with gaps, long searches, and nodes of older releases.
+//! History where a healthy node cannot show it: searches with gaps, and long searches.
 
 use serde_json::Value;
 
@@ -14,7 +14,6 @@ fn a_label_search_warns_only_if_it_leaves_out_ended_triggers() {
         ("-l a=b", Some("add --history")),
         ("-l a=b --state dead-lettered", Some("add --history")),
         ("-l a=b -l parent=p", Some("add --history")),
-        ("-l a=b --state fired --state completed", Some("before 0.6.0")),
         ("-l a=b --state fired", None),
         ("-l a=b --blocked", None),
         ("-l parent=p", None),
@@ -29,7 +28,7 @@ fn a_label_search_warns_only_if_it_leaves_out_ended_triggers() {
 
 #[test]
 fn output_for_scripts_has_no_hints() {
-    for filter in ["-l a=b", "-l a=b --state completed", "--topic searched -l a=b --state completed"] {
+    for filter in ["-l a=b", "--topic searched -l a=b --state completed"] {
         assert_ne!(error(&run_line(&format!("trigger list {filter}"))), "", "{filter}");
         for format in ["-o json", "-o jsonl", "-q", "-q -o json"] {
             let output = run_line(&format!("trigger list {filter} {format}"));
@@ -51,15 +50,6 @@ fn the_json_of_a_search_has_its_coverage() {
     assert_eq!(document("--topic searched -l a=b --history")["coverage"], by_state["coverage"]);
     assert_eq!(document("--topic searched --running")["coverage"]["newLeader"], true);
     assert_eq!(document("-l a=b").get("coverage"), None);
-}
-
-#[test]
-fn an_option_that_an_old_node_ignores_is_an_error() {
-    for line in ["trigger list --running -q", "trigger list --history", "topic update old --history none"] {
-        let output = run_line(line);
-        assert!(!output.status.success() && output.stdout.is_empty(), "{line}");
-        assert!(error(&output).contains("before 0.6.0"), "{line}: {}", error(&output));
-    }
 }
 
 #[test]

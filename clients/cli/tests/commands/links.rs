@@ -28,13 +28,6 @@ fn an_option_without_its_link_is_rejected() {
     assert!(error(&output).contains("cannot be used with"), "{}", error(&output));
 }
 
-/// The fake server ignores the filter, as a node of release 0.3.0 does.
-#[test]
-fn a_list_of_blocked_triggers_never_has_others() {
-    let output = run(&["trigger", "list", "--blocked", "-q"]);
-    assert_eq!((output.status.code(), text(&output.stdout)), (Some(0), ""));
-}
-
 #[test]
 fn a_batch_sends_no_later_item_of_a_key_after_a_temporary_failure() {
     let line = |id: &str, key: &str| format!(r#"{{"topic":"t","id":"{id}","concurrency":{{"key":"{key}"}}}}"#);

@@ -12,7 +12,6 @@ mod history;
 mod key;
 mod limits_of_answers;
 mod links;
-mod lists;
 mod operations;
 mod replacing;
 mod restore_advice;

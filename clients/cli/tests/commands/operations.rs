@@ -202,7 +202,7 @@ fn late_triggers_are_listed_with_their_causes() {
     let lines: Vec<&str> = stdout.lines().collect();
     assert!(lines[1].contains("2500") && lines[1].contains("NO_LEADER") && lines[1].contains("g-2"), "{stdout}");
     assert!(lines[2].contains("RATE_LIMIT") && lines[2].contains("paused"), "{stdout}");
-    assert!(lines[0].contains("LATE MS") && lines[0].trim_end().ends_with("NODE"), "released headings: {stdout}");
+    assert!(lines[0].contains("LATE MS") && lines[0].trim_end().ends_with("NODE"), "{stdout}");
     assert_eq!(text(&run(&["cluster", "late", "--past-target"]).stdout).lines().count(), 2);
     let output = run(&["cluster", "late", "--node", "2", "--limit", "1", "-o", "jsonl"]);
     let line: Value = serde_json::from_slice(&output.stdout).expect("one line of JSON");

@@ -176,7 +176,7 @@ pub async fn run(context: &mut Context, subcommand: GiftSubcommand) -> Result<u8
             print_with_history(context, &gift)
         }
         GiftSubcommand::Summary { due } => summary::run(context, due).await,
-        // Prefer ListGifts to SearchGifts here, because nodes of release 0.1.0 support it too.
+        // Unlike SearchGifts, ListGifts is open to end users, and rejects an empty sender.
         GiftSubcommand::List { sender: Some(sender_id), shop: None, day: None, limit } => {
             let request =
                 ListGiftsRequest { sender_id, page_size: paging::page_size_for_limit(limit), ..Default::default() };

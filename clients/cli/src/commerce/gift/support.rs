@@ -4,7 +4,7 @@ use clap::Args;
 use proto::gift::v1::{FindGiftsRequest, RefundGiftRequest, ResendGiftRequest};
 
 use super::{format_log_position, show};
-use crate::common::failure::{Failure, UPGRADE_HINT};
+use crate::common::failure::Failure;
 use crate::common::table::escape_controls;
 use crate::common::{ConfirmOption, Context, money, paging};
 
@@ -56,16 +56,10 @@ pub async fn find(context: &mut Context, FindOptions { phone, limit }: FindOptio
 
 pub async fn resend(context: &mut Context, options: ResendOptions) -> Result<u8, Failure> {
     let ResendOptions { id, phone, reason, request_id } = options;
-    let corrects_phone = phone.is_some();
     let [phone, reason, request_id] = [phone, reason, request_id].map(Option::unwrap_or_default);
     let request = ResendGiftRequest { gift_id: id.clone(), request_id, phone, reason, ..Default::default() };
     let response = context.client.resend_gift(request).await?;
-    // An older server ignores the field `phone`, and so does not confirm it with `corrected`.
-    if corrects_phone && !response.corrected {
-        let failure = Failure::error("the server ignored --phone, and resent the link to the old number");
-        return Err(failure.with_hint_if_missing(UPGRADE_HINT));
-    }
-    let outcome = match (corrects_phone, response.replayed) {
+    let outcome = match (response.corrected, response.replayed) {
         (true, true) => "was already directed to this number by this request",
         (true, false) => "will be sent to the new number",
         (false, true) => "was already sent again by this request",

@@ -15,8 +15,7 @@ pub(super) async fn run(
     let id = escape_controls(&request.id);
     let format = context.out.format;
     let before = context.client.get_payment(GetPaymentRequest { id: request.id.clone(), ..Default::default() }).await?;
-    // Nodes of release 0.3.0 report no amount.
-    let amount = if before.owed_won == 0 { "the failed refund".to_owned() } else { money::format_won(before.owed_won) };
+    let amount = money::format_won(before.owed_won);
     confirm.require_confirmation(&format!("recording that you pay {amount} of {id} by other means"))?;
     let after = context.client.resolve_refund(request).await.map_err(Failure::from).map_err(|failure| {
         let hint = "`bosingak payment get ID`, and pay nothing: the refund may be in progress, or recorded already";

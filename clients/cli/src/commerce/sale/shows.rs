@@ -34,8 +34,7 @@ pub(super) async fn run(context: &mut Context, sale_id: String, only_available: 
 }
 
 fn describe_class(class: &PriceClass) -> String {
-    // A node before release 0.4.0 sends no availability, only `on_sale`.
-    let unavailable_reason = view::unavailable_reason(class.availability()).unwrap_or("off sale");
-    let availability = if class.on_sale { format!("{} free", class.free) } else { unavailable_reason.to_owned() };
+    let availability =
+        view::unavailable_reason(class.availability()).map_or_else(|| format!("{} free", class.free), str::to_owned);
     format!("{} {} ({availability})", class.item_id, money::format_won(class.price_won))
 }

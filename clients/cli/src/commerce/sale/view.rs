@@ -54,7 +54,7 @@ fn describe_state(sale: &Sale) -> String {
     }
 }
 
-/// Returns the reason why an item cannot be ordered. A node before release 0.4.0 gives none.
+/// Returns the reason why an item cannot be ordered.
 pub(super) fn unavailable_reason(availability: Availability) -> Option<&'static str> {
     match availability {
         Availability::Unspecified | Availability::OnSale => None,

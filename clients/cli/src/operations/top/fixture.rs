@@ -47,7 +47,7 @@ pub fn status(node: u64) -> StatusResponse {
             .map(|(partition, (executor, in_flight, credit))| ExecutorStatus {
                 executor: executor.into(),
                 partition,
-                topics: vec![executor.replace("-worker", "")],
+                subscribed: vec![executor.replace("-worker", "")],
                 in_flight,
                 credit,
                 ..ExecutorStatus::default()

@@ -56,13 +56,8 @@ fn why_ended_triggers_are_missing(filter: &TriggerFilter) -> Option<&'static str
         return None;
     }
     // Dropped dead letters have ended too.
-    if filter.states.is_empty() || filter.states().any(|state| state == TriggerState::DeadLettered) {
-        return Some("triggers that have ended were not searched; add --history");
-    }
-    filter
-        .states()
-        .any(|state| matches!(state, TriggerState::Completed | TriggerState::Cancelled | TriggerState::Aborted))
-        .then_some("the node runs a release before 0.6.0, which cannot find ended triggers by label")
+    let may_match_ended = filter.states.is_empty() || filter.states().any(|state| state == TriggerState::DeadLettered);
+    may_match_ended.then_some("triggers that have ended were not searched; add --history")
 }
 
 fn describe_gap(HistoryGap { topic, ended_before }: &HistoryGap) -> String {

@@ -80,7 +80,6 @@ async fn first_blocker(client: &Client, trigger: &Trigger) -> Result<Option<Trig
     // `total` is the time limit of a call with all its retries.
     let timeout = client.policy().total;
     match tokio::time::timeout(timeout, children.next()).await {
-        // The list asks for no history, because that would fail on a node of an older release.
         Ok(Some(child)) => get(child?.id).await.map(Some),
         Ok(None) => Ok(None),
         Err(_) => Err(client::Error::TimedOut { after: timeout }),

@@ -192,9 +192,6 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
         let mut page = context.client.list(request.clone()).await?;
         drop(progress_line);
         pages += 1;
-        // Releases before 0.4.0 ignore the `blocked` filter. Apply it here too, because the ids may be piped into
-        // `trigger cancel`.
-        page.triggers.retain(|trigger| !options.blocked || trigger.blocked.is_some());
         received = received.saturating_add(u32::try_from(page.triggers.len()).unwrap_or(u32::MAX));
         triggers.append(&mut page.triggers);
         request.page_token.clone_from(&page.next_page_token);

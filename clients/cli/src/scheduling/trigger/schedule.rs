@@ -193,7 +193,6 @@ pub(super) fn describe_scheduled(response: &ScheduleResponse, if_exists: IfExist
         (false, _) => "",
     };
     match response.state() {
-        // Servers before 0.3.0 leave the state unset.
         TriggerState::Unspecified | TriggerState::Scheduled => {}
         TriggerState::Fired if !response.replayed => {}
         state => return format!("{id} is {}, generation {generation}{note}", state_name(state)),

@@ -49,7 +49,7 @@ impl ClusterService for Fake {
             replicas: 0,
             not_member: false,
             remote_executors: Vec::new(),
-            executor_partitions: Vec::new(),
+            executor_partitions: vec![0],
             has_unlisted_executors: None,
             warnings: Vec::new(),
             alarms: vec!["node 3 is unreachable".into()],
@@ -64,6 +64,7 @@ impl ClusterService for Fake {
             executors: vec![ExecutorStatus {
                 executor: "e-1".into(),
                 topics: vec!["gift".into()],
+                subscribed: vec!["gift".into()],
                 polls: true,
                 ..ExecutorStatus::default()
             }],

@@ -183,11 +183,7 @@ impl TopicService for Fake {
 
     async fn update_topic(&self, request: Request<UpdateTopicRequest>) -> Answer<UpdateTopicResponse> {
         let request = request.into_inner();
-        // The node of the topic "old" ignores the setting `history`.
-        let limits = request
-            .limits
-            .map(|limits| TopicLimits { history: limits.history.filter(|_| request.name != "old"), ..limits });
-        let topic = Topic { limits, ..topic(&request.name).unwrap_or_default() };
+        let topic = Topic { limits: request.limits, ..topic(&request.name).unwrap_or_default() };
         ok(UpdateTopicResponse { topic: Some(topic) })
     }
 
@@ -200,19 +196,11 @@ impl TopicService for Fake {
 
     async fn pause_delivery(&self, request: Request<PauseDeliveryRequest>) -> Answer<PauseDeliveryResponse> {
         let name = request.into_inner().name;
-        if name == "released" {
-            return Err(Status::unimplemented(""));
-        }
         ok(PauseDeliveryResponse {
             topic: topic(&name).map(|topic| Topic { paused: true, ..topic }),
             outstanding: 2,
             unconfirmed: Vec::from_iter((name == "leaderless").then_some(1)),
         })
-    }
-
-    async fn pause_topic(&self, request: Request<PauseTopicRequest>) -> Answer<PauseTopicResponse> {
-        let topic = Topic { paused: true, ..topic(&request.into_inner().name).unwrap_or_default() };
-        ok(PauseTopicResponse { topic: Some(topic) })
     }
 
     async fn resume_topic(&self, request: Request<ResumeTopicRequest>) -> Answer<ResumeTopicResponse> {

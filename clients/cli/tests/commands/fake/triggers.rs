@@ -197,7 +197,7 @@ impl SchedulerService for Fake {
         ok(CloseChildrenResponse { child_counts: Some(counts) })
     }
 
-    /// Lists five triggers in pages, as an old release does. Only the topic "searched" has history.
+    /// Lists five triggers in pages. Only the topic "searched" has history.
     async fn list(&self, request: Request<ListRequest>) -> Answer<ListResponse> {
         let request = request.into_inner();
         if request.filter.as_ref().is_some_and(|filter| filter.topic == "searched") {

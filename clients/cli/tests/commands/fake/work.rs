@@ -49,17 +49,17 @@ impl namespace_service_server::NamespaceService for Fake {
             dead_letter_bytes: 6 << 20,
             partial: false,
         };
-        let named = |name: &str, usage| Namespace { name: name.into(), usage, ..Namespace::default() };
-        let partial = named("partial", Some(ResourceUsage { partial: true, ..Default::default() }));
-        let namespaces = vec![Namespace { usage: Some(usage), ..shop() }, partial, named("unknown", None)];
+        let partial_usage = Some(ResourceUsage { partial: true, ..Default::default() });
+        let partial = Namespace { name: "partial".into(), usage: partial_usage, ..Namespace::default() };
+        let namespaces = vec![Namespace { usage: Some(usage), ..shop() }, partial];
         ok(ListNamespacesResponse { namespaces })
     }
 
-    /// For all namespaces, it responds like a release without a verdict.
+    /// For all namespaces, it fails.
     async fn get_verdict(&self, request: Request<GetVerdictRequest>) -> Answer<GetVerdictResponse> {
         let namespace = request.into_inner().namespace;
         if namespace == "*" {
-            return Err(Status::unimplemented(""));
+            return Err(Status::permission_denied("no"));
         }
         let demand =
             |topic: &str, handlers| TopicDemand { namespace: namespace.clone(), topic: topic.into(), handlers };
@@ -95,7 +95,6 @@ impl bulk_service_server::BulkService for Fake {
         let changed = u64::from(!change.as_ref().is_some_and(|change| change.earlier && token == "earlier"));
         let filter = change.and_then(|change| change.filter).unwrap_or_default();
         assert_eq!(filter.topic == "stuck", token == "earlier");
-        assert_eq!(filter.dead_letters.is_some(), filter.states().eq([TriggerState::DeadLettered]));
         ok(ApplyBulkResponse { changed, changed_total: Some(2), ..Default::default() })
     }
 }

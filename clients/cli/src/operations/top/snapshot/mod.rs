@@ -303,8 +303,8 @@ impl PollRound {
                 });
                 // A polling worker serves every partition, but may be listed for only some.
                 executor.partition_count = if stream.polls { partitions.len() } else { executor.partition_count + 1 };
-                // `subscribed` also has the topics that do not exist in this partition.
-                executor.topics.extend(stream.topics.iter().chain(&stream.subscribed).cloned());
+                // Unlike `topics`, `subscribed` also has the topics that do not exist in this partition.
+                executor.topics.extend(stream.subscribed.iter().cloned());
                 executor.in_flight += u64::from(stream.in_flight);
                 executor.credit += u64::from(stream.credit);
             }
