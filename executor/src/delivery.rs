@@ -71,8 +71,8 @@ impl Delivery {
     /// Returns an outcome that postpones the work by `after` (1 ms to 24 h) without using an attempt. The handler must
     /// return that outcome.
     ///
-    /// It counts as an ordinary retry with the same delay after 1,000 snoozes of one trigger, for the triggers of
-    /// gifts, orders and payments, and on servers before release 0.3.0.
+    /// It counts as an ordinary retry with the same delay after 1,000 snoozes of one trigger, and for the triggers of
+    /// gifts, orders and payments.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -87,8 +87,6 @@ impl Delivery {
 
     /// Returns a failure that is retried after `after` or after the backoff of the retry policy, whichever is longer.
     /// It uses an attempt. Use it to pass on the `Retry-After` of another system's error.
-    ///
-    /// Servers before release 0.4.0 wait for exactly `after`.
     #[must_use = "the handler must return this outcome"]
     pub fn retry_at_least(&self, after: Duration, error: impl Display) -> Outcome {
         self.delayed_retry(DelayKind::AtLeast, after, error.to_string())
@@ -97,8 +95,6 @@ impl Delivery {
     /// Returns an outcome for work that another system has rejected because of its rate limit. It uses no attempt, and
     /// waits for `after` (by default 1 s) or for the backoff of the retry policy, whichever is longer. It counts
     /// towards the 1,000 snoozes of a trigger.
-    ///
-    /// Servers before release 0.4.0 treat it as [`Delivery::snooze`].
     #[must_use = "the handler must return this outcome"]
     pub fn throttled(&self, after: Option<Duration>, reason: impl Display) -> Outcome {
         self.delayed_retry(DelayKind::Throttled, after.unwrap_or(THROTTLE_DELAY_DEFAULT), reason.to_string())
@@ -240,7 +236,7 @@ impl Delivery {
     }
 
     /// Returns the due time of the request, if [`Delivery::due`] is later: the time was in the past, or links have
-    /// delayed the trigger. Servers before 0.5.0 do not send it.
+    /// delayed the trigger.
     pub fn requested_due(&self) -> Option<SystemTime> {
         self.proto.requested_due.and_then(|due| due.try_into().ok())
     }
@@ -251,7 +247,6 @@ impl Delivery {
     }
 
     /// Returns the time at which the trigger's id was first scheduled. Retries, requeues, REPLACE and RESTART keep it.
-    /// Servers before 0.3.0 do not send it.
     pub fn created(&self) -> Option<SystemTime> {
         self.proto.created.and_then(|created| created.try_into().ok())
     }
@@ -295,11 +290,7 @@ impl Delivery {
     /// Returns a key for downstream systems. It is the same for every attempt, also after a requeue, and different for
     /// any other work.
     pub fn idempotency_key(&self) -> String {
-        if !self.proto.idempotency_key.is_empty() {
-            return self.proto.idempotency_key.clone();
-        }
-        // Servers before release 0.3.0 send none.
-        format!("{}/{}/{}", self.namespace(), self.id(), self.generation())
+        self.proto.idempotency_key.clone()
     }
 
     /// Returns the length of the lease. The handler gets all of it, from its own start.

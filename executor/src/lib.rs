@@ -51,7 +51,6 @@
 //! | [`engine`] | the decisions, as a state machine |
 //! | `runtime` | [`Executor`], which drives one engine for each pool with real streams, tasks and time |
 //! | `monitor`, `shutdown` | when to log connection problems, and how long a shutdown may take |
-//! | `rejected_outcomes` | compatibility with the stream errors of release 0.1.0 |
 //! | [`handlers`] | the built-in handlers that run a command or post to a URL |
 //! | [`providers`] | adapters for payment and message providers, with request batching and rate limits |
 //! | [`business`] | the built-in handlers of gifts, payments and notifications, which use those adapters |
@@ -79,7 +78,6 @@ mod outbound;
 mod outcome;
 #[cfg(feature = "commerce")]
 pub mod providers;
-mod rejected_outcomes;
 #[cfg(feature = "cli")]
 mod reload;
 mod runtime;

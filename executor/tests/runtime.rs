@@ -349,18 +349,15 @@ async fn many_outcomes_share_messages_and_credit_comes_back() {
     assert_eq!(running.stop().await.accepted, 200);
 }
 
-/// A server of release 0.1.0 ends the stream when it rejects an outcome.
 #[tokio::test(start_paused = true)]
-async fn an_outcome_that_ends_its_stream_is_not_sent_again() {
+async fn a_rejected_outcome_is_counted_and_not_sent_again() {
     let mut net = Net::with_one_leader();
     let running = run(Executor::builder(net.client(&["a:1"])).handler("t", succeed));
     let mut session = net.session().await;
     session.welcome();
     session.deliver("t", "refused", 1);
     let refused = session.outcomes().await.remove(0);
-    session.refuse(&format!("outcomes[{}].success.result", refused.sequence));
-    let mut session = net.session().await;
-    session.welcome();
+    session.reject(&refused);
     session.deliver("t", "fine", 1);
     let outcomes = session.outcomes().await;
     assert_eq!(outcomes.iter().map(|one| one.id.as_str()).collect::<Vec<_>>(), ["fine"]);

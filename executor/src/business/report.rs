@@ -18,8 +18,9 @@ const ERROR_CHARS_MAX: usize = 256;
 /// that another executor can take the job. Retries rotate among the executors, and these attempts take half a minute.
 pub(super) const ATTEMPTS_WITHOUT_PROVIDER_MAX: u32 = 6;
 
-/// The limit of [`min_retry_delay_for_attempt`].
-const SHORTEST_RETRY_DELAY_CAP: Duration = Duration::from_secs(600);
+/// The shortest wait for a provider. A provider may ask for no delay, and a trigger's backoff may be short too. The
+/// trigger would then soon use up its 1,000 snoozes.
+const PROVIDER_WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// A message of the business services that an executor can report.
 pub(super) trait Report: Message + Sized {
@@ -75,37 +76,23 @@ pub(super) fn outcome_of_cluster_error(delivery: &Delivery, error: &Error) -> Ou
 /// system's rate limit ([`is_throttling_error`]). Both run the job again later, but only the retry uses an attempt.
 /// `after` is the delay that the other system asks for, and can only lengthen the backoff.
 pub(super) fn retry_or_throttle(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
-    let delay = after.unwrap_or_default().max(min_retry_delay_for_attempt(delivery));
     match after {
-        _ if is_throttling_error(&error) => delivery.throttled(Some(delay), error),
-        Some(_) => delivery.retry_at_least(delay, error),
+        _ if is_throttling_error(&error) => snooze_for_provider(delivery, after, &error),
+        Some(after) => delivery.retry_at_least(after, error),
         None => Outcome::retry(error),
     }
 }
 
 /// Returns the outcome for work that waits until a provider works again. Like a throttle, that uses no attempt.
 pub(super) fn snooze_for_provider(delivery: &Delivery, after: Option<Duration>, error: &str) -> Outcome {
-    delivery.throttled(Some(after.unwrap_or_default().max(min_retry_delay_for_attempt(delivery))), error)
+    delivery.throttled(Some(after.unwrap_or_default().max(PROVIDER_WAIT_MIN)), error)
 }
 
 /// Returns the outcome of a check that has worked, but has no final result yet. That is no failure. The next delivery
 /// has `reason` as its `last_error`.
 pub(super) fn check_again_after(delivery: &Delivery, after: Duration, reason: &str) -> Outcome {
-    match delivery.as_proto().snoozes {
-        // Only a throttle is certain to use no attempt of a gift's or a payment's trigger.
-        Some(_) => delivery.throttled(Some(after), reason),
-        // Nodes before release 0.7.0 report no snoozes, so only attempts can limit the checks.
-        None => delivery.retry_at_least(after, reason),
-    }
-}
-
-/// Returns the shortest delay that a retry or a throttle may request.
-///
-/// Nodes of release 0.3.0 use a requested delay instead of the trigger's backoff, and count every throttle as an
-/// attempt. Short delays would use up the attempts in seconds there. So this one grows with the attempts, though more
-/// slowly than the backoff.
-pub(super) fn min_retry_delay_for_attempt(delivery: &Delivery) -> Duration {
-    Duration::from_secs(u64::from(delivery.attempt().saturating_sub(1)).pow(2).max(1)).min(SHORTEST_RETRY_DELAY_CAP)
+    // Only a throttle is certain to use no attempt of a gift's or a payment's trigger.
+    delivery.throttled(Some(after), reason)
 }
 
 /// Shortens an error to the length that the server stores.
@@ -162,16 +149,14 @@ mod tests {
     fn a_wait_never_replaces_the_backoff() {
         use proto::v1::{SnoozeCause, delivery_outcome::Outcome as Sent};
         let seconds = |delay: Option<prost_types::Duration>| delay.map_or(0, |delay| delay.seconds);
-        for (attempt, after_s, error, expected) in [
-            (1, None, "down", ("backoff", 0)),
-            (1, Some(7), "down", ("at least", 7)),
-            (1, Some(7), "throttled: HTTP 429", ("throttled", 7)),
-            (1, None, "throttled: HTTP 429", ("throttled", 1)),
-            (11, Some(1), "down", ("at least", 100)),
-            (11, None, "throttled: HTTP 429", ("throttled", 100)),
-            (80, Some(1), "throttled: HTTP 429", ("throttled", 600)),
+        for (after_s, error, expected) in [
+            (None, "down", ("backoff", 0)),
+            (Some(7), "down", ("at least", 7)),
+            (Some(7), "throttled: HTTP 429", ("throttled", 7)),
+            (Some(0), "throttled: HTTP 429", ("throttled", 1)),
+            (None, "throttled: HTTP 429", ("throttled", 1)),
         ] {
-            let delivery = Delivery::from_proto(proto::v1::Delivery { attempt, ..Default::default() });
+            let delivery = Delivery::from_proto(proto::v1::Delivery::default());
             let sent =
                 match delivery.report(retry_or_throttle(&delivery, after_s.map(Duration::from_secs), error.into())) {
                     Sent::Retry(retry) => {
@@ -182,7 +167,7 @@ mod tests {
                     }
                     other => panic!("{other:?}"),
                 };
-            assert_eq!(sent, expected, "attempt {attempt}: {error}");
+            assert_eq!(sent, expected, "{after_s:?}: {error}");
         }
     }
 

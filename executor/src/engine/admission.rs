@@ -7,33 +7,14 @@ use std::time::Duration;
 
 use proto::v1::Delivery;
 
-use super::held_work::Work;
 use super::prefetch::HANDLER_WAIT_MAX;
-use super::stopping::interrupted_by_shutdown_outcome;
 use super::{Action, Engine, Mode, REPORT_RESULTS_WAIT_MAX, WorkId};
 
 impl Engine {
-    /// Returns whether a new delivery must be released at once, because it would overtake released work of its shard.
-    pub(super) fn would_overtake_released_work(&self, delivery: &Delivery) -> bool {
-        let partition = &self.partitions[&delivery.partition];
-        partition.server_accepts_release_and_snooze && partition.outbox.has_earlier_release(delivery)
-    }
-
     /// Starts handlers, and releases the work that cannot start soon.
-    ///
-    /// Work from a server that accepts no release waits and starts even during a drain: it would lose an attempt
-    /// otherwise.
     pub(super) fn start_or_release_work(&mut self, now: Duration, actions: &mut Vec<Action>) {
         if self.is_draining {
-            self.release_unstarted(|_| true);
-        }
-        if self.has_aborted_all_handlers {
-            for Work { delivery, .. } in self.held_work.take_unstarted(|_| true) {
-                let report = interrupted_by_shutdown_outcome();
-                self.record_incident_of_report(&delivery, &report);
-                self.partitions.entry(delivery.partition).or_default().queue_report(delivery, report);
-            }
-            return;
+            return self.release_unstarted(|_| true);
         }
         for work in self.held_work.offers_with_granted_claims() {
             self.start(now, work, actions);
@@ -65,21 +46,14 @@ impl Engine {
 
     /// Returns the time at which the oldest waiting work is released.
     pub(super) fn next_release_at(&self) -> Option<Duration> {
-        if !self.partitions.values().any(|partition| partition.server_accepts_release_and_snooze) {
-            return None;
-        }
-        let mut waiting = self.held_work.waiting();
-        let (_, oldest) =
-            waiting.find(|(_, work)| self.partitions[&work.delivery.partition].server_accepts_release_and_snooze)?;
+        let (_, oldest) = self.held_work.waiting().next()?;
         Some(oldest.lease.received_at().saturating_add(HANDLER_WAIT_MAX))
     }
 
     /// Decides how much of the credit of finished work goes back to the servers, and how much extra credit is lent to
     /// busy streams.
-    pub(super) fn grant_credit(&mut self, now: Duration, actions: &mut Vec<Action>) {
-        self.partitions.values_mut().for_each(|partition| {
-            partition.credit_window.expire_loan(now, partition.server_accepts_release_and_snooze)
-        });
+    pub(super) fn grant_credit(&mut self, now: Duration) {
+        self.partitions.values_mut().for_each(|partition| partition.credit_window.expire_loan(now));
         if self.is_draining || self.process_mode() == Mode::Reserved {
             return self.prefetch.clear_timers();
         }
@@ -87,17 +61,18 @@ impl Engine {
         // Once work has waited too long and was released, ask only for as much as the handlers can start soon.
         if self.prefetch.is_throttled() {
             let handler_demand = self.deliveries_needing_handlers();
-            let open = self.partitions.iter_mut().filter(|(_, partition)| partition.accepts_credit_and_releases());
+            let open = self.partitions.iter_mut().filter(|(_, partition)| partition.can_grant_credit());
             let mut windows: Vec<_> =
                 open.map(|(partition_id, partition)| (*partition_id, &mut partition.credit_window)).collect();
             loan_budget = self.prefetch.distribute_credit(now, handler_demand, &self.settings, &mut windows);
         }
-        for partition in self.partitions.values_mut().filter(|partition| partition.can_grant_credit()) {
-            if !self.prefetch.is_throttled() || !partition.server_accepts_release_and_snooze {
+        // Distributing the credit may have ended the throttling.
+        if !self.prefetch.is_throttled() {
+            for partition in self.partitions.values_mut().filter(|partition| partition.can_grant_credit()) {
                 partition.credit_window.grant(now, partition.credit_window.withheld_credit());
             }
         }
-        self.lend_credit(now, loan_budget, actions);
+        self.lend_credit(now, loan_budget);
     }
 
     fn start(&mut self, now: Duration, work: WorkId, actions: &mut Vec<Action>) {
@@ -116,16 +91,14 @@ impl Engine {
     }
 
     fn release_unstarted(&mut self, is_selected: impl Fn(&Delivery) -> bool) {
-        let can_release = |work: &Work| self.partitions[&work.delivery.partition].server_accepts_release_and_snooze;
-        for work in self.held_work.take_unstarted(|work| can_release(work) && is_selected(&work.delivery)) {
+        for work in self.held_work.take_unstarted(is_selected) {
             self.partitions.entry(work.delivery.partition).or_default().queue_release(work.delivery);
         }
     }
 
     /// Releases all waiting work, not only the oldest: a later job of a shard must not start before an earlier one.
     fn release_waiting(&mut self, now: Duration) {
-        let can_release = |work: &Work| self.partitions[&work.delivery.partition].server_accepts_release_and_snooze;
-        for work in self.held_work.take_waiting_for_handler(can_release) {
+        for work in self.held_work.take_waiting_for_handler() {
             self.prefetch.throttle();
             self.results_awaited_until = now.saturating_add(REPORT_RESULTS_WAIT_MAX);
             self.partitions.entry(work.delivery.partition).or_default().queue_release(work.delivery);

@@ -225,13 +225,6 @@ impl LeaderConnection {
         self.leader = leader_hint.map(|endpoint| Leader { endpoint: endpoint.to_owned(), term });
     }
 
-    /// Gives up a working stream, so that the next one can open at once.
-    pub fn reset_for_reconnect(&mut self) {
-        if let ConnectionState::Up { leader, .. } = std::mem::take(&mut self.state) {
-            self.leader.get_or_insert(leader);
-        }
-    }
-
     /// Returns whether the wait for the welcome has timed out.
     pub fn is_welcome_overdue(&self, now: Duration) -> bool {
         matches!(self.state, ConnectionState::Dialing { welcome_deadline, .. } if welcome_deadline <= now)

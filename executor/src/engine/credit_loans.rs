@@ -4,33 +4,27 @@
 //! A stream that has used its base credit borrows more while the handlers need work. The busy streams borrow in
 //! rotation, and their ended work repays the loans.
 //!
-//! A server before 0.3.0 takes back neither work nor credit, and cannot raise the limit of an open stream. So its
-//! streams borrow only for free handlers, at most their base credit at a time, and reconnect when they need a higher
-//! limit.
-//!
 //! For example, with `max_in_flight` 256 and 16 partitions, the base credit is 16. Without loans, a single busy
 //! partition could use only 16 of 64 handlers.
 
 use std::time::Duration;
 
+use super::Engine;
 use super::streams::HELLO_LEASES_MAX;
-use super::{Action, Engine};
 
 /// Loans stop when the executor holds or expects this many deliveries for each handler.
 const DELIVERIES_PER_HANDLER: usize = 2;
 
 impl Engine {
     /// Lends at most `budget` credit in total to the streams that have none left.
-    pub(super) fn lend_credit(&mut self, now: Duration, budget: usize, actions: &mut Vec<Action>) {
+    pub(super) fn lend_credit(&mut self, now: Duration, budget: usize) {
         let unused_loan_credits =
             self.partitions.values().map(|partition| partition.credit_window.unused_loan_credit() as usize);
         let held_or_expected = self.deliveries_needing_handlers() + unused_loan_credits.sum::<usize>();
-        let concurrency = self.settings.concurrency;
         // The hello, a stream's first message, must be able to list all leases after a reconnect.
         let max_in_flight = self.settings.max_in_flight.min(HELLO_LEASES_MAX as u32);
-        let limit = concurrency.saturating_mul(DELIVERIES_PER_HANDLER).min(max_in_flight as usize);
+        let limit = self.settings.concurrency.saturating_mul(DELIVERIES_PER_HANDLER).min(max_in_flight as usize);
         let mut budget = budget.min(limit.saturating_sub(held_or_expected));
-        let mut free_handlers = concurrency.saturating_sub(held_or_expected);
         if budget == 0 {
             return;
         }
@@ -42,35 +36,15 @@ impl Engine {
             round_robin.filter(|(_, partition)| partition.can_grant_credit() && partition.credit_window.is_exhausted());
         let busy: Vec<u32> = busy.map(|(partition_id, _)| *partition_id).collect();
         for (index, &partition_id) in busy.iter().enumerate() {
-            let partition = self.partitions.entry(partition_id).or_default();
-            let window = &mut partition.credit_window;
-            let mut loan = budget.div_ceil(busy.len() - index).min(window.next_loan_max() as usize);
-            // The server is older than 0.3.0, so the executor cannot give surplus work back.
-            if !partition.server_accepts_release_and_snooze {
-                loan = loan.min(free_handlers).min(window.base_credit() as usize);
-            }
+            let window = &mut self.partitions.entry(partition_id).or_default().credit_window;
+            let loan = budget.div_ceil(busy.len() - index).min(window.next_loan_max() as usize);
             if loan == 0 {
                 continue;
             }
             budget -= loan;
-            free_handlers = free_handlers.saturating_sub(loan);
             self.next_partition_for_loan = partition_id.wrapping_add(1);
-            let needed_max_in_flight = window.held_deliveries() + loan as u32;
-            if partition.server_accepts_release_and_snooze {
-                window.raise_max_in_flight(max_in_flight);
-            }
-            if needed_max_in_flight <= window.max_in_flight() {
-                window.lend(now, loan as u32);
-            } else {
-                // Only a new stream can have a higher limit. The old one has no credit, so no delivery is in transit,
-                // and none is lost.
-                self.reopen_stream(now, partition_id, needed_max_in_flight, actions);
-                self.partitions
-                    .entry(partition_id)
-                    .or_default()
-                    .credit_window
-                    .reserve_loan_while_connecting(now, loan as u32);
-            }
+            window.raise_max_in_flight(max_in_flight);
+            window.lend(now, loan as u32);
         }
     }
 }

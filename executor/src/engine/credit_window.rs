@@ -39,9 +39,9 @@ pub(super) struct CreditWindow {
 }
 
 impl CreditWindow {
-    /// Creates the window of a stream whose first message, the hello, asks for `max_in_flight` deliveries.
-    pub fn new(base_credit: u32, max_in_flight: u32) -> Self {
-        CreditWindow { base_credit, max_in_flight, ..CreditWindow::default() }
+    /// Creates the window of a stream whose first message, the hello, asks for `base_credit` deliveries.
+    pub fn new(base_credit: u32) -> Self {
+        CreditWindow { base_credit, max_in_flight: base_credit, ..CreditWindow::default() }
     }
 
     /// Accounts for the leases that the server adopted in its first message, the welcome. `unfinished` counts those
@@ -51,8 +51,6 @@ impl CreditWindow {
         self.unused_credit = self.max_in_flight.saturating_sub(count(adopted));
         self.held_deliveries = count(unfinished);
         self.last_active_at = now;
-        self.loan_expires_at = (self.max_in_flight > self.base_credit && self.unused_credit > 0)
-            .then(|| now.saturating_add(LOAN_DURATION));
     }
 
     pub fn on_delivery(&mut self, now: Duration) {
@@ -78,10 +76,6 @@ impl CreditWindow {
         self.max_in_flight
     }
 
-    pub fn held_deliveries(&self) -> u32 {
-        self.held_deliveries
-    }
-
     pub fn unused_credit(&self) -> u32 {
         self.unused_credit
     }
@@ -104,10 +98,6 @@ impl CreditWindow {
         self.unused_credit = self.unused_credit.saturating_add(credit);
     }
 
-    pub fn base_credit(&self) -> u32 {
-        self.base_credit
-    }
-
     pub fn next_loan_max(&self) -> u32 {
         self.next_loan_max.max(self.base_credit)
     }
@@ -115,12 +105,6 @@ impl CreditWindow {
     /// Grants credit beyond the base credit.
     pub fn lend(&mut self, now: Duration, credit: u32) {
         self.grant(now, credit);
-        self.loan_expires_at = Some(now.saturating_add(LOAN_DURATION));
-    }
-
-    /// Records the loan that the hello of a stream asks for, so that no other stream gets it before the welcome.
-    pub fn reserve_loan_while_connecting(&mut self, now: Duration, credit: u32) {
-        self.unused_credit = credit;
         self.loan_expires_at = Some(now.saturating_add(LOAN_DURATION));
     }
 
@@ -141,10 +125,10 @@ impl CreditWindow {
         self.loan_expires_at
     }
 
-    /// Ends a loan that has expired, and withdraws the unused credit beyond the base credit if the server allows it.
-    pub fn expire_loan(&mut self, now: Duration, can_withdraw: bool) {
+    /// Ends a loan that has expired, and withdraws the unused credit beyond the base credit.
+    pub fn expire_loan(&mut self, now: Duration) {
         if self.loan_expires_at.take_if(|ends| *ends <= now).is_some() {
-            let surplus = if can_withdraw { self.unused_credit.saturating_sub(self.base_credit) } else { 0 };
+            let surplus = self.unused_credit.saturating_sub(self.base_credit);
             self.unused_credit -= surplus;
             self.next_loan_max = 0;
             self.unsent_changes.withdrawn += surplus;

@@ -138,17 +138,17 @@ impl HeldWork {
         ids.filter_map(|id| Some((*id, self.by_id.get(id)?)))
     }
 
-    /// Removes the waiting work that `is_selected` accepts, and returns it in order of arrival.
-    pub fn take_waiting_for_handler(&mut self, is_selected: impl Fn(&Work) -> bool) -> Vec<Work> {
-        let ids: Vec<WorkId> = self.waiting().filter(|(_, work)| is_selected(work)).map(|(id, _)| id).collect();
+    /// Removes the waiting work, and returns it in order of arrival.
+    pub fn take_waiting_for_handler(&mut self) -> Vec<Work> {
+        let ids: Vec<WorkId> = self.waiting().map(|(id, _)| id).collect();
         let taken = ids.into_iter().filter_map(|id| self.remove(id)).collect();
         self.queue.retain(|id| self.by_id.contains_key(id));
         taken
     }
 
-    /// Like `take_waiting_for_handler`, for all work that has not started.
-    pub fn take_unstarted(&mut self, is_selected: impl Fn(&Work) -> bool) -> Vec<Work> {
-        let unstarted = self.by_id.iter().filter(|(_, work)| !work.is_running() && is_selected(work));
+    /// Like `take_waiting_for_handler`, for all work that has not started and that `is_selected` accepts.
+    pub fn take_unstarted(&mut self, is_selected: impl Fn(&Delivery) -> bool) -> Vec<Work> {
+        let unstarted = self.by_id.iter().filter(|(_, work)| !work.is_running() && is_selected(&work.delivery));
         let ids: BTreeSet<WorkId> = unstarted.map(|(id, _)| *id).collect();
         ids.into_iter().filter_map(|id| self.remove(id)).collect()
     }

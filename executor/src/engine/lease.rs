@@ -172,13 +172,10 @@ impl Lease {
         extend_at.min(self.expires_at())
     }
 
-    /// Returns the error text for work that has expired.
+    /// Returns the error text for a handler whose time is up.
     pub fn expiry_error(&self) -> String {
         let lease = self.length.as_secs_f64();
         let allowed_s = self.allowed_run_time.as_secs_f64();
-        if self.started_at.is_none() {
-            return format!("no handler was free within its lease of {lease} s");
-        }
         if self.needed_until() > self.granted_until() {
             return format!("its lease of {lease} s could not be extended in time");
         }

@@ -190,8 +190,7 @@ impl Engine {
         self.stopped(now, work);
     }
 
-    /// Like [`Event::Finished`], for a handler that postpones its work without using an attempt. A server that does not
-    /// support this gets a retry with the same delay.
+    /// Like [`Event::Finished`], for a handler that postpones its work without using an attempt.
     pub fn snoozed(&mut self, now: Duration, work: WorkId, after: Duration, reason: String) {
         self.report(now, work, outcome::snooze_report(after, reason, SnoozeCause::Unspecified));
     }
@@ -213,7 +212,7 @@ impl Engine {
         self.check_leases(now, actions);
         self.open_missing_streams(now, actions);
         self.report_occupancy_if_due(now, actions);
-        self.grant_credit(now, actions);
+        self.grant_credit(now);
         self.partitions.values_mut().for_each(|partition| partition.flush(now, actions));
         if self.is_draining && !self.is_drained && self.is_idle() {
             self.is_drained = true;
@@ -314,13 +313,6 @@ impl Engine {
             return;
         };
         partition.connection.on_welcome();
-        partition.server_accepts_release_and_snooze = welcome.accepts_release;
-        if !welcome.accepts_release {
-            // The leadership has moved to a node that is not upgraded yet, so the work has to run here after all.
-            for delivery in partition.outbox.take_releases() {
-                self.held_work.insert(now, delivery, &self.settings);
-            }
-        }
         let adopted: HashSet<(&str, u64)> =
             welcome.adopted.iter().map(|lease| (lease.id.as_str(), lease.generation)).collect();
         let mut unfinished = 0;
@@ -370,8 +362,9 @@ impl Engine {
             self.drop_lost_work(now, older, actions);
         }
         // The work of a shard stays in order: a delivery must not start before earlier work that was released.
-        if self.would_overtake_released_work(&delivery) {
-            self.partitions.entry(partition_id).or_default().queue_release(delivery);
+        let partition = self.partitions.entry(partition_id).or_default();
+        if partition.outbox.has_earlier_release(&delivery) {
+            partition.queue_release(delivery);
         } else {
             self.held_work.insert(now, delivery, &self.settings);
         }
@@ -486,7 +479,7 @@ impl Engine {
                 LeaseTimer::Extend { not_started, .. } => {
                     partition.queue_lease_extension(work.to_held_lease(), not_started)
                 }
-                LeaseTimer::Expired(_) if !work.is_running() && partition.server_accepts_release_and_snooze => {
+                LeaseTimer::Expired(_) if !work.is_running() => {
                     partition.queue_release(work.delivery.clone());
                     self.held_work.remove(id);
                 }
@@ -496,9 +489,7 @@ impl Engine {
                 LeaseTimer::Expired(_) => {
                     let delivery = work.delivery.clone();
                     let error = work.lease.expiry_error();
-                    if work.is_running() {
-                        self.abort_handler(now, id, &delivery, actions);
-                    }
+                    self.abort_handler(now, id, &delivery, actions);
                     self.finish_work(now, id, Outcome::retry(error).into_proto());
                 }
             }

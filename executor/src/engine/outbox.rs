@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use client::retry::Backoff;
 use prost::Message;
-use proto::v1::{Delivery, DeliveryOutcome, Failure, HeldLease, delivery_outcome};
+use proto::v1::{Delivery, DeliveryOutcome, HeldLease, delivery_outcome};
 
 /// The maximum number of outcomes in one message: enough to amortize its cost, but too few to delay deliveries.
 pub(super) const OUTCOMES_PER_MESSAGE_MAX: usize = 1_000;
@@ -78,9 +78,8 @@ impl Outbox {
         }
     }
 
-    /// Returns the unsent reports that fit in one message, oldest first, and marks them as sent. Unless the server
-    /// `accepts_snooze`, a snooze (a postponement that uses no attempt) is sent as an ordinary retry.
-    pub fn take_unsent(&mut self, now: Duration, accepts_snooze: bool) -> Vec<DeliveryOutcome> {
+    /// Returns the unsent reports that fit in one message, oldest first, and marks them as sent.
+    pub fn take_unsent(&mut self, now: Duration) -> Vec<DeliveryOutcome> {
         while let Some(&(until, sequence)) = self.backing_off.first()
             && until <= now
         {
@@ -96,7 +95,7 @@ impl Outbox {
             && let Some(sequence) = self.unsent.pop_first()
         {
             if let Some(report) = self.reports.get(&sequence) {
-                let outcome = report.to_proto(sequence, accepts_snooze);
+                let outcome = report.to_proto(sequence);
                 bytes += outcome.encoded_len();
                 if bytes > MESSAGE_BYTES_MAX && !outcomes.is_empty() {
                     self.unsent.insert(sequence);
@@ -165,12 +164,6 @@ impl Outbox {
         earlier.is_some_and(|((topic, shard, ..), _)| *topic == delivery.topic && *shard == delivery.shard)
     }
 
-    /// Withdraws all releases, and returns their deliveries in the order of their shards.
-    pub fn take_releases(&mut self) -> Vec<Arc<Delivery>> {
-        let sequences = std::mem::take(&mut self.releases).into_values();
-        sequences.filter_map(|sequence| Some(self.remove(sequence)?.delivery)).collect()
-    }
-
     /// Schedules a report that got a transient error to be sent again after a backoff.
     pub fn retry_later(&mut self, now: Duration, sequence: u64, backoff: &Backoff, random: u32) {
         let Some(report) = self.reports.get_mut(&sequence) else {
@@ -231,21 +224,13 @@ impl Report {
         self.delivery.offer && matches!(self.outcome, delivery_outcome::Outcome::Release(_))
     }
 
-    fn to_proto(&self, sequence: u64, accepts_snooze: bool) -> DeliveryOutcome {
-        let outcome = match self.outcome.clone() {
-            delivery_outcome::Outcome::Snooze(snooze) if !accepts_snooze => delivery_outcome::Outcome::Retry(Failure {
-                error: snooze.reason,
-                retry_after: snooze.after,
-                ..Failure::default()
-            }),
-            outcome => outcome,
-        };
+    fn to_proto(&self, sequence: u64) -> DeliveryOutcome {
         DeliveryOutcome {
             namespace: self.delivery.namespace.clone(),
             id: self.delivery.id.clone(),
             generation: self.delivery.generation,
             token: self.delivery.token,
-            outcome: Some(outcome),
+            outcome: Some(self.outcome.clone()),
             sequence,
             partition: self.delivery.partition,
             attempt: self.delivery.attempt,

@@ -24,8 +24,6 @@ pub(super) struct PartitionState {
     pub connection: LeaderConnection,
     pub outbox: Outbox,
     pub credit_window: CreditWindow,
-    /// Whether the last server that sent a welcome accepts the outcomes `Release` and `Snooze`, which postpones a job.
-    pub server_accepts_release_and_snooze: bool,
     /// The number of deliveries that were dropped without an accepted report. A leader may still count them as held,
     /// for example if a deposed leader declined to adopt them.
     pub dropped_without_report_count: u64,
@@ -60,11 +58,6 @@ impl PartitionState {
         self.connection.established_stream().is_some() && !self.outbox.has_releases_awaiting_result()
     }
 
-    /// Returns whether credit can be granted now, to a server that can also take work back.
-    pub fn accepts_credit_and_releases(&self) -> bool {
-        self.server_accepts_release_and_snooze && self.can_grant_credit()
-    }
-
     pub fn queue_lease_extension(&mut self, lease: HeldLease, not_started: bool) {
         self.pending_extensions[usize::from(not_started)].push(lease);
     }
@@ -77,12 +70,10 @@ impl PartitionState {
             return;
         };
         actions.push(Action::Send { stream, request: work_request_of(Message::Drain(Drain {})) });
-        self.drain_unconfirmed_until = self.server_accepts_release_and_snooze.then_some(until);
-        if self.server_accepts_release_and_snooze {
-            // A drain has no response. So send an empty lease extension too: its response arrives after all earlier
-            // deliveries, and confirms the drain.
-            actions.push(Action::Send { stream, request: work_request_of(Message::Extend(Extend::default())) });
-        }
+        self.drain_unconfirmed_until = Some(until);
+        // A drain has no response. So send an empty lease extension too: its response arrives after all earlier
+        // deliveries, and confirms the drain.
+        actions.push(Action::Send { stream, request: work_request_of(Message::Extend(Extend::default())) });
     }
 
     /// Sends all reports, credit and extensions that are due, if the stream is open.
@@ -93,7 +84,7 @@ impl PartitionState {
         };
         let mut send = |message| actions.push(Action::Send { stream, request: work_request_of(message) });
         loop {
-            let outcomes = self.outbox.take_unsent(now, self.server_accepts_release_and_snooze);
+            let outcomes = self.outbox.take_unsent(now);
             if outcomes.is_empty() {
                 break;
             }
@@ -120,16 +111,6 @@ impl PartitionState {
     /// Forgets everything that belonged to the stream. The next hello lists the leases that are held.
     pub fn on_stream_lost(&mut self, now: Duration, leader_hint: Option<&str>, backoff_jitter: u32) {
         self.connection.on_stream_lost(now, leader_hint, backoff_jitter);
-        self.on_disconnect();
-    }
-
-    /// Like `on_stream_lost`, for a stream that the executor replaces by another one to the same leader.
-    pub fn reset_for_reconnect(&mut self) {
-        self.connection.reset_for_reconnect();
-        self.on_disconnect();
-    }
-
-    fn on_disconnect(&mut self) {
         self.outbox.on_disconnect();
         self.credit_window = CreditWindow::default();
         self.pending_extensions = Default::default();

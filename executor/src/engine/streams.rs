@@ -17,8 +17,8 @@ use super::{Action, Engine, StreamId};
 
 /// The interval at which leaders are requested while a partition has no stream.
 const LOOKUP_INTERVAL_WHEN_DOWN: Duration = Duration::from_millis(100);
-/// The most leases in one hello: servers of release 0.1.0 reject more. The server accepts a report even if the hello
-/// has omitted its lease.
+/// The most leases in one hello, which is the protocol's limit of a stream's `max_in_flight`. The server accepts a
+/// report even if the hello has omitted its lease.
 pub(super) const HELLO_LEASES_MAX: usize = 65_536;
 
 impl Engine {
@@ -142,7 +142,7 @@ impl Engine {
                 self.close_stream(now, partition_id, None, actions);
             }
             if self.wants_stream(partition_id) {
-                self.dial(now, partition_id, self.base_credit_per_stream(), actions);
+                self.dial(now, partition_id, actions);
             }
         }
         if self.next_leader_lookup_at().is_some_and(|at| at <= now) {
@@ -152,23 +152,7 @@ impl Engine {
         }
     }
 
-    /// Replaces the open stream of a partition by one that may hold `max_in_flight` deliveries.
-    pub(super) fn reopen_stream(
-        &mut self,
-        now: Duration,
-        partition_id: u32,
-        max_in_flight: u32,
-        actions: &mut Vec<Action>,
-    ) {
-        let partition = self.partitions.entry(partition_id).or_default();
-        let Some(stream) = partition.connection.established_stream() else { return };
-        partition.reset_for_reconnect();
-        self.partition_by_stream.remove(&stream);
-        actions.push(Action::HangUp { stream });
-        self.dial(now, partition_id, max_in_flight, actions);
-    }
-
-    fn dial(&mut self, now: Duration, partition_id: u32, max_in_flight: u32, actions: &mut Vec<Action>) {
+    fn dial(&mut self, now: Duration, partition_id: u32, actions: &mut Vec<Action>) {
         let stream = self.last_stream_id + 1;
         let base_credit = self.base_credit_per_stream();
         let partition = self.partitions.entry(partition_id).or_default();
@@ -176,7 +160,7 @@ impl Engine {
             self.has_unknown_leader |= partition.connection.needs_leader_lookup();
             return;
         };
-        partition.credit_window = CreditWindow::new(base_credit, max_in_flight);
+        partition.credit_window = CreditWindow::new(base_credit);
         self.last_stream_id = stream;
         self.partition_by_stream.insert(stream, partition_id);
         let hello = work_request_of(work_request::Message::Hello(self.build_hello(partition_id)));

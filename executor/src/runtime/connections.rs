@@ -14,7 +14,6 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use super::PoolId;
 use crate::engine::{Event, StreamId};
-use crate::rejected_outcomes::outcome_rejections_from_error;
 
 /// The pause after a node has rejected the executor's credentials, so that it is not asked many times a second. It is
 /// below the 4 s that the engine waits for a leader's `Welcome` message on a new stream.
@@ -93,12 +92,7 @@ impl Connections {
             if let Some(error) = &error {
                 tracing::debug!(endpoint, %error, "work stream lost");
             }
-            match error.as_ref().and_then(outcome_rejections_from_error) {
-                // An old server ended the stream to reject an outcome. That is no connection problem, so the engine
-                // gets the rejection, and the monitor is not informed.
-                Some(message) => drop(events.send(NodeEvent::Stream(pool, Event::Message { stream, message })).await),
-                None => drop(events.send(NodeEvent::StreamEnded(partition, error.clone())).await),
-            }
+            let _ = events.send(NodeEvent::StreamEnded(partition, error.clone())).await;
             if error.as_ref().is_some_and(is_auth_failure) {
                 tokio::time::sleep(PAUSE_AFTER_AUTH_FAILURE).await;
             }

@@ -16,6 +16,7 @@ use tokio::sync::{Barrier, Notify};
 pub struct Carrier {
     state: Arc<Mutex<State>>,
     idempotency: Idempotency,
+    channel: Channel,
     /// Notified when `Reply::DeliverAndHang` has delivered a message.
     pub took: Arc<Notify>,
 }
@@ -46,7 +47,11 @@ pub enum Reply {
 
 impl Carrier {
     pub fn new(idempotency: Idempotency) -> Self {
-        Carrier { state: Arc::default(), idempotency, took: Arc::default() }
+        Carrier { state: Arc::default(), idempotency, channel: Channel::Sms, took: Arc::default() }
+    }
+
+    pub fn on_channel(self, channel: Channel) -> Self {
+        Carrier { channel, ..self }
     }
 
     /// Returns a carrier that deduplicates keys for a day.
@@ -93,7 +98,7 @@ impl MessageProvider for Carrier {
     }
 
     fn channel(&self) -> Channel {
-        Channel::Sms
+        self.channel
     }
 
     fn idempotency(&self) -> Idempotency {

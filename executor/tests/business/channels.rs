@@ -7,7 +7,7 @@ use crate::world::*;
 
 const KAKAO: &[&str] = &["kakao_pf_id"];
 
-/// Takes a turn on KakaoTalk, like an executor of release 0.3.0 that then crashes.
+/// Takes a turn on KakaoTalk, like an executor with that channel that then crashes.
 async fn abandon_kakao_turn(world: &World) {
     let request = BeginSendRequest { gift_id: "g".into(), round: 1, ..Default::default() };
     assert_eq!(world.services.client.begin_send(request).await.expect("a turn").channel(), Channel::Kakao);
@@ -19,20 +19,24 @@ fn channels_received(world: &World) -> Vec<&'static str> {
 
 #[tokio::test]
 async fn a_crash_after_the_first_turn_does_not_strand_a_gift() {
-    for on_old_node in [false, true] {
-        let mut world = World::open().await;
-        world.restart_without(KAKAO);
-        world.cluster.add("g", person());
-        world.cluster.change("g", |gift| gift.on_old_node = on_old_node);
-        let _held = world.cluster.hold_next_response();
-        let first = working(&send(&world.services), delivery("gift.send", &send_work("g", 1), 1));
-        until("the first turn", || world.cluster.gift("g").turns > 0).await;
-        die(first).await;
-        let (channel, _) = world.cluster.gift("g").begun.expect("a turn");
-        assert_eq!(channel, if on_old_node { Channel::Kakao } else { Channel::Sms });
-        assert_eq!(result::<Sent>(&world.send("g", 1, 2).await).channel(), Channel::Sms);
-        assert_eq!(channels_received(&world), ["sms"]);
-    }
+    let mut world = World::with_gift_for(person()).await;
+    world.restart_without(KAKAO);
+    let _held = world.cluster.hold_next_response();
+    let first = working(&send(&world.services), delivery("gift.send", &send_work("g", 1), 1));
+    until("the first turn", || world.cluster.gift("g").turns > 0).await;
+    die(first).await;
+    assert_eq!(world.cluster.gift("g").begun.expect("a turn").0, Channel::Sms);
+    assert_eq!(result::<Sent>(&world.send("g", 1, 2).await).channel(), Channel::Sms);
+    assert_eq!(channels_received(&world), ["sms"]);
+}
+
+#[tokio::test]
+async fn an_abandoned_turn_on_a_missing_channel_does_not_strand_a_gift() {
+    let mut world = World::with_gift_for(person()).await;
+    world.restart_without(KAKAO);
+    abandon_kakao_turn(&world).await;
+    assert_eq!(result::<Sent>(&world.send("g", 1, 2).await).channel(), Channel::Sms);
+    assert_eq!(channels_received(&world), ["sms"]);
 }
 
 /// Fails if a channel is passed over without a search, after a crash or after a restore.

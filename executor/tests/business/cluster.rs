@@ -68,10 +68,6 @@ pub struct Gift {
     pub void: bool,
     /// The cluster was restored from a backup, and may have sent the gift before.
     pub restored: bool,
-    /// Turns have numbers, as they do from feature level 2 on.
-    pub numbered: bool,
-    /// The node ignores what a request says about the executor's channels, as release 0.3.0 does.
-    pub on_old_node: bool,
     /// The nonces of the requests that got a turn.
     pub nonces: Vec<u64>,
     /// The direct reports on e-mails, which the fake does not apply.
@@ -104,8 +100,6 @@ impl Cluster {
             turns: 0,
             void: false,
             restored: false,
-            numbered: true,
-            on_old_node: false,
             nonces: vec![],
             mail_reports: vec![],
         };
@@ -247,12 +241,10 @@ impl Gifts {
         if gift.over.is_some() || gift.round != request.round {
             return over();
         }
-        let (without_provider, busy): (Vec<_>, Vec<_>) = match gift.on_old_node {
-            true => Default::default(),
-            false => (request.without_provider().collect(), request.busy().collect()),
-        };
-        let leaves_to_others = request.leave_to_others && request.rejected.is_empty() && !gift.on_old_node;
-        let is_last_turn = !gift.numbered || request.turn == gift.turns;
+        let (without_provider, busy): (Vec<_>, Vec<_>) =
+            (request.without_provider().collect(), request.busy().collect());
+        let leaves_to_others = request.leave_to_others && request.rejected.is_empty();
+        let is_last_turn = request.turn == gift.turns;
         for rejected in request.rejected {
             if is_last_turn && !gift.rejected.iter().any(|known| known.channel == rejected.channel) {
                 gift.rejected.push(rejected);
@@ -288,7 +280,7 @@ impl Gifts {
             later: false,
             busy: false,
             lost: gift.restored.then(|| lost_sends(&request.gift_id, begun.is_some())),
-            turn: if gift.numbered { gift.turns } else { 0 },
+            turn: gift.turns,
             channel: channel.into(),
             resumed: begun.is_some() || gift.restored,
             begun: Some(at.into()),

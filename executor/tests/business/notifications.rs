@@ -278,7 +278,8 @@ async fn an_alert_arrives_once_after_slack_was_busy() {
     let world = World::open().await;
     let handler = executor::business::SendAlert::new(&world.services.messengers).unwrap();
     let with = |payload: &'static str| {
-        let facts = proto::v1::Delivery { id: "alert-1".into(), payload: payload.into(), ..Default::default() };
+        let idempotency_key = "default/alert-1/1".into();
+        let facts = proto::v1::Delivery { idempotency_key, payload: payload.into(), ..Default::default() };
         Delivery::from_proto(facts)
     };
     let send = |payload| handler.handle(with(payload));

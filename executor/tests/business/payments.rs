@@ -220,16 +220,11 @@ async fn a_query_reports_the_state_of_a_payment() {
     world.confirm(&late, 1).await;
     assert_eq!(kind(&world.query(&late, 1).await), Kind::Declined);
 
-    // An unknown payment key is declined at the fourth query. Only on an older node do the others use attempts.
+    // An unknown payment key is declined at the fourth query. The others use no attempt.
     let forged = PayWork { payment_key: "pk_forged".into(), ..open.clone() };
-    for attempt in 1..4 {
-        let query = QueryPayment::new(world.services.payments.clone());
-        assert_eq!(wait_of(&query, delivery("payment.query", &forged, attempt)).await.0, Wait::AtLeast(60));
-    }
-    assert_eq!(kind(&world.query(&forged, 4).await), Kind::Declined);
     let query = QueryPayment::new(world.services.payments.clone());
-    let mut deliveries = Redeliveries::starting_with(&delivery("payment.query", &forged, 1));
-    // Earlier throttles do not count as queries.
+    let mut deliveries = Redeliveries::starting_with(&delivery("payment.query", &forged, 4));
+    // Earlier attempts and throttles do not count as queries.
     deliveries.0.snoozes = Some(5);
     for _ in 1..4 {
         assert_eq!(deliveries.run(&query).await, Ok(Wait::Throttled(60)));

@@ -95,13 +95,3 @@ async fn only_the_retries_of_one_request_share_a_nonce() {
     let nonces = world.cluster.gift("g").nonces;
     assert!(nonces[0] == nonces[1] && nonces.last() != nonces.first(), "{nonces:?}");
 }
-
-#[tokio::test]
-async fn a_cluster_that_does_not_number_turns_is_asked_for_no_renewal() {
-    let (world, carrier) = open().await;
-    add(&world, "g");
-    world.cluster.change("g", |gift| gift.numbered = false);
-    abandon_turn(&world).await;
-    let _: Sent = result(&world.send("g", 1, 2).await);
-    assert_eq!((carrier.calls(), world.cluster.gift("g").turns), ((1, 2), 2));
-}

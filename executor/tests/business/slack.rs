@@ -76,6 +76,7 @@ impl Running {
         self.counter += 1;
         let delivery = Delivery {
             id: format!("message-{}", self.counter),
+            idempotency_key: format!("default/message-{}/1", self.counter),
             topic: "notify.slack".into(),
             payload: payload.to_string().into(),
             token: Some(FencingToken { epoch: 1, term: 1, counter: self.counter }),
@@ -113,9 +114,10 @@ async fn each_kind_of_notification_goes_to_its_one_channel_also_after_a_failure(
     handler.handle(notice(News::Attention)).await;
     assert_eq!(counts(&world), [1, 1, 0]);
 
-    // Alerts have always ignored other fields.
+    // Alerts ignore other fields.
     let payload = json!({ "text": "node 2 is down", "channel": "마케팅" }).to_string().into();
-    let alert = executor::Delivery::from_proto(Delivery { id: "alert-1".into(), payload, ..Default::default() });
+    let idempotency_key = "default/alert-1/1".into();
+    let alert = executor::Delivery::from_proto(Delivery { idempotency_key, payload, ..Default::default() });
     let alerts = SendAlert::new(&world.services.messengers).expect("a handler");
     assert_eq!((alerts.handle(alert).await, counts(&world)), (Outcome::Success, [1, 2, 0]));
     assert_eq!(world.inbox("#review")[1].title.as_deref(), Some("Bosingak alert"));

@@ -26,7 +26,7 @@ pub async fn wait_of(handler: &impl Handler, delivery: Delivery) -> (Wait, bool)
     }
 }
 
-/// The deliveries of one trigger, as a node of this release makes them.
+/// The deliveries of one trigger, as a node makes them.
 pub struct Redeliveries(pub proto::v1::Delivery);
 
 impl Redeliveries {

@@ -171,9 +171,11 @@ pub fn delivery(topic: &str, work: &impl Message, attempt: u32) -> Delivery {
 /// Returns a delivery with an explicit `first` flag.
 pub fn delivery_by(topic: &str, work: &impl Message, attempt: u32, first: bool) -> Delivery {
     let now: prost_types::Timestamp = SystemTime::now().into();
+    let id = format!("bosingak.gift.{{g}}.{topic}.7");
     Delivery::from_proto(proto::v1::Delivery {
         namespace: "default".into(),
-        id: format!("bosingak.gift.{{g}}.{topic}.7"),
+        idempotency_key: format!("default/{id}/7"),
+        id,
         topic: topic.into(),
         payload: work.encode_to_vec().into(),
         generation: 7,

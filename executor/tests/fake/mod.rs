@@ -16,7 +16,6 @@ use tokio::task::JoinHandle;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Server;
 use tonic::{Code, Request, Response, Status, Streaming};
-use tonic_types::{ErrorDetails, StatusExt};
 
 type Leaders = Arc<Mutex<Vec<PartitionLeader>>>;
 type Epochs = Arc<Mutex<HashMap<String, u64>>>;
@@ -139,10 +138,10 @@ impl Session {
         self.send(work_response::Message::Welcome(welcome));
     }
 
-    /// Sends the welcome of a server that accepts releases.
+    /// Like `welcome`, with a cluster epoch.
     pub fn welcome_in_epoch(&self, epoch: u64) {
         let adopted = self.hello.held.clone();
-        let welcome = Welcome { adopted, accepts_release: true, epoch: Some(epoch), ..Welcome::default() };
+        let welcome = Welcome { adopted, epoch: Some(epoch), ..Welcome::default() };
         self.send(work_response::Message::Welcome(welcome));
     }
 
@@ -184,10 +183,12 @@ impl Session {
         }
     }
 
-    /// Ends the stream with an error about this field.
-    pub fn refuse(&self, field: &str) {
-        let details = ErrorDetails::with_bad_request_violation(field, "expected something else");
-        let _ = self.answers.send(Err(Status::with_error_details(Code::InvalidArgument, "no", details)));
+    /// Responds to an outcome with a permanent error.
+    pub fn reject(&self, outcome: &DeliveryOutcome) {
+        let error = Some(proto::RpcStatus { code: Code::InvalidArgument as i32, ..Default::default() });
+        let verdict = OutcomeVerdict::Error.into();
+        let results = vec![OutcomeResult { sequence: outcome.sequence, verdict, receipt: None, error }];
+        self.send(work_response::Message::Results(OutcomeResults { results }));
     }
 
     pub fn accept(&self, outcomes: &[DeliveryOutcome]) {

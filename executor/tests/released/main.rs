@@ -1,9 +1,7 @@
-//! Programs written against the `client` and `executor` crates of the releases. They must compile unchanged.
+//! Programs that use the `client` and `executor` crates as the last release's manual does. They must compile unchanged,
+//! unless the changelog lists the break.
 //!
-//! If a change breaks one of these files, change the crate instead: add a type, a constructor or a builder method.
-//! Only the generated protocol types may gain fields and variants, so their literals end in `..Default::default()`.
+//! The generated protocol types may gain fields and variants, so their literals end in `..Default::default()`.
 
-mod functions;
 #[expect(dead_code, reason = "these programs are compiled and never run")]
 mod programs;
-mod shapes;

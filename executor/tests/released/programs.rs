@@ -139,7 +139,7 @@ fn from_command_line(options: &RunOptions, client: Client) -> Result<Option<exec
     options.with_handlers(options.builder(client, "default"))
 }
 
-/// Implements only the methods that the releases require: a new method needs a default.
+/// Implements only the methods that the last release requires: a new method needs a default.
 struct Provider;
 
 impl PaymentProvider for Provider {
@@ -182,7 +182,7 @@ impl MessageProvider for Provider {
     }
 }
 
-/// Implements only the method that the releases require.
+/// Implements only the method that the last release requires.
 impl ZonedDue for Reminder {
     fn zoned_due(&self) -> Option<DateTime<Tz>> {
         None

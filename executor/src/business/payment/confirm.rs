@@ -13,9 +13,6 @@ use crate::providers::throttling::is_throttling_error;
 use super::payments::{self, CAPTURE_WINDOW, PaymentJobKind, Payments};
 use crate::business::report::{self, Report};
 
-/// The longest backoff in the retry policy of a `payment.confirm` trigger, minus its jitter.
-const BACKOFF_MAX: Duration = Duration::from_secs(8);
-
 /// The handler of `payment.confirm`. It asks the provider to capture a payment, and reports a [`PaymentOutcome`].
 ///
 /// | provider's response | report |
@@ -102,15 +99,13 @@ fn outcome_of_response(
     .to_outcome()
 }
 
-/// Like [`report::retry_or_throttle`], but with the short delays and the deadline of a confirmation.
+/// Like [`report::retry_or_throttle`], but a throttle uses an attempt once the payment can no longer be captured.
 fn retry_confirmation(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
-    let delay = after.unwrap_or_default().max(report::min_retry_delay_for_attempt(delivery).min(BACKOFF_MAX));
     match after {
         _ if is_throttling_error(&error) && !payments::is_past_capture_window(delivery) => {
-            // This outcome postpones the job without using an attempt.
-            delivery.throttled(Some(delay), error)
+            report::snooze_for_provider(delivery, after, &error)
         }
-        Some(_) => delivery.retry_at_least(delay, error),
+        Some(after) => delivery.retry_at_least(after, error),
         None => Outcome::retry(error),
     }
 }

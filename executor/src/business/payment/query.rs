@@ -98,7 +98,7 @@ fn wait_for_missing_payment(delivery: &Delivery) -> Option<Outcome> {
     // The reason counts the queries, because the number of snoozes includes throttles.
     let reason = |query: u32| format!("the provider has not found the payment in query {query} of {NOT_FOUND_QUERIES}");
     let previous = (1..NOT_FOUND_QUERIES).find(|query| delivery.as_proto().last_error == reason(*query));
-    let query = previous.map_or(delivery.attempt(), |previous| previous + 1);
+    let query = previous.map_or(1, |previous| previous + 1);
     (query < NOT_FOUND_QUERIES).then(|| report::check_again_after(delivery, NOT_FOUND_PAUSE, &reason(query)))
 }
 
@@ -150,8 +150,8 @@ fn outcome_of_response(
         QueryOutcome::Unknown { error } if is_throttling_error(&error) => {
             return report::retry_or_throttle(delivery, response.retry_after, error);
         }
-        // The provider asks for a delay, which a report cannot carry. A plain retry would count as one of the queries
-        // that confirm a "not found". So the error is treated as a throttle.
+        // The provider asks for a delay, which a report cannot carry. So the error is treated as a throttle, which uses
+        // no attempt.
         QueryOutcome::Unknown { error } if response.retry_after.is_some() => {
             return report::retry_or_throttle(delivery, response.retry_after, with_throttled_prefix(error));
         }

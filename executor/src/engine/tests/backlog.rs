@@ -33,11 +33,6 @@ struct Leader {
 
 /// Runs all jobs. Each partition has one shard with the given number of jobs.
 fn run(concurrency: usize, backlogs: &[u64], run_time: impl Fn(usize) -> Duration) -> Run {
-    run_with(true, concurrency, backlogs, run_time)
-}
-
-/// Like `run`. Unless `is_current`, the server behaves like release 0.2.0.
-fn run_with(is_current: bool, concurrency: usize, backlogs: &[u64], run_time: impl Fn(usize) -> Duration) -> Run {
     use work_response::Message;
     let max_in_flight = 4 * concurrency as u32;
     let mut engine = Engine::new(Settings { concurrency, max_in_flight, ..Settings::default() });
@@ -87,11 +82,10 @@ fn run_with(is_current: bool, concurrency: usize, backlogs: &[u64], run_time: im
                     (leader.stream, leader.in_flight_max) = (stream, hello.max_in_flight);
                     leader.credit = hello.max_in_flight.saturating_sub(adopted.len() as u32);
                     run.dials += 1;
-                    let welcome = Welcome { accepts_release: is_current, adopted, ..Welcome::default() };
+                    let welcome = Welcome { adopted, ..Welcome::default() };
                     respond(stream, Message::Welcome(welcome));
                 }
                 work_request::Message::Credit(credit) => {
-                    assert!(is_current || (credit.max_in_flight, credit.withdrawn) == (0, 0), "{credit:?}");
                     leader.in_flight_max = leader.in_flight_max.max(credit.max_in_flight);
                     leader.credit = leader.credit.saturating_sub(credit.withdrawn) + credit.deliveries;
                     assert!(leader.credit <= leader.in_flight_max, "the server would drop credit");
@@ -202,15 +196,11 @@ fn one_busy(jobs: u64) -> [u64; 64] {
 
 #[test]
 fn one_partition_of_many_keeps_all_handlers_busy() {
-    for is_current in [true, false] {
-        for milliseconds in [50, 200, 1_000] {
-            let run = run_with(is_current, 16, &one_busy(160), |_| milliseconds * MS);
-            assert!(run.took < 11 * milliseconds * MS + 100 * MS, "{milliseconds} ms: {:?}", run.took);
-            assert!(run.releases <= 16, "{milliseconds} ms: {} releases", run.releases);
-            // An old server takes nothing back, so no job may wait for a handler.
-            let (held_max, dials_max) = if is_current { (32, 64) } else { (16, 64 + 15) };
-            assert!(run.held_max <= held_max && run.dials <= dials_max, "{} held, {} dials", run.held_max, run.dials);
-        }
+    for milliseconds in [50, 200, 1_000] {
+        let run = run(16, &one_busy(160), |_| milliseconds * MS);
+        assert!(run.took < 11 * milliseconds * MS + 100 * MS, "{milliseconds} ms: {:?}", run.took);
+        assert!(run.releases <= 16, "{milliseconds} ms: {} releases", run.releases);
+        assert!(run.held_max <= 32 && run.dials <= 64, "{} held, {} dials", run.held_max, run.dials);
     }
 }
 
@@ -224,11 +214,9 @@ fn loans_grow_for_fast_jobs_and_are_withdrawn_afterwards() {
 
 #[test]
 fn busy_partitions_share_the_loans_and_do_not_starve_a_quiet_one() {
-    for is_current in [true, false] {
-        let mut backlogs = one_busy(200);
-        (backlogs[40], backlogs[41]) = (200, 5);
-        let run = run_with(is_current, 16, &backlogs, |_| 300 * MS);
-        let started = |partition| run.started[..160].iter().filter(|(p, _)| *p == partition).count();
-        assert!(started(7) > 60 && started(40) > 60 && started(41) == 5, "{:?}", run.started);
-    }
+    let mut backlogs = one_busy(200);
+    (backlogs[40], backlogs[41]) = (200, 5);
+    let run = run(16, &backlogs, |_| 300 * MS);
+    let started = |partition| run.started[..160].iter().filter(|(p, _)| *p == partition).count();
+    assert!(started(7) > 60 && started(40) > 60 && started(41) == 5, "{:?}", run.started);
 }

@@ -40,7 +40,7 @@ fn a_handler_that_waited_gets_its_whole_time() {
         let mut script = Script::connected(Settings { extend_up_to, ..one_handler() });
         script.deliver(1, "x", 1, 1);
         let token = script.deliver_with(1, "y", 2, |delivery| delivery.max_run_time = max_run_time);
-        script.advance(4 * S);
+        script.advance(200 * MS);
         script.finish(script.last_work, Outcome::Success);
         assert_eq!(script.logged.contains(&"send 1 extend y not started".into()), max_run_time.is_some());
         assert_eq!(script.time_until_abort("y", 2, token), expected_ms * MS, "{extend_up_to:?} {max_run_time:?}");
@@ -66,7 +66,7 @@ fn renewal_ends_at_the_limit_that_the_error_names() {
 
 #[test]
 fn a_drain_releases_what_waits_or_still_arrives_and_finishes_what_runs() {
-    let mut script = Script::connected_to_current(one_handler());
+    let mut script = Script::connected(one_handler());
     script.deliver(1, "x", 1, 1);
     script.deliver(1, "y", 2, 1);
     script.logged();
@@ -85,7 +85,7 @@ fn a_drain_releases_what_waits_or_still_arrives_and_finishes_what_runs() {
 
 #[test]
 fn a_drain_that_is_not_confirmed_still_ends() {
-    let mut script = Script::connected_to_current(one_handler());
+    let mut script = Script::connected(one_handler());
     script.event(Event::Drain);
     script.advance(2 * S);
     assert_eq!(script.logged(), ["send 1 drain", "send 1 extend ", "drained"]);
@@ -93,7 +93,7 @@ fn a_drain_that_is_not_confirmed_still_ends() {
 
 #[test]
 fn work_does_not_overtake_released_work_of_its_shard() {
-    let mut script = Script::connected_to_current(one_handler());
+    let mut script = Script::connected(one_handler());
     script.deliver(1, "x", 1, 1);
     script.deliver(1, "y", 2, 1);
     script.advance(250 * MS);
@@ -106,8 +106,8 @@ fn work_does_not_overtake_released_work_of_its_shard() {
 }
 
 #[test]
-fn an_older_leader_gets_a_retry_for_a_snooze_and_no_release() {
-    let mut script = Script::connected_to_current(one_handler());
+fn a_new_leader_gets_the_snooze_and_the_release_again() {
+    let mut script = Script::connected(one_handler());
     script.deliver(1, "x", 1, 1);
     script.deliver(1, "y", 2, 1);
     script.advance(250 * MS);
@@ -117,15 +117,12 @@ fn an_older_leader_gets_a_retry_for_a_snooze_and_no_release() {
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
     let adopted = script.engine.build_hello(0).held;
     script.message(2, work_response::Message::Welcome(Welcome { adopted, ..Welcome::default() }));
-    assert_eq!(
-        script.logged(),
-        ["dial 2 b held [y x]", "start y attempt 1", "send 2 outcomes 2:x retry(later) token 1", "send 2 credit 1"]
-    );
+    assert_eq!(script.logged(), ["dial 2 b held [y x]", "send 2 outcomes 1:y release token 2, 2:x snooze token 1"]);
 }
 
 #[test]
 fn a_job_that_runs_alone_waits_for_the_others_and_their_results() {
-    let mut script = Script::connected_to_current(Settings::default());
+    let mut script = Script::connected(Settings::default());
     script.deliver(1, "x", 1, 1);
     script.logged();
     for (id, generation, run_alone) in [("crash", 2, true), ("crash-too", 3, true), ("y", 4, false)] {
@@ -150,7 +147,7 @@ fn a_job_that_runs_alone_waits_for_the_others_and_their_results() {
 
 #[test]
 fn only_the_exempt_topics_ignore_run_alone() {
-    let mut script = Script::connected_to_current(Settings::default());
+    let mut script = Script::connected(Settings::default());
     script.engine = script.engine.with_run_alone_exempt_topics(["gifts".to_owned()].into());
     for (id, generation, topic) in [("x", 1, "gifts"), ("y", 2, "gifts"), ("z", 3, "t")] {
         script.deliver_with(1, id, generation, |delivery| (delivery.topic, delivery.run_alone) = (topic.into(), true));
@@ -160,7 +157,7 @@ fn only_the_exempt_topics_ignore_run_alone() {
 
 #[test]
 fn a_result_that_never_comes_delays_a_job_that_runs_alone_only_briefly() {
-    let mut script = Script::connected_to_current(Settings::default());
+    let mut script = Script::connected(Settings::default());
     script.deliver(1, "x", 1, 1);
     script.finish(script.last_work, Outcome::Success);
     script.logged();
@@ -172,7 +169,7 @@ fn a_result_that_never_comes_delays_a_job_that_runs_alone_only_briefly() {
 /// Work whose report was rejected has run. The server must not conclude that it never arrived.
 #[test]
 fn a_rejected_report_changes_the_instance() {
-    let mut script = Script::connected_to_current(Settings { seed: 7, ..Settings::default() });
+    let mut script = Script::connected(Settings { seed: 7, ..Settings::default() });
     script.deliver(1, "x", 1, 1);
     script.finish(script.last_work, Outcome::Success);
     assert_eq!(script.engine.build_hello(0).instance, 7);
@@ -185,7 +182,7 @@ fn a_rejected_report_changes_the_instance() {
 /// A deposed leader adopts nothing. The real leader must still count the attempt of the handler that was stopped.
 #[test]
 fn work_that_was_not_adopted_changes_the_instance() {
-    let mut script = Script::connected_to_current(Settings { seed: 7, ..Settings::default() });
+    let mut script = Script::connected(Settings { seed: 7, ..Settings::default() });
     script.deliver(1, "x", 1, 1);
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
     assert_eq!(script.engine.build_hello(0).instance, 7);

@@ -33,21 +33,12 @@ impl Script {
         Script { engine, now: Duration::ZERO, logged: Vec::new(), last_work: 0, counter: 0, largest_message: 0 }
     }
 
-    /// Returns an engine whose stream 1 is connected to partition 0 at node `a`. The server accepts no releases.
+    /// Returns an engine whose stream 1 is connected to partition 0 at node `a`.
     fn connected(settings: Settings) -> Self {
-        Script::welcomed(settings, Welcome::default())
-    }
-
-    /// Like `connected`, with a server that accepts releases.
-    fn connected_to_current(settings: Settings) -> Self {
-        Script::welcomed(settings, Welcome { accepts_release: true, ..Welcome::default() })
-    }
-
-    fn welcomed(settings: Settings, welcome: Welcome) -> Self {
         let mut script = Script::new(settings);
         script.advance(Duration::ZERO);
         script.event(Event::Leaders(vec![(0, "a".into(), 1)]));
-        script.message(1, work_response::Message::Welcome(welcome));
+        script.message(1, work_response::Message::Welcome(Welcome::default()));
         script.logged.clear();
         script
     }
@@ -321,22 +312,17 @@ fn a_handler_that_hangs_is_dropped_before_its_lease_ends() {
 }
 
 #[test]
-fn waiting_work_is_extended_if_the_server_accepts_no_release() {
+fn a_handler_whose_extension_gets_no_response_has_only_its_first_lease() {
     let mut script = Script::connected(Settings { concurrency: 1, ..Settings::default() });
     script.deliver(1, "x", 1, 1);
-    let token = script.deliver(1, "y", 2, 1);
-    script.logged();
-    script.advance(5 * S);
-    assert_eq!(script.logged(), ["send 1 extend y not started"]);
-    let lease = HeldLease { id: "y".into(), generation: 2, token: Some(token), ..HeldLease::default() };
-    let extended = ExtendResults { extended: vec![lease.clone()], lost: vec![] };
-    script.message(1, work_response::Message::Extended(extended));
-    script.advance(4_500 * MS);
+    script.deliver(1, "y", 2, 1);
+    script.advance(200 * MS);
+    script.finish(script.last_work, Outcome::Success);
     assert!(script.logged().contains(&"start y attempt 1".to_owned()));
-    script.advance(500 * MS);
+    // The extension would make up for the wait.
+    script.advance(9_299 * MS);
     assert_eq!(script.logged(), ["send 1 extend y"]);
-    // Without a response, the handler has only the lease that was granted at 5 s.
-    script.advance(4_500 * MS);
+    script.advance(MS);
     assert!(script.logged()[1].contains("y retry(its lease of 10 s could not be extended in time"));
 }
 
@@ -444,7 +430,7 @@ fn a_drain_ends_when_all_work_is_finished_and_reported() {
     script.deliver(1, "x", 1, 1);
     script.logged();
     script.event(Event::Drain);
-    assert_eq!(script.logged(), ["send 1 drain"]);
+    assert_eq!(script.logged(), ["send 1 drain", "send 1 extend "]);
     script.finish(script.last_work, Outcome::Success);
     // A draining executor grants no credit.
     assert_eq!(script.logged(), ["send 1 outcomes 1:x success token 1"]);
@@ -452,7 +438,8 @@ fn a_drain_ends_when_all_work_is_finished_and_reported() {
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
     assert_eq!(script.logged(), ["dial 2 b held [x]"]);
     script.message(2, work_response::Message::Welcome(Welcome::default()));
-    assert_eq!(script.logged(), ["send 2 drain", "send 2 outcomes 1:x success token 1"]);
+    assert_eq!(script.logged(), ["send 2 drain", "send 2 extend ", "send 2 outcomes 1:x success token 1"]);
+    script.message(2, work_response::Message::Extended(ExtendResults::default()));
     script.result(2, 1, OutcomeVerdict::Accepted);
     assert_eq!(script.logged(), ["settled x OUTCOME_VERDICT_ACCEPTED", "drained"]);
 }
@@ -465,9 +452,9 @@ fn an_idle_executor_is_drained_at_once() {
     assert_eq!(script.engine.wake_at(), None);
 }
 
-/// Servers of release 0.1.0 reject a longer hello, and the executor would never get a stream again.
+/// The server must not conclude from a shortened list that the other work has never run.
 #[test]
-fn a_hello_names_no_more_leases_than_a_server_takes() {
+fn a_hello_with_too_many_leases_is_shortened_and_names_no_instance() {
     let mut script = Script::connected(Settings { concurrency: 1, seed: 7, ..Settings::default() });
     let delivery = |generation| Delivery { id: "x".into(), generation, ..Delivery::default() };
     let deliveries = (0..=HELLO_LEASES_MAX as u64).map(delivery).collect();

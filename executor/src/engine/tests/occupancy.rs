@@ -7,9 +7,9 @@ use super::*;
 impl Script {
     /// Returns an engine whose streams 1 and 2 are connected to partitions 0 and 1.
     fn with_two_partitions(concurrency: usize) -> Self {
-        let mut script = Script::connected_to_current(Settings { concurrency, ..Settings::default() });
+        let mut script = Script::connected(Settings { concurrency, ..Settings::default() });
         script.event(Event::Leaders(vec![(1, "a".into(), 1)]));
-        script.message(2, work_response::Message::Welcome(Welcome { accepts_release: true, ..Welcome::default() }));
+        script.message(2, work_response::Message::Welcome(Welcome::default()));
         script.advance(S);
         script.logged();
         script

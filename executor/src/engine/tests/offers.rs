@@ -19,7 +19,7 @@ impl Script {
 
 #[test]
 fn an_offer_has_its_handler_from_its_claim_to_the_result_of_its_report() {
-    let mut script = Script::connected_to_current(Settings { concurrency: 1, ..Settings::default() });
+    let mut script = Script::connected(Settings { concurrency: 1, ..Settings::default() });
     let first = script.offer("x", 1, false);
     script.offer("y", 2, false);
     assert_eq!(script.logged(), ["send 1 extend x"]);
@@ -32,14 +32,14 @@ fn an_offer_has_its_handler_from_its_claim_to_the_result_of_its_report() {
 
 #[test]
 fn the_end_of_a_stream_releases_its_offers() {
-    let mut script = Script::connected_to_current(Settings::default());
+    let mut script = Script::connected(Settings::default());
     script.offer("claiming", 1, false);
     script.offer("suspect", 2, true);
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
     let adopted = script.engine.build_hello(0).held;
     // An unlisted claim could use an attempt under the same leader, and a listed offer under a new one.
     assert_eq!(adopted.iter().map(|lease| lease.id.as_str()).collect::<Vec<_>>(), ["claiming"]);
-    let welcome = Welcome { adopted, accepts_release: true, ..Welcome::default() };
+    let welcome = Welcome { adopted, ..Welcome::default() };
     script.message(2, work_response::Message::Welcome(welcome));
     assert!(script.logged().contains(&"send 2 outcomes 1:claiming release token 1, 2:suspect release token 2".into()));
 }

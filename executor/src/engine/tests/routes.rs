@@ -70,14 +70,14 @@ fn a_higher_epoch_wins_over_a_higher_term() {
 /// Fails if "the gift is over" from a lost cluster completes the trigger in the restored one.
 #[test]
 fn a_restore_retracts_the_plain_successes_of_built_in_handlers() {
-    let mut script = Script::connected_to_current(Settings::default());
+    let mut script = Script::connected(Settings::default());
     script.engine = script.engine.with_run_alone_exempt_topics(["gifts".to_owned()].into());
     for (id, generation, topic) in [("x", 1, "gifts"), ("y", 2, "t")] {
         script.deliver_with(1, id, generation, |delivery| delivery.topic = topic.into());
         script.finish(script.last_work, Outcome::Success);
     }
     script.redial(1, "restored", 9);
-    let welcome = Welcome { epoch: Some(2), accepts_release: true, ..Welcome::default() };
+    let welcome = Welcome { epoch: Some(2), ..Welcome::default() };
     script.message(2, work_response::Message::Welcome(welcome));
     let logged = script.logged().join("; ");
     assert!(logged.contains("x snooze") && logged.contains("y success"), "{logged}");

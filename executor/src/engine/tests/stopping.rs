@@ -4,7 +4,7 @@ use super::*;
 
 /// Returns an engine that waits for the end of aborted handlers, and runs the job `x` as work 1.
 fn running_x(concurrency: usize) -> Script {
-    let mut script = Script::connected_to_current(Settings { concurrency, ..Settings::default() });
+    let mut script = Script::connected(Settings { concurrency, ..Settings::default() });
     script.engine = script.engine.with_confirmed_aborts().with_incident_recording();
     script.deliver(1, "x", 1, 1);
     script.logged();
@@ -135,15 +135,11 @@ fn interrupted_work_that_reaches_its_time_limit_is_no_failure() {
 }
 
 #[test]
-fn an_interruption_reports_waiting_work_to_a_server_that_accepts_no_release() {
+fn an_interruption_without_confirmed_aborts_reports_all_work_at_once() {
     let mut script = Script::connected(Settings { concurrency: 1, ..Settings::default() });
     script.deliver(1, "x", 1, 1);
     script.deliver(1, "y", 2, 1);
     script.logged();
     script.interrupt();
-    let retry = "retry(interrupted by the shutdown of its executor)";
-    assert_eq!(
-        script.decisions(),
-        ["abort".into(), format!("send 1 outcomes 1:x {retry} token 1, 2:y {retry} token 2")]
-    );
+    assert_eq!(script.decisions(), ["abort", "send 1 outcomes 1:x snooze token 1, 2:y release token 2"]);
 }

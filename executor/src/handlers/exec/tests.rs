@@ -15,6 +15,7 @@ fn delivery(payload: &str) -> Delivery {
         namespace: "shop".into(),
         id: "order-1".into(),
         generation: 8192,
+        idempotency_key: "shop/order-1/8192".into(),
         attempt: 2,
         payload: payload.to_owned().into(),
         token: Some(FencingToken { epoch: 1, term: 2, counter: 3 }),

@@ -145,15 +145,10 @@ mod tests {
     }
 
     #[test]
-    fn the_idempotency_key_is_that_of_the_server_if_it_sends_one() {
-        for (given, sent) in [("", "shop/x/9"), ("shop/x/4", "shop/x/4")] {
-            let (namespace, id, idempotency_key) = ("shop".into(), "x".into(), given.into());
-            let facts = proto::v1::Delivery { namespace, id, generation: 9, idempotency_key, ..Default::default() };
-            assert_eq!(
-                for_delivery(&Delivery::from_proto(facts), &HeaderMap::new()).expect("headers")["idempotency-key"],
-                sent
-            );
-        }
+    fn the_idempotency_key_is_that_of_the_server() {
+        let facts = proto::v1::Delivery { generation: 9, idempotency_key: "shop/x/4".into(), ..Default::default() };
+        let headers = for_delivery(&Delivery::from_proto(facts), &HeaderMap::new()).expect("headers");
+        assert_eq!(headers["idempotency-key"], "shop/x/4");
     }
 
     #[test]

@@ -22,6 +22,7 @@ fn delivery(payload: &str) -> Delivery {
         namespace: "shop".into(),
         id: "order-1".into(),
         generation: 8192,
+        idempotency_key: "shop/order-1/8192".into(),
         attempt: 3,
         payload: payload.to_owned().into(),
         ..Default::default()

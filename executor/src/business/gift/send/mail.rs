@@ -129,11 +129,9 @@ async fn report_result(client: Client, mut report: ReportMailRequest, progress: 
     for _ in 0..REPORT_TRIES_MAX {
         let Err(error) = client.send(report.clone()).await else { return };
         tracing::debug!(gift = report.gift_id, %error, "the report on an e-mail failed");
-        // Nodes before release 0.5.0 do not know the call. `refusal` is `Some` if the error is a node's response.
-        let permanent_codes = [Code::Unimplemented, Code::PermissionDenied, Code::InvalidArgument, Code::NotFound];
-        if error.refusal().is_some_and(|refusal| {
-            permanent_codes.contains(&refusal.code) || refusal.reason.as_str() == "UPGRADE_UNFINISHED"
-        }) {
+        // `refusal` is `Some` if the error is a node's response.
+        let permanent_codes = [Code::PermissionDenied, Code::InvalidArgument, Code::NotFound];
+        if error.refusal().is_some_and(|refusal| permanent_codes.contains(&refusal.code)) {
             return;
         }
         sleep(REPORT_RETRY_INTERVAL).await;

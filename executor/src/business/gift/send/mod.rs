@@ -8,8 +8,8 @@
 //! Before it calls a provider, the handler requests a turn with [`begin_send`](client::Client::begin_send), batched
 //! with those of other gifts. The cluster then records that a message may be in flight on this channel in this round.
 //! Every later turn has `resumed` set, whether the executor crashed, its lease expired, or its report was rejected or
-//! lost. A request that is repeated because its response was lost gets the same turn again, if that is still the newest
-//! and the cluster has feature level 4. A resumed turn sends only with evidence that this causes no duplicate:
+//! lost. A request that is repeated because its response was lost gets the same turn again, if that is still the
+//! newest. A resumed turn sends only with evidence that this causes no duplicate:
 //!
 //! - If the provider honours idempotency keys, the message is sent again with its first key, for as long as the
 //!   provider remembers that key. No new round begins until the outcome is known, because it would have another key.
@@ -31,18 +31,15 @@
 //! executor B:      turn 2 (resumed) |------------------ pause -------------------| not found, turn 3, sends
 //! ```
 //!
-//! At feature level 1 turns have no numbers, so only the second rule applies.
-//!
 //! After a restore the cluster has forgotten the turns since its backup, so the handler first searches all channels for
 //! their messages ([`lost_sends`](super::lost_sends)).
 //!
 //! # Channels without a provider
 //!
-//! The request names the channels for which this executor has no provider. From feature level 4 on, the cluster stores
-//! them as rejected, together with the turn on the next channel. An executor that has such a channel, of any release,
-//! therefore resumes that turn, and does not send on the earlier channel. Below that level the channel gets a turn, and
-//! the handler rejects it. If no channel would be left, the gift gets no turn, and is left to other executors for a few
-//! attempts before it fails.
+//! The request names the channels for which this executor has no provider. The cluster stores them as rejected,
+//! together with the turn on the next channel. An executor that has such a channel therefore resumes that turn, and
+//! does not send on the earlier channel. If no channel would be left, the gift gets no turn, and is left to other
+//! executors for a few attempts before it fails.
 //!
 //! The cluster never passes over a channel on which a turn has begun, because another executor may have sent there. If
 //! the handler can search that channel, as it can for KakaoTalk with only the text messages of SOLAPI, it does so as
@@ -52,7 +49,7 @@
 //! # Waiting for a provider
 //!
 //! A gift whose provider has no [capacity](super::capacity) gets no turn, and its trigger is snoozed. It loses no
-//! attempt and no round, and is not in doubt. If it has a turn already, from an older node or after a rejection, it
+//! attempt and no round, and is not in doubt. If it has a turn already, because another channel has rejected it, it
 //! waits as for an outage. So does a gift whose call was throttled: that round does not count as a failure. A gift in
 //! doubt is snoozed until its provider can be searched and accepts it, because a dead letter would end in a refund.
 //!
@@ -367,16 +364,6 @@ impl SendGift {
         if channel == Channel::Email {
             return turn
                 .handle_send_outcome(mail_reporter.send(provider.clone(), message, grant.interrupt_guard.clone()).await)
-                .await;
-        }
-        // At feature level 1, turns have the number 0. They cannot be renewed, so they have no deadline.
-        if granted.turn == 0 {
-            return turn
-                .handle_send_outcome(
-                    provider
-                        .send_without_rate_limit(&message, &|| grant.interrupt_guard.defer_stop_during_call())
-                        .await,
-                )
                 .await;
         }
         if must_search {
