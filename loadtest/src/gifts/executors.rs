@@ -1,6 +1,5 @@
 //! Runs `bosingak-executor --gift`: one process with default settings, or with `--ceiling` several large ones.
 
-use harness::binary;
 use rig::provider_process::ProviderProcess;
 use rig::settings;
 
@@ -17,7 +16,7 @@ const HANDLERS: usize = 512;
 pub fn start(shop: &mut rig::World<ProviderProcess>, arguments: &Arguments) -> anyhow::Result<()> {
     let payments = settings::toss(shop.directory(), shop.fakes().toss)?;
     let mut messages = settings::solapi(shop.directory(), shop.fakes().solapi)?;
-    if arguments.ceiling && paces_calls()? {
+    if arguments.ceiling {
         messages.push_str(settings::UNLIMITED_CALLS);
     }
     // The fake shows the id of an unknown template as the message's title. The oracle identifies messages by that.
@@ -36,11 +35,4 @@ pub fn start(shop: &mut rig::World<ProviderProcess>, arguments: &Arguments) -> a
         shop.start_executor_with(&format!("messages-{number}"), &messages, handlers)?;
     }
     Ok(())
-}
-
-/// Returns whether the executor has limits for its calls to SOLAPI. Those of releases 0.1.0 and 0.2.0, which both
-/// report the version 0.1.0, have none and reject the settings.
-fn paces_calls() -> anyhow::Result<bool> {
-    let output = std::process::Command::new(binary::find("bosingak-executor")?).arg("--version").output()?;
-    Ok(!String::from_utf8_lossy(&output.stdout).contains(" 0.1.0"))
 }

@@ -215,7 +215,6 @@ pub async fn end_of_the_night(run: &Run, world: &mut Arc<World>, report: &mut Re
 async fn until_nodes_are_idle(run: &Run, world: &World, count: u64) -> anyhow::Result<()> {
     tokio::time::sleep(PREPARING_BEGINS).await;
     let idle = IDLE_CORES + IDLE_CORES_PER_PARTITION * f64::from(run.arguments.partitions);
-    // Older releases prepare nothing, so the only common sign is that the nodes are idle.
     for _ in 0..count / PREPARED_PER_S_MIN {
         let before = world.spent().await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
