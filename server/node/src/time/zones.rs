@@ -1,12 +1,10 @@
 //! Resolves a local time in a time zone to a timestamp. This happens before proposing and never in apply, because
 //! replicas may have different zone databases.
 //!
-//! jiff resolves it, with the built-in database or a newer configured one. chrono-tz is only a cross-check. Its data is
-//! older, so a disagreement is logged and jiff's result is used.
+//! jiff resolves it, with the built-in database or a newer configured one.
 
 use std::path::Path;
 
-use chrono::TimeZone as _;
 use jiff::civil::DateTime;
 use jiff::tz::{AmbiguousOffset, TimeZone, TimeZoneDatabase};
 use proto::v1::LocalTimePolicy as Policy;
@@ -203,9 +201,6 @@ impl TimeZones {
         // Round up to a whole millisecond, so that the result is never early.
         let ms = moment.as_nanosecond().div_euclid(1_000_000)
             + i128::from(moment.as_nanosecond().rem_euclid(1_000_000) != 0);
-        if chrono_tz_agrees(&name, local, moment) == Some(false) {
-            tracing::debug!(zone = name, local = text, "chrono-tz resolves this local time to another moment");
-        }
         Ok(ResolvedTime {
             timestamp: Timestamp::from_millis(u64::try_from(ms.max(0)).unwrap_or(u64::MAX)),
             date_time: text,
@@ -270,20 +265,6 @@ fn parse_local_time(text: &str) -> Result<DateTime, Error> {
         .ok_or_else(|| Error::InvalidDateTime { given: text.chars().take(64).collect() })
 }
 
-/// Returns whether chrono-tz resolves the local time to the same timestamp, or `None` if it cannot check that.
-fn chrono_tz_agrees(zone: &str, local: DateTime, moment: jiff::Timestamp) -> Option<bool> {
-    let zone: chrono_tz::Tz = zone.parse().ok()?;
-    let moment = chrono::DateTime::from_timestamp(moment.as_second(), 0)?.with_timezone(&zone);
-    let round_trip = moment.naive_local();
-    let date = chrono::NaiveDate::from_ymd_opt(local.year().into(), local.month() as u32, local.day() as u32)?;
-    let requested = date.and_hms_opt(local.hour() as u32, local.minute() as u32, local.second() as u32)?;
-    match zone.from_local_datetime(&requested) {
-        // A skipped time does not convert back to itself.
-        chrono::LocalResult::None => None,
-        _ => Some(round_trip == requested),
-    }
-}
-
 /// Reads the version of a zone directory, such as `2026e`. Versions sort in the order of their release.
 fn read_tzdb_version(directory: &Path) -> Option<String> {
     let text = ["+VERSION", "tzdata.zi"].iter().find_map(|name| std::fs::read_to_string(directory.join(name)).ok())?;
@@ -293,6 +274,7 @@ fn read_tzdb_version(directory: &Path) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use chrono::TimeZone as _;
     use proptest::prelude::*;
 
     use super::*;
@@ -389,21 +371,31 @@ mod tests {
         assert_eq!(TimeZones::bundled().resolve("2027-02-14T00:00", "UTC", 9), Err(Error::UnknownPolicy { given: 9 }));
     }
 
-    proptest! {
-        /// The rules of these zones have not changed since chrono-tz's data was released.
-        #[test]
-        fn chrono_tz_agrees_on_zones_that_did_not_change(
-            zone in prop::sample::select(vec!["Asia/Seoul", "America/New_York", "Europe/Berlin", "Australia/Lord_Howe"]),
-            day in 0i64..7_300,
-            minute in 0i64..1_440,
-        ) {
-            let start: DateTime = "2015-01-01T00:00".parse().expect("a date");
-            let local = start.checked_add(jiff::SignedDuration::from_mins(day * 1_440 + minute)).expect("in range");
-            let (name, found) = TimeZones::bundled().find_zone(zone).expect("known");
-            let moment = found.to_ambiguous_timestamp(local).compatible().expect("in range");
-            prop_assert_ne!(chrono_tz_agrees(&name, local, moment), Some(false));
+    /// Compares every half hour of two years, and so each time that a clock change skips or repeats. The rules of these
+    /// zones have not changed since chrono-tz's data was released.
+    #[test]
+    fn chrono_tz_resolves_local_times_to_the_same_moments() {
+        let zones = TimeZones::bundled();
+        let start: chrono::NaiveDateTime = "2026-01-01T00:00:00".parse().expect("a date");
+        for name in ["Asia/Seoul", "America/New_York", "Europe/Berlin", "Australia/Lord_Howe"] {
+            let zone: chrono_tz::Tz = name.parse().expect("a zone");
+            for half_hours in 0..2 * 365 * 48 {
+                let local = start + chrono::TimeDelta::minutes(30 * half_hours);
+                let text = format!("{}T{}", local.date(), local.time());
+                let ours = |policy| {
+                    let resolved = zones.resolve(&text, name, policy as i32).ok()?;
+                    Some(resolved.timestamp.as_millis() as i64)
+                };
+                let theirs = zone.from_local_datetime(&local).map(|moment| moment.timestamp_millis());
+                assert_eq!(ours(Policy::Reject), theirs.single(), "{text} in {name}");
+                if let chrono::LocalResult::Ambiguous(first, second) = theirs {
+                    assert_eq!([Policy::Earlier, Policy::Later].map(ours), [Some(first), Some(second)], "{text}");
+                }
+            }
         }
+    }
 
+    proptest! {
         #[test]
         fn no_text_makes_it_panic(date_time in ".*", zone in ".*", policy in any::<i32>()) {
             let _ = TimeZones::bundled().resolve(&date_time, &zone, policy);
