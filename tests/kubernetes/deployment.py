@@ -143,8 +143,8 @@ def repeating(write: Callable[[], None]) -> Iterator[None]:
 
 
 def export_source(folder: Path, commit: str) -> Path:
-    """Writes the folder `packaging` of a commit, and the alert rules to which the chart of 0.6.0 links."""
-    archive = subprocess.check_output(["git", "archive", commit, "packaging", "grafana/rules"], cwd=REPOSITORY)
+    """Writes the folder `packaging` of a commit."""
+    archive = subprocess.check_output(["git", "archive", commit, "packaging"], cwd=REPOSITORY)
     folder.mkdir()
     subprocess.run(["tar", "--extract"], input=archive, cwd=folder, check=True)
     return folder

@@ -82,7 +82,7 @@ fn a_poll_that_reports_takes_no_ordinary_work_and_a_pause_ends_the_demand() {
 #[test]
 fn executors_that_do_not_report_get_suspects_within_their_credit() {
     let (mut w, ..) = with_suspects(5);
-    w.open("earlier release", "shop", &["send"], 2);
+    w.open("without offers", "shop", &["send"], 2);
     assert_eq!(w.poll().len(), 2);
     w.open_with(Hello { run_alone_exempt_topics: vec!["send".into()], ..hello(&w, "built-in") });
     assert_eq!(w.poll().len(), 3);

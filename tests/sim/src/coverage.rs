@@ -168,7 +168,7 @@ counters! {
     overran: "required",
     /// Deliveries that had to run alone, in response to a report of occupancy.
     runs_alone: "required",
-    /// Such deliveries between an executor and a leader of which one is of an earlier release.
+    /// Such deliveries to an executor that reports no occupancy.
     runs_alone_without_report: "required",
     /// Deliveries of topics with a rate.
     limited_deliveries: "required",

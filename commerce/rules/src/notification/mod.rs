@@ -103,9 +103,8 @@ pub struct Notice {
 impl Notice {
     /// Encodes the notice for executors.
     ///
-    /// Executors of release 0.3.0 do not know the kind `Withdrawn` ("your link no longer works"), and would fail it
-    /// until it is a dead letter. So it is encoded as the reminder `ExpiresSoon` with a flag. They drop that reminder,
-    /// because its link no longer works.
+    /// The kind `Withdrawn` ("your link no longer works") is encoded as `ExpiresSoon` with a flag. Apply stores these
+    /// bytes, and executors read the flag.
     fn encode_for_executors(&self) -> Vec<u8> {
         if self.news() == NotificationKind::Withdrawn {
             return Notice { news: NotificationKind::ExpiresSoon.into(), withdrawn: true, ..self.clone() }

@@ -157,7 +157,7 @@ pub struct World {
     jobs: Vec<Job>,
     /// The time until an executor is idle and claims a suspect. With `None`, executors accept no offers.
     pub idle_after_ms: Option<u64>,
-    /// The occupancy that executors report about four times a second. `None` models an earlier release.
+    /// The occupancy that executors report about four times a second. `None` models executors without reports.
     pub occupancy: Option<Occupancy>,
     suspects: Vec<Suspect>,
     scheduled: u64,

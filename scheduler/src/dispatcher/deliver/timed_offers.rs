@@ -1,5 +1,4 @@
-//! Keeps suspects from blocking a concurrency limit at executors that accept offers but report no occupancy, such as
-//! those of release 0.5.0.
+//! Keeps suspects from blocking a concurrency limit at executors that accept offers but report no occupancy.
 //!
 //! Such an executor keeps a suspect until it is idle, and the suspect occupies a slot meanwhile. So a partition offers
 //! it one suspect of a topic at a time. That alone is not enough, because the suspects of different partitions can

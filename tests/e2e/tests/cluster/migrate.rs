@@ -160,15 +160,6 @@ async fn http_get(cluster: &Cluster, id: u64, path: &str) -> String {
     response
 }
 
-/// Waits until a node's response to the list of retrying triggers has this text.
-async fn until_retrying_list_has(cluster: &Cluster, id: u64, text: &str) {
-    let has_text = || async {
-        let response = http_get(cluster, id, "/v1/namespaces/default/triggers?retrying=true").await;
-        if response.contains(text) { Ok(()) } else { Err(response) }
-    };
-    until(text, PATIENCE, has_text).await.unwrap();
-}
-
 /// Waits until the console of a new node shows each screen whole, while nodes of the previous release lead partitions.
 async fn check_console(cluster: &Cluster, id: u64) {
     for (screen, text) in [
@@ -202,8 +193,6 @@ async fn upgrade(cluster: &mut Cluster, load: &mut Load) {
         restart(cluster, load, id, server).await;
         if id == 2 {
             check_console(cluster, id).await;
-            // A leader of the previous release would ignore the filter, and list all of its triggers.
-            until_retrying_list_has(cluster, id, "UPGRADE_UNFINISHED").await;
         }
     }
     assert_eq!(cluster_ids(cluster).await, ids);
@@ -215,7 +204,6 @@ async fn upgrade(cluster: &mut Cluster, load: &mut Load) {
         is_raised.then_some(()).ok_or(format!("{:?}", status.partitions))
     };
     until("the feature level of this build", PATIENCE, is_at_new_level).await.unwrap();
-    until_retrying_list_has(cluster, 1, r#""triggers":[]"#).await;
     let status = format!("{} --address {} cluster status", first_program("bosingak").display(), cluster.node(1).client);
     Shell(cluster.root()).until(&status, &[env!("CARGO_PKG_VERSION")]).await;
 }

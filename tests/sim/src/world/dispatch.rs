@@ -22,7 +22,6 @@ use scheduler::lane::{Generation, LaneId, Position, TopicId};
 use scheduler::read;
 use scheduler::reply::{Effect, Reply};
 use scheduler::time::{Now, Timestamp, Uptime};
-use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_5, LEVEL_0_6, LEVEL_0_7};
 
 use crate::delivery_rate::DeliveryRates;
 use crate::events::{MS, Micros};
@@ -161,11 +160,9 @@ impl World {
         }
     }
 
-    /// Queues the leases of an earlier leader for the dispatcher. Older builds do not know them.
+    /// Queues the leases of an earlier leader for the dispatcher.
     pub fn leases_arrive(&mut self, number: usize, leases: Vec<HandedOverLease>) {
-        if self.nodes[number].build >= LEVEL_0_7
-            && let Some(desk) = self.desk(number)
-        {
+        if let Some(desk) = self.desk(number) {
             desk.inbox.push_back(Heard::Leases(leases));
             self.turn_in(number, 0);
         }
@@ -405,19 +402,13 @@ impl World {
     }
 
     fn open_session(&mut self, number: usize, desk: &mut Desk, stream: u64, mut hello: v1::Hello, now: Now) {
-        // An older build is simulated by the current dispatcher, without the newer parts of the protocol.
-        let accepts_release = self.nodes[number].build >= LEVEL_0_3;
-        if !accepts_release {
-            hello.instance = 0;
-        }
         if let Some(open) = self.streams.get(&stream) {
             self.handovers.greeted(open.worker, stream);
         }
         let held = |desk: &Desk| desk.driver.dispatcher.status(now).unfinished_delivery_count;
         let held_before = held(desk);
         let executor: Arc<str> = hello.executor.as_str().into();
-        hello.accepts_offers &= self.nodes[number].build >= LEVEL_0_5;
-        hello.reports_occupancy &= self.reports_occupancy(number, &executor);
+        hello.reports_occupancy &= self.reports_occupancy(&executor);
         let opened =
             desk.driver.dispatcher.open_session(now, wire::hello(hello), &StoreAsRowSource(&self.nodes[number].store));
         let welcome = match opened {
@@ -433,12 +424,12 @@ impl World {
         desk.sessions.insert(welcome.session, stream);
         desk.streams.insert(stream, (welcome.session, executor));
         let adopted = welcome.adopted.into_iter().map(wire::lease).collect();
-        self.send_down(stream, Message::Welcome(v1::Welcome { adopted, accepts_release, ..Default::default() }));
+        self.send_down(stream, Message::Welcome(v1::Welcome { adopted, accepts_release: true, ..Default::default() }));
     }
 
-    /// The second executor stands for one of an earlier release, which is never asked for its occupancy.
-    fn reports_occupancy(&self, node: usize, executor: &str) -> bool {
-        self.nodes[node].build >= LEVEL_0_6 && self.workers.get(1).is_none_or(|older| older.name() != executor)
+    /// The second executor stands for a user's own worker, which need not report its occupancy.
+    fn reports_occupancy(&self, executor: &str) -> bool {
+        self.workers.get(1).is_none_or(|second| second.name() != executor)
     }
 
     fn perform(&mut self, number: usize, desk: &mut Desk, action: Action, now: Now) {
@@ -464,7 +455,7 @@ impl World {
                     let sent = convert::delivery(&executor, delivery, self.recorded_us());
                     self.coverage.deliveries += 1;
                     self.coverage.second_attempts += u64::from(sent.attempt > 1);
-                    if delivery.run_alone && self.reports_occupancy(number, &executor) {
+                    if delivery.run_alone && self.reports_occupancy(&executor) {
                         self.coverage.runs_alone += 1;
                         if !desk.idle_sessions.remove(&session) {
                             self.broke(format!("{executor} got {} without reporting that it is idle", delivery.id));
@@ -569,7 +560,7 @@ impl World {
     pub fn close_desk(&mut self, number: usize, desk: Desk, leader: Option<usize>) {
         let holds = desk.driver.dispatcher.status(Now::default()).unfinished_delivery_count > 0;
         self.coverage.leader_lost_with_leases += u64::from(holds);
-        if self.nodes[number].up && self.nodes[number].build >= LEVEL_0_7 {
+        if self.nodes[number].up {
             let now = Now { time: Timestamp::MIN, uptime: self.uptime(number) };
             self.begin_lease_handover(number, desk.driver.dispatcher.leases_to_hand_over(now));
         }

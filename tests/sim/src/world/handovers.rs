@@ -8,7 +8,6 @@ use checkers::history::{Event as Recorded, Key, ReturnReason, Returned, Token};
 use proto::v1;
 use proto::v1::delivery_outcome::Outcome;
 use scheduler::command::Retry;
-use scheduler::upgrade::LEVEL_0_3;
 
 use crate::events::Micros;
 use crate::world::World;
@@ -128,7 +127,7 @@ impl World {
         let Some(stream) = self.streams.get(&number).filter(|stream| !stream.broken) else { return };
         let node = &self.nodes[stream.node];
         // Healing erases the end of the last pause.
-        if node.build >= LEVEL_0_3 && !self.quiet {
+        if !self.quiet {
             self.handovers.stopped.insert(number, stream.slow_until.max(node.paused_until));
         }
     }
