@@ -47,10 +47,11 @@ READS = {
         "triggers?withHistory=true&label=customer=lee&order=time_descending&withTotal=true",
     ],
     "batch": ["verdict"],
+    "policies": ["triggers?retrying=true&withTotal=true"],
     "festival": ["orders?orderId=whole-only", "sales/queue/line?userId=kim"],
 }
 OTHER_CALLS = [
-    ("GET", "/v1/namespaces", None),
+    ("GET", "/v1/namespaces?withUsage=true", None),
     ("GET", "/v1/forecast?step=24h&span=3d", None),
     ("GET", "/v1/cluster", None),
     ("POST", "/v1/namespaces/support/gift-search", {"phone": "010-5555-0001"}),
@@ -61,8 +62,6 @@ OTHER_CALLS = [
     ("DELETE", "/v1/namespaces/office/calendars/closed", None),
     ("POST", "/v1/namespaces/limited/triggers", {"id": "second", "topic": "mail", "when": {"after": "1h"}}),
 ]
-# A node keeps this error in memory for its health reports. The test reports it too.
-PROVIDER_ERROR = protobuf.encode("outage", "no-balance", "solapi", "NotEnoughBalance")
 # The fields of a Frame in raft/proto/peer.proto.
 SEQUENCE, CALL, CALL_REPLY = 5, 18, 19
 # The field of a health report.
@@ -168,7 +167,8 @@ def main(programs: Path, out: Path) -> None:
             arguments += [*release.settings(out), *(f"--set={option}" for option in options)]
             nodes.enter_context(release.running(programs, arguments, record.END, out / "LOG"))
         release.until(lambda: all((out / f"ready-{node}").exists() for node in ports))
-        record.grpc("bosingak.notification.v1.ProviderService/ReportProviderError", PROVIDER_ERROR)
+        # A background task copies the stored errors of providers into the health report.
+        release.until(lambda: "FAILING_PROVIDER" in str(record.call("GET", "verdict", None, "providers")))
         for port in ports.values():
             make_calls(programs, port, json.loads((out / "values.json").read_text()))
         lines = longest_exchanges(connections)

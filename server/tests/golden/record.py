@@ -68,7 +68,8 @@ def in_namespace(name: str) -> Iterator[None]:
 
 
 def call(method, path, body=None, namespace=None, status=(200, 201)):
-    url = f"http://{address}/v1/namespaces/{namespace or namespaces[-1]}/{urllib.parse.quote(path)}".rstrip("/")
+    quoted = urllib.parse.quote(path, safe="/?=")
+    url = f"http://{address}/v1/namespaces/{namespace or namespaces[-1]}/{quoted}".rstrip("/")
     data = None if method == "GET" else json.dumps(body or {}).encode()
     request = urllib.request.Request(url, data, {"content-type": "application/json"}, method=method)
     try:
@@ -548,11 +549,12 @@ def burst() -> None:
 @in_namespace("burst")
 def begin_burst() -> None:
     """Sends the first prepared gift and its postponed notification. The gift is settled two minutes later."""
-    cli("clock", "advance", "--to", "2031-03-05T02:56:20Z")
+    # The notification waits for half of these 20.3 seconds, and its due time is rounded to 02:56:30.4.
+    cli("clock", "advance", "--to", "2031-03-05T02:56:20.300Z")
     delivery = take("gift.send")
     assert gift_of(delivery) == BURST[0], delivery
     values["settledLink"] = send(delivery)
-    advance("10s")
+    advance("11s")
     notify(take_many("notify.kakao", len(BURST) + 1))
     cli("clock", "advance", "--to", "2031-03-05T02:58:30Z")
     until(lambda: "gift.find" in (trigger["topic"] for trigger in call("GET", "triggers")["triggers"]))
@@ -721,6 +723,9 @@ def returned_gift() -> None:
     post("vouchers/return", gift | {"useId": "receipt-1"})
     post("vouchers/return", gift | {"useId": "overtaken"}, status=(409,))
     post("redeem", gift | {"shop": "종로점", "requestId": "receipt-2"})
+    # Unlike the other namespaces, this one has chosen to keep its gifts for ever.
+    for days in (1825, 0):
+        call("PUT", "gift-retention", {"keepDays": days})
 
 
 @in_namespace("mail")
@@ -801,7 +806,7 @@ def repaired_workflows() -> None:
 
 @in_namespace("repairs")
 def repaired_keys() -> None:
-    """A dead letter is requeued to its place in its key. That of a strict key is restarted, and then shifted."""
+    """A dead letter is requeued to its place in its key. That of a strict key is restarted, shifted and replaced."""
     fail = {"fail": {"error": "locked"}}
     for number in (1, 2, 3):
         schedule(f"copy-{number}-{{disk}}", "copy", "0s", concurrency={"key": "disk", "limit": 1})
@@ -814,6 +819,7 @@ def repaired_keys() -> None:
     work("book", fail)
     schedule("book-1-{bank}", "book", "2h", concurrency=strict, ifExists="restart", requestId="restart-1")
     bulk(action="shift", by="30m", filter={"topic": "book"})
+    schedule("book-1-{bank}", "book", "2h45m", concurrency=strict, ifExists="replace", payloadText="corrected")
 
 
 @in_namespace("history")
@@ -862,6 +868,73 @@ def job_history() -> None:
         call("PATCH", "topics/letters", {"limits": {"history": "full"}})
         schedule("kept", "letters", "0s", payloadText="secret of an ended trigger")
         work("letters")
+
+
+@in_namespace("timing")
+def timed_attempts() -> None:
+    """Attempts take two seconds. One fails with an error of more than 1,024 bytes, and is requeued a second later."""
+    outcomes = {
+        "first-in-run": {"success": {}},
+        "second-in-run": {"success": {}},
+        "with-output": {"success": {"outputText": "42"}},
+        "long-error": {"fail": {"error": "연결이 끊어졌습니다. " * 50}},
+    }
+    for name in outcomes:
+        schedule(f"{name}-{{slow}}", "slow", "0s", labels={"kind": "slow"})
+    deliveries = take_many("slow", len(outcomes))
+    advance("2s")
+    report_many([(delivery, outcomes[delivery["id"].removesuffix("-{slow}")]) for delivery in deliveries])
+    advance("1s")
+    post("dead-letters/long-error-{slow}/requeue")
+
+
+@in_namespace("git")
+def conditional_changes() -> None:
+    """Series are created only if they are new, and deleted by version. A calendar gets new days for one year."""
+    monthly = {"rrule": "FREQ=MONTHLY;BYMONTHDAY=31", "start": "2031-01-31T09:00", "timeZone": "Asia/Seoul"}
+    monthly["trigger"] = {"topic": "billing", "payloadText": "close the month"}
+    for name in ("month-end", "pruned"):
+        call("PUT", f"series/{name}?onlyIfNew=true", monthly)
+    call("PUT", "series/month-end?onlyIfNew=true", monthly | {"overlap": "allow"}, status=(409, 412))
+    call("DELETE", "series/month-end?expectedVersion=2", status=(409, 412))
+    call("DELETE", "series/pruned?expectedVersion=1")
+    call("PUT", "calendars/office", {"days": [{"date": "2031-05-02"}, {"date": "2032-05-03"}]})
+    call("PUT", "calendars/office", {"year": 2031, "days": [{"date": "2031-03-31", "name": "창립기념일"}]})
+
+
+@in_namespace("policies")
+def topic_policies() -> None:
+    """Leaves a job in its first backoff in topics with the default retry policy and with a chosen one."""
+    call("PATCH", "topics/chosen", {"limits": {"retry": {"maxAttempts": 8, "initialBackoff": "10s"}}})
+    call("PATCH", "topics/chosen-default", {"limits": {"retry": {"maxAttempts": 5}}})
+    for topic in ("unconfigured", "paused", "chosen", "chosen-default"):
+        schedule(topic, topic, "0s")
+        work(topic, {"retry": {"error": "the database is down"}})
+    post("topics/paused/pause-delivery", {"reason": "maintenance"})
+
+
+@in_namespace("family")
+def pending_children() -> None:
+    """Leaves a closed parent whose children are scheduled, fired, retrying, and the parent of a pending child."""
+    root = "root-{oak}"
+    schedule(root, "root", "0s", children={})
+    for name, after in [("scheduled", "3d"), ("fired", "0s"), ("retrying", "0s")]:
+        schedule(f"{name}-{{oak}}", name, after, parent=root)
+    work("retrying", {"retry": {"error": "busy", "retryAfter": "2h"}})
+    schedule("branch-{oak}", "branch", "0s", parent=root, children={})
+    schedule("leaf-{oak}", "leaf", "3d", parent="branch-{oak}")
+    post(f"triggers/{root}/close-children")
+
+
+@in_namespace("providers")
+def provider_errors() -> None:
+    """Stores two errors of one alarm, because the job of the first waits for its retry, and one about a template."""
+    schedule("first-{talk}", "texts", "0s")
+    work("texts", {"retry": {"error": "no balance", "retryAfter": "1h"}})
+    for job, *codes in [("first", "NotEnoughBalance", ""), ("second", "NotEnoughBalance", ""), ("third", "", "3105")]:
+        error = protobuf.encode("providers", f"{job}-{{talk}}", "solapi", *codes)
+        grpc("bosingak.notification.v1.ProviderService/ReportProviderError", error)
+    assert "3105" in json.dumps(call("GET", "verdict"))
 
 
 @in_namespace("batch")
@@ -968,6 +1041,8 @@ def record(out: Path) -> None:
             part()
         for part in (corrected_date, repaired_workflows, repaired_keys, job_history, revoked_sign_ins):
             part()
+        for part in (conditional_changes, pending_children, timed_attempts):
+            part()
         rotate_keys(out)
         cli("clock", "advance", "--to", BEFORE_BURST)
         # Only nodes that are not killed save the speeds of their topics.
@@ -983,6 +1058,8 @@ def record(out: Path) -> None:
         cli("clock", "advance", "--to", "2031-03-05T02:58:50Z")
         uncaptured_payment()
         cli("clock", "advance", "--to", END)
+        topic_policies()
+        provider_errors()
         unfinished_work()
         last_gift = continue_burst()
         cli("cluster", "transfer-leader", "0", "--to", "1")

@@ -10,7 +10,7 @@ from datetime import datetime
 from pathlib import Path
 
 # The N of recording.N.txt.
-RECORDING = 6
+RECORDING = 7
 NODES = 3
 PARTITIONS = 3
 # The data directories store the nodes' addresses, so the tests use these ports too. No system assigns them by itself.

@@ -14,7 +14,6 @@ const NOT_RECORDED: &[(&str, &[&str])] = &[
         &["WriteAudit", "FencePartition", "RunStep", "EraseGiftDataStep", "CheckSessions", "EraseGifts"],
     ),
     ("the recorded clusters have no further node", &["AddNode"]),
-    ("they are newer than the last release", &["PreviewSettings", "PreviewSeriesChange"]),
 ];
 
 #[test]

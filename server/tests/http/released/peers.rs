@@ -12,16 +12,17 @@ use prost::encoding::{WireType, decode_key, decode_varint};
 
 use super::caller::Caller;
 use super::golden_file;
-use super::recordings::RELEASE_6;
+use super::recordings::RELEASE_7;
 use crate::support::{PATIENCE, until, within};
 
 /// Requests whose responses depend on the build or the process: the feature level, log indexes, warnings, the schedule
-/// of scrubs, connected executors and measured fitness. They must be answered, with any content.
-const ANY_RESPONSE: &[&str] = &["l", "a", "watch.keep", "h", "scrub.report", "status.executors", "f"];
+/// of scrubs, connected executors, measured fitness and measured usage. They must be answered, with any content.
+const ANY_RESPONSE: &[&str] =
+    &["l", "a", "watch.keep", "h", "scrub.report", "status.executors", "f", "namespaces.resources"];
 /// The fields of other responses that depend on the machine or on timing, as paths of field numbers.
 const UNSTABLE_FIELDS: &[(&str, &[&[u32]])] = &[
-    // The lag and the term of a replica, the free disk space, and the sizes of the replicas.
-    ("s", &[&[2, 4], &[2, 6], &[76], &[77]]),
+    // The lag and the term of a replica, the free disk space, the sizes of the replicas, and the recent usage.
+    ("s", &[&[2, 4], &[2, 6], &[76], &[77], &[100, 1]]),
     // Whether the leader is new.
     ("verdict.part", &[&[1, 2]]),
     // The random cursor, and the topics, which `has_same_topics` compares.
@@ -33,16 +34,15 @@ const CHANGES_QUERY: &str = "work.changes";
 const TIMEOUT_FIELD: u32 = 4;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_nodes_of_release_6_get_the_same_responses() {
-    let dir = RELEASE_6.unpacked();
-    let mut caller = Caller::start(RELEASE_6.setup(dir.path())).await;
-    // As in `peers.py`, a health report has the error of a provider.
-    let error = r#"{"namespace":"outage","triggerId":"no-balance","provider":"solapi","code":"NotEnoughBalance"}"#;
-    caller.ask(&format!("bosingak.notification.v1.ProviderService/ReportProviderError {error}")).await;
+async fn the_nodes_of_release_7_get_the_same_responses() {
+    let dir = RELEASE_7.unpacked();
+    let mut caller = Caller::start(RELEASE_7.setup(dir.path())).await;
+    // A background task copies the stored errors of providers into the health report.
+    caller.ask("until FINDING_KIND_FAILING_PROVIDER GET /v1/namespaces/providers/verdict").await;
     let nodes = caller.nodes;
     let pinned = &nodes.servers[0].node().partitions()[0];
     until(async || pinned.is_leader().then_some(())).await;
-    let text = fs::read_to_string(golden_file(&format!("peers.{}.txt", RELEASE_6.number))).expect("a golden file");
+    let text = fs::read_to_string(golden_file(&format!("peers.{}.txt", RELEASE_7.number))).expect("a golden file");
     let mut wrong = Vec::new();
     for line in text.lines() {
         let words: Vec<&str> = line.split(' ').collect();

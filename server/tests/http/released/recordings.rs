@@ -38,7 +38,8 @@ pub(super) const RELEASE_2: Recording = Recording { number: 2, data: &["data"], 
 const RELEASE_3: Recording = Recording { number: 3, data: &["node-1", "node-2", "node-3"], partitions: 3 };
 const RELEASE_4: Recording = Recording { number: 4, ..RELEASE_3 };
 const RELEASE_5: Recording = Recording { number: 5, ..RELEASE_3 };
-pub(super) const RELEASE_6: Recording = Recording { number: 6, ..RELEASE_3 };
+const RELEASE_6: Recording = Recording { number: 6, ..RELEASE_3 };
+pub(super) const RELEASE_7: Recording = Recording { number: 7, ..RELEASE_3 };
 
 /// 2031-03-05T03:00:00Z, when the recordings ended.
 pub(super) const END: u64 = 1_930_446_000_000;
@@ -105,6 +106,16 @@ async fn the_directories_of_release_6_are_read_and_their_work_continues() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_backup_of_release_6_is_restored_into_a_working_cluster() {
     RELEASE_6.restore_backup().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_directories_of_release_7_are_read_and_their_work_continues() {
+    RELEASE_7.continue_directories().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_backup_of_release_7_is_restored_into_a_working_cluster() {
+    RELEASE_7.restore_backup().await;
 }
 
 /// Release 0.3.0 sent this link and code when it continued from the recording. It derived them from data that an
@@ -203,6 +214,12 @@ pub(super) fn remove_unstable(answer: &mut Value) {
             // A queue entry shows the stock from a cache that expires in real time.
             if fields.contains_key("mayEnter") {
                 fields.retain(|name, _| !["free", "held", "earliestReturn"].contains(&name.as_str()));
+            }
+            // The usage of a namespace is measured in real time, and estimated from files.
+            if fields.contains_key("writtenBytes") {
+                for figure in fields.values_mut().filter(|value| value.is_string()) {
+                    *figure = "a figure".into();
+                }
             }
             fields.values_mut().for_each(remove_unstable);
         }
