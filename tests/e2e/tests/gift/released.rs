@@ -1,10 +1,7 @@
-//! Compares the CLI's output with that of released builds, because users' scripts depend on it.
+//! Compares the CLI's output with that of the last release, because users' scripts depend on it.
 //!
-//! `../golden/commands.1.txt` holds the commands, each with its exit code and output. `GOLDEN=write cargo test …
-//! released` writes missing results.
-//!
-//! Each later `commands.N.txt` holds the commands that its release added. `docs/internals/golden-files.md` explains how
-//! to record one.
+//! `../golden/commands.7.txt` holds the commands, each with its exit code and output. `docs/internals/golden-files.md`
+//! explains how to record it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -23,89 +20,44 @@ use serde_json::{Map, Value, json};
 const ANY: &[&str] = &[
     // Random, or specific to these processes.
     "code", "link", "nonce", "secret", "sha256", "key", "nodeSecret", "endpoint", "peerEndpoint", "executor", "paymentKey", "providerId",
+    "token", "pollAfterMs", "clusterId",
     // Derived from a log index.
     "generation", "logIndex", "firedIndex", "version", "appliedIndex", "committedIndex", "lastLogIndex", "snapshotIndex", "purgedIndex",
+    "triggerId", "etag", "number", "counter",
+    // Depends on the real time.
+    "lastTriggerId", "schedulesPerSecondUsed",
     // Free text.
-    "message", "what", "try",
+    "message", "what", "try", "description", "note", "text", "detail",
     // Specific to the build or the machine.
     "featureLevel", "tzdbVersion", "term", "intervalMs",
     // The capacity of the executor, which its defaults determine.
     "credit",
-];
-
-/// Further such fields in the files of later releases.
-#[rustfmt::skip]
-const ANY_LATER: &[&str] = &[
-    // Random, or derived from a log index.
-    "token", "triggerId", "etag", "number", "pollAfterMs",
-    // Depends on the real time.
-    "lastTriggerId", "schedulesPerSecondUsed",
-    // Free text.
-    "description", "note", "text", "detail",
     // `setup` may write further files.
     "written",
 ];
 
-/// Fails if a script that was written for the first release gets less or different output.
+/// Fails if a script that was written for the release gets another exit code, or less or different output.
 #[tokio::test(flavor = "multi_thread")]
-async fn commands_print_what_they_did() {
-    let world = World::start(Options { nodes: 1, executors: 1, ..Options::default() }).await.expect("started");
-    replay(world, "commands.1.txt", ANY).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn commands_print_what_release_2_did() {
-    replay_later(2).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn commands_print_what_release_3_did() {
-    replay_later(3).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn commands_print_what_release_4_did() {
-    replay_later(4).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn commands_print_what_release_5_did() {
-    replay_later(5).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn commands_print_what_release_6_did() {
-    replay_later(6).await;
-}
-
-/// Fails if a script that was written for a later release gets another exit code, or less or different output.
-async fn replay_later(release: u32) {
+async fn commands_print_what_release_7_did() {
     let keys = tempfile::tempdir().expect("a directory");
     std::fs::write(keys.path().join("vault.key"), "5e".repeat(32)).expect("written");
-    let mut settings = vec![
+    let settings = vec![
         ("payload.key_directory".into(), keys.path().display().to_string()),
         ("canary.interval".into(), "0ms".into()),
     ];
-    if release < 5 {
-        // The default target of these releases.
-        settings.push(("late.bound".into(), "1s".into()));
-    }
-    let file = format!("commands.{release}.txt");
     let options = Options { nodes: 1, executors: 1, settings, ..Options::default() };
-    replay(World::start(options).await.expect("started"), &file, &[ANY, ANY_LATER].concat()).await;
+    replay(World::start(options).await.expect("started"), "commands.7.txt").await;
 }
 
 /// Runs the commands of a golden file. `echo 'TEXT' | bosingak …` gives a command its standard input, and
 /// `let NAME POINTER` makes `$NAME` stand for the text at a JSON pointer in the previous output. `$dir` is an empty
 /// directory, and `append FILE LINE…` adds lines to a file.
-async fn replay(world: World, file: &str, any: &[&'static str]) {
-    let now = world.clock().now().await.expect("a time");
-    let in_days = |days: i64| format!("{:.0}", now + SignedDuration::from_hours(24 * days));
-    let mut said = BTreeMap::from([("tomorrow".to_owned(), in_days(1)), ("nextYear".to_owned(), in_days(365))]);
+async fn replay(world: World, file: &str) {
+    let mut said = BTreeMap::from(future_times(&world).await);
     let dir = tempfile::tempdir().expect("a directory");
     said.insert("dir".into(), dir.path().display().to_string());
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(file);
-    let mut exchanges = Exchanges::of(kept, any);
+    let mut exchanges = Exchanges::of(kept, ANY);
     let mut previous = Value::Null;
     while let Some(request) = exchanges.next_request() {
         let request = said.iter().rev().fold(request, |text, (name, value)| text.replace(&format!("${name}"), value));
@@ -132,6 +84,7 @@ async fn replay(world: World, file: &str, any: &[&'static str]) {
             ["pass", hours] => {
                 let by = SignedDuration::from_hours(hours.parse().expect("hours"));
                 world.clock().advance_by(by).await.expect("moved");
+                said.extend(future_times(&world).await);
                 Value::Null
             }
             ["take", address] => {
@@ -150,6 +103,13 @@ async fn replay(world: World, file: &str, any: &[&'static str]) {
     world.end().await.expect("ends");
 }
 
+/// Returns the values of `$tomorrow` and `$nextYear`, which follow the virtual clock.
+async fn future_times(world: &World) -> [(String, String); 2] {
+    let now = world.clock().now().await.expect("a time");
+    let in_days = |days: i64| format!("{:.0}", now + SignedDuration::from_hours(24 * days));
+    [("tomorrow".into(), in_days(1)), ("nextYear".into(), in_days(365))]
+}
+
 /// Returns the exit code and the output. JSON keeps its structure. Text becomes a set of words, because people do not
 /// depend on its layout.
 async fn printed(world: &World, arguments: &[&str], input: &str) -> Value {
@@ -161,7 +121,11 @@ async fn printed(world: &World, arguments: &[&str], input: &str) -> Value {
         }
         _ => {
             let words = out.split_whitespace().filter(|word| !word.contains(|c: char| c.is_ascii_digit()));
-            let words: BTreeSet<&str> = words.collect();
+            let mut words: BTreeSet<&str> = words.collect();
+            // Apart from the names of options, a completion script is the generated code of a library.
+            if arguments[0] == "completion" {
+                words.retain(|word| word.starts_with("--") && word.ends_with(char::is_alphabetic));
+            }
             words.into_iter().map(|word| (word.to_owned(), json!(1))).collect::<Map<_, _>>().into()
         }
     };
@@ -176,12 +140,17 @@ async fn bosingak(world: &World, arguments: &[&str], input: &str) -> (i32, Strin
     (printed.code, printed.out)
 }
 
-/// Replaces timestamps and generated user ids, which differ between runs.
+/// Replaces timestamps, generated ids and measured usage, which differ between runs.
 fn timeless(value: Value) -> Value {
     match value {
         Value::String(text) if text.parse::<jiff::Timestamp>().is_ok() => "a moment".into(),
         Value::String(text) if text.starts_with("u_") => "a user id".into(),
+        // The number at its end derives from a log index.
+        Value::String(text) if text.starts_with("bosingak.gift.") => text.trim_end_matches(char::is_numeric).into(),
         Value::Array(items) => Value::Array(items.into_iter().map(timeless).collect()),
+        Value::Object(usage) if usage.contains_key("writtenBytes") => {
+            Value::Object(usage.into_iter().map(|(name, _)| (name, "a figure".into())).collect())
+        }
         Value::Object(fields) => Value::Object(fields.into_iter().map(|(name, of)| (name, timeless(of))).collect()),
         value => value,
     }
