@@ -72,9 +72,9 @@ pub use assign::{SHARDS, shard_of};
 pub use late::{
     FirstDelivery, LateCause, LateTrigger, LatenessEvents, cause_of_late_completion, cause_of_late_delivery,
 };
-pub use leases::HandedOverLease;
+pub use leases::{HandedOverLease, Handover, HandoverEnd};
 pub use readiness::Readiness;
-pub use status::{LaneStatus, RunningAttempt, RunningTriggers, SessionStatus, SessionlessWork, Status};
+pub use status::{HeldBackSlots, LaneStatus, RunningAttempt, RunningTriggers, SessionStatus, SessionlessWork, Status};
 pub use types::{
     Action, Config, Delivery, ExecutorLeaseRef, ExtendResult, FiredRow, Hello, IdleDemand, Marks, Occupancy,
     OutcomeReporterId, OutcomeResult, OutcomeVerdict, ProposalResult, ProposalTicket, ReportedOutcome, RetryHints,
@@ -119,6 +119,8 @@ pub struct Dispatcher {
     leases: Leases,
     /// The namespaces and tokens of earlier leaders' leases that were released before this one knew them.
     unknown_releases: BTreeSet<(Arc<str>, FencingToken)>,
+    /// The earlier terms whose handovers have arrived whole, with their [`HandoverEnd::fully_known_topic_ids`].
+    fully_known_topics_by_term: BTreeMap<u64, Vec<u32>>,
     proposals: Proposals,
     shares: ShareTracker,
     floors: FloorRaiser,
@@ -249,6 +251,7 @@ impl Dispatcher {
             sessions: Sessions::default(),
             leases: Leases::default(),
             unknown_releases: BTreeSet::new(),
+            fully_known_topics_by_term: BTreeMap::new(),
             proposals: Proposals::default(),
             shares: ShareTracker::default(),
             floors: FloorRaiser::default(),

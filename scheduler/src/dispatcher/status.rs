@@ -1,13 +1,14 @@
 //! The dispatcher's status for operators: its sessions, its waiting rows, and why they wait. A *session* is one stream
 //! or poll of an executor, and a *row* is a trigger in a lane.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::leases::Lease;
 use super::rate_limits::even_rate_share_milli;
 use super::types::{SessionId, WaitCause, WorkProgress};
 use super::{Dispatcher, TopicState};
-use crate::lane::{Generation, LaneId, Position};
+use crate::lane::{Generation, LaneId, Position, TopicId};
 use crate::time::{Now, Timestamp};
 
 /// A snapshot of a dispatcher's state.
@@ -37,6 +38,15 @@ pub struct Status {
     pub poll_deliveries: u64,
     /// Number of leases that expired or were lost in this term.
     pub lost_lease_count: u64,
+    pub held_back_slots: BTreeMap<TopicId, HeldBackSlots>,
+}
+
+/// Slots of a concurrency limit that stay unused, because jobs of an earlier leader may still run in them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeldBackSlots {
+    pub count: u32,
+    /// When they are free at the latest, assuming that replicated time advances normally.
+    pub until: Timestamp,
 }
 
 /// Work in flight without a session.
@@ -194,7 +204,21 @@ impl Dispatcher {
             delivery_count: self.leases.granted_count(),
             poll_deliveries: self.sessions.poll_deliveries(),
             lost_lease_count: self.leases.lost_lease_count(),
+            held_back_slots: self.held_back_slots(now),
         }
+    }
+
+    fn held_back_slots(&self, now: Now) -> BTreeMap<TopicId, HeldBackSlots> {
+        let mut by_topic = BTreeMap::new();
+        for topic in self.topics.values() {
+            if let Some(limit_share) = &topic.limit_share
+                && let Some(expires_at) = limit_share.unknown_leases.expires_at()
+            {
+                let until = now.time.after(expires_at.saturating_since(now.uptime));
+                by_topic.insert(topic.info.id, HeldBackSlots { count: topic.unknown_lease_count(), until });
+            }
+        }
+        by_topic
     }
 
     /// Counts the work in flight whose session is closed: that of polls if `polled` is true, and otherwise that of

@@ -15,7 +15,7 @@ use prost::Message;
 
 use crate::command::run_codec::{self, Success};
 use crate::command::{CommandKind, Entry, HistoryLevel, Label};
-use crate::dispatcher::HandedOverLease;
+use crate::dispatcher::{HandedOverLease, Handover};
 use crate::keys;
 use crate::lane::TopicId;
 use crate::overlay::{decode_counter, encode_counter};
@@ -90,6 +90,7 @@ fn fuzz_values(bytes: &[u8]) -> bool {
         campaign::Campaign::from_value(&encoded)
     });
     is_decoded |= round_trips(HandedOverLease::decode(bytes), HandedOverLease::encode_to_vec, HandedOverLease::decode);
+    is_decoded |= round_trips(Handover::decode(bytes), Handover::encode_to_vec, Handover::decode);
     if let Ok(block) = HistoryBlock::decode(bytes) {
         let encoded = encode_history_block(block.visible_until, &Vec::from_iter(block.kept_rows()));
         assert_eq!(HistoryBlock::decode(&encoded), Ok(block));

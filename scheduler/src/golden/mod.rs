@@ -489,7 +489,7 @@ fn shares(golden: &mut Golden) {
 }
 
 fn handover(golden: &mut Golden) {
-    use crate::dispatcher::HandedOverLease;
+    use crate::dispatcher::{HandedOverLease, Handover, HandoverEnd};
     let lease = HandedOverLease {
         namespace: "shop".into(),
         id: "mail-1".into(),
@@ -505,6 +505,9 @@ fn handover(golden: &mut Golden) {
         remaining_ms: 19_500,
         delivered_at_ms: Some(5_000),
     };
+    let end = Some(HandoverEnd { term: 2, fully_known_topic_ids: vec![0, 7] });
+    let handover = Handover { leases: vec![lease.clone()], end };
+    golden.value("handover", handover, Handover::encode_to_vec, |kept: Bytes| Handover::decode(kept).unwrap());
     golden.value("handed-over-lease", lease, HandedOverLease::encode_to_vec, |kept: Bytes| {
         HandedOverLease::decode(kept).unwrap()
     });

@@ -1,7 +1,7 @@
 //! A leader hands its leases to its successor.
 
 use scheduler::command::{CommandKind, TopicSettings};
-use scheduler::dispatcher::{Delivery, HandedOverLease, Hello, OutcomeReporterId, OutcomeVerdict};
+use scheduler::dispatcher::{Delivery, Handover, Hello, OutcomeReporterId, OutcomeVerdict};
 use scheduler::lane::Class;
 
 use super::world::{World, held, ids, of, outcome, release, success, world};
@@ -28,14 +28,14 @@ fn hello(w: &World, instance: u64, listed: &[Delivery]) -> Hello {
     Hello { process_or_poll_id: instance, held_leases, ..w.hello("e", "shop", &["send"], 10) }
 }
 
-fn end_term(w: &mut World) -> Vec<HandedOverLease> {
-    let leases = w.d.leases_to_hand_over(w.now());
+fn end_term(w: &mut World) -> Handover {
+    let leases = w.d.handover(w.now()).unwrap();
     w.new_term();
     leases
 }
 
-fn adopt(w: &mut World, leases: &[HandedOverLease]) -> usize {
-    w.d.adopt_handed_over_leases(w.now(), leases, &w.store).unwrap()
+fn adopt(w: &mut World, leases: &Handover) -> usize {
+    w.d.accept_handover(w.now(), leases.clone(), &w.store).unwrap()
 }
 
 fn hand_over(w: &mut World) -> usize {
@@ -165,7 +165,18 @@ fn leases_of_built_in_executors_and_expired_leases_are_left_out() {
     w.schedule(topic, Class::Normal, 2_000, "hold", "");
     w.open("bosingak.internal", "shop", &["bosingak.internal"], 1);
     assert_eq!(ids(&w.poll()), ["hold"]);
-    assert_eq!(w.d.leases_to_hand_over(w.now()).len(), 2);
+    assert_eq!(w.d.handover(w.now()).unwrap().leases.len(), 2);
     w.wait(20_000);
-    assert_eq!(w.d.leases_to_hand_over(w.now()), []);
+    assert_eq!(w.d.handover(w.now()), None);
+}
+
+#[test]
+fn only_the_last_part_of_a_handover_ends_it() {
+    let (w, _) = two_running(TopicSettings::default());
+    let parts = |leases_max| {
+        let parts = w.d.handover(w.now()).unwrap().into_parts(leases_max);
+        parts.iter().map(|part| (part.leases.len(), part.end.is_some())).collect::<Vec<_>>()
+    };
+    assert_eq!(parts(1), [(1, false), (1, true)]);
+    assert_eq!(parts(2), [(2, true)]);
 }

@@ -50,7 +50,7 @@ pub fn open_node(
         node.queries().register::<reserved_topics::BusinessesWithRecordsQuery>();
         node.queries().register::<settings_sync::SettingsVersionsQuery>();
         node.queries().register::<settings_sync::DeleteTopicQuery>();
-        node.queries().register::<lease_handover::AdoptLeasesQuery>();
+        node.queries().register::<scheduler::dispatcher::Handover>();
         pause_sync::register_queries(&node);
         // The allowance limits how many topics an API key can create.
         peers::topic_allowance::register_queries(&node);
@@ -71,7 +71,7 @@ pub fn background_tasks(node: &Node, further_alarms: fn(&Survey) -> Vec<String>)
         .for_each(|partition| crate::metrics::record_lateness_target_results(partition.number(), (0, 0)));
     let hand_over_leases = Arc::new({
         let node = node.clone();
-        move |partition, leases| lease_handover::send(node.clone(), partition, leases).boxed()
+        move |partition, handover| lease_handover::send(node.clone(), partition, handover).boxed()
     });
     let run_partition = |partition: &Partition| {
         let node = node.clone();

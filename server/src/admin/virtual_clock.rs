@@ -294,6 +294,7 @@ mod tests {
             delivery_count: 99,
             poll_deliveries: polls,
             lost_lease_count: 0,
+            held_back_slots: Default::default(),
         }]
     }
 

@@ -9,6 +9,7 @@ use node::time::clock::Clock;
 use parking_lot::Mutex;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
+use proto::v1::namespace_service_client::NamespaceServiceClient;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::topic_service_client::TopicServiceClient;
 use scheduler::time::Timestamp;
@@ -139,6 +140,64 @@ async fn one_job_runs_at_a_time_on_three_nodes_whose_leaders_change() {
     assert_eq!(jobs.lock().partitions.len(), 4);
 
     drop(worker);
+    within(cluster.shutdown()).await;
+}
+
+/// Returns the number of slots that the verdict reports as held back.
+async fn held_back_slots(channel: &Channel) -> Option<u64> {
+    let mut client = NamespaceServiceClient::new(channel.clone());
+    let verdict = client.get_verdict(v1::GetVerdictRequest::default()).await.ok()?.into_inner();
+    let held_back = verdict.doubts.iter().filter(|doubt| doubt.kind() == v1::FindingKind::HeldBackSlots);
+    Some(held_back.map(|doubt| doubt.count).sum())
+}
+
+/// Gives the topic a limit of four and a backlog in every partition. A polling worker completes jobs of each, and stops.
+async fn backlog_of_stopped_worker(channel: &Channel) {
+    let lease = Some(Duration::from_hours(12).try_into().expect("in range"));
+    limit(channel, v1::TopicLimits { max_concurrency: Some(4), lease, ..Default::default() }).await;
+    schedule(channel, (0..64).map(|number| format!("job-{number}"))).await;
+    let mut client = ExecutorServiceClient::new(channel.clone());
+    let mut partitions = BTreeSet::new();
+    while partitions.len() < 4 {
+        let poll = async || client.poll(poll_request("p", "t", 4, 1)).await.ok();
+        let deliveries = until(poll).await.into_inner().deliveries;
+        partitions.extend(deliveries.iter().map(|delivery| delivery.partition));
+        for delivery in &deliveries {
+            let request =
+                v1::CompleteRequest { executor: "p".into(), outcomes: vec![success(delivery)], omit_receipts: true };
+            until(async || client.complete(request.clone()).await.ok()).await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_whole_limit_is_usable_after_planned_moves_although_the_worker_was_away() {
+    let (cluster, channel, _dir) = start(3).await;
+    backlog_of_stopped_worker(&channel).await;
+    change_leaders(&cluster).await;
+
+    let (jobs, worker) = work(&channel, &Arc::new(Semaphore::new(0)));
+    let clock = cluster.servers()[0].node().clock();
+    // Each new leader needs time for its grace period. The steps stay far below the lease.
+    until(async || {
+        clock.advance_to_if_virtual(Timestamp::from_millis(clock.wall_time().as_millis() + 100));
+        (jobs.lock().running == 4 && held_back_slots(&channel).await == Some(0)).then_some(())
+    })
+    .await;
+
+    drop(worker);
+    within(cluster.shutdown()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_verdict_counts_the_slots_that_are_held_back_after_a_restart() {
+    let (cluster, first_channel, dir) = start(1).await;
+    backlog_of_stopped_worker(&first_channel).await;
+    within(cluster.shutdown()).await;
+
+    let cluster = cluster_with_clock(dir.path(), 1, true, &["cluster.replicas=1", "cluster.partitions=4"]).await;
+    let channel = channel(&cluster.servers()[0].addresses().client.to_string());
+    until(async || (held_back_slots(&channel).await? == 4).then_some(())).await;
     within(cluster.shutdown()).await;
 }
 

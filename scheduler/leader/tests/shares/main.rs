@@ -1,5 +1,6 @@
 //! The limits of a topic hold for all partitions together, and their shares go where the work is.
 
+mod moves;
 mod suspects;
 mod world;
 
@@ -48,6 +49,7 @@ fn limits_hold_and_no_share_is_lost_under_random_faults() {
                 21..=25 => world.change_coordinator(),
                 26..=27 => change_limits(&mut world),
                 28 if world.partitions() < 4 => world.restore_doubled(),
+                29..=34 => world.move_leader(partition, amount / 2),
                 _ => {}
             }
             let ms = world.random.below(400);

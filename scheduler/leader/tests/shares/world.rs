@@ -12,8 +12,8 @@ use leader::rows::StoreAsRowSource;
 use prost::Message as _;
 use scheduler::command::{Command, CommandKind, Entry, Schedule, SetTopic, Share, TopicSettings, When};
 use scheduler::dispatcher::{
-    Action, Config, ExecutorLeaseRef, Hello, Occupancy, OutcomeReporterId, ProposalResult, ReportedOutcome, SessionId,
-    TermStart, WorkResult,
+    Action, Config, ExecutorLeaseRef, Handover, Hello, Occupancy, OutcomeReporterId, ProposalResult, ReportedOutcome,
+    SessionId, TermStart, WorkResult,
 };
 use scheduler::domain::NoDomain;
 use scheduler::lane::{Class, LaneId, TopicId};
@@ -116,6 +116,8 @@ enum Message {
     /// A report, with the term of the coordinator that it was sent to.
     Report(u64, ShareReport),
     Assignment(ShareAssignment),
+    /// A handover for the partition's leader at the time of its arrival.
+    Handover(usize, Handover),
 }
 
 struct Job {
@@ -276,6 +278,21 @@ impl World {
         self.suspects.retain(|suspect| suspect.partition != number || suspect.is_polled);
     }
 
+    /// Replaces a partition's leader as a drain does. The old leader's handover arrives after this time.
+    pub fn move_leader(&mut self, number: usize, handover_after_ms: u64) {
+        let handover = self.partitions[number].driver.dispatcher.handover(at(self.now));
+        self.change_leader(number, 0);
+        if let Some(handover) = handover {
+            self.messages.push((self.now + handover_after_ms, Message::Handover(number, handover)));
+        }
+    }
+
+    /// Returns the number of slots in which the leaders assume jobs of earlier leaders.
+    pub fn held_back_slots(&self) -> u32 {
+        let statuses = self.partitions.iter().map(|partition| partition.driver.dispatcher.status(at(self.now)));
+        statuses.filter_map(|status| Some(status.held_back_slots.get(&TOPIC)?.count)).sum()
+    }
+
     pub fn lose_jobs(&mut self) {
         self.jobs.clear();
     }
@@ -381,6 +398,11 @@ impl World {
                     let partition = &mut self.partitions[assignment.partition as usize];
                     partition.driver.dispatcher.assign_share(assignment);
                     partition.is_touched = true;
+                }
+                Message::Handover(number, handover) => {
+                    let Partition { driver, store, is_touched, .. } = &mut self.partitions[number];
+                    driver.dispatcher.accept_handover(at(now), handover, &StoreAsRowSource(&*store)).unwrap();
+                    *is_touched = true;
                 }
             }
         }

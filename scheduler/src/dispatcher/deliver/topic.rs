@@ -407,8 +407,9 @@ impl Dispatcher {
 impl TopicState {
     /// Records that this many rows were taken under the topic's limits.
     pub(super) fn charge_limits(&mut self, taken: usize) {
-        if let Some(limit_share) = &mut self.limit_share {
-            limit_share.has_delivered_since_grant |= taken > 0;
+        if let Some(limit_share) = self.limit_share.as_mut().filter(|_| taken > 0) {
+            limit_share.has_delivered_since_grant = true;
+            limit_share.unknown_leases.record_delivery();
         }
         if self.partition_rate_limit_milli().is_some() {
             self.delivery_bucket.take(taken as u64);

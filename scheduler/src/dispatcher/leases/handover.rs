@@ -3,6 +3,9 @@
 //!
 //! The list can be late, incomplete or lost, so the grace periods still apply. It can also name a delivery that never
 //! arrived. So a lease from it is *unconfirmed* until its executor renews or lists it, and its expiry uses no attempt.
+//!
+//! A handover also names the topics of which nothing else runs. Without that, the new leader would hold back the other
+//! slots of their concurrency limits for a whole lease.
 
 use std::sync::Arc;
 
@@ -10,12 +13,50 @@ use super::{Dispatcher, Lease};
 use crate::command::FencingToken;
 use crate::dispatcher::types::{ExecutorLeaseRef, RowLocation, RowSource, SessionId};
 use crate::injected_bugs::{self, Bug};
-use crate::lane::Generation;
+use crate::lane::{Generation, TopicId};
 use crate::store::StoreError;
 use crate::time::{Delay, Now, Timestamp, Uptime};
 
 /// Executors whose names have this prefix run inside the leader, and stop with its term.
 const BUILT_IN_EXECUTOR_PREFIX: &str = "bosingak.";
+
+/// What the leader of an ended term sends to its successor, or one [part](Self::into_parts) of that.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Handover {
+    /// Sorted by namespace.
+    #[prost(message, repeated, tag = "1")]
+    pub leases: Vec<HandedOverLease>,
+    /// Only the last part has it.
+    #[prost(message, optional, tag = "2")]
+    pub end: Option<HandoverEnd>,
+}
+
+/// The statement that all leases of a term have been sent.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct HandoverEnd {
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    /// The topics with a concurrency limit for which that term's leader also knew all leases of earlier terms.
+    #[prost(uint32, repeated, tag = "2")]
+    pub fully_known_topic_ids: Vec<u32>,
+}
+
+impl Handover {
+    /// Returns the handover of a term that ended before its dispatcher started.
+    pub fn of_term_without_deliveries(term: u64) -> Handover {
+        Handover { leases: Vec::new(), end: Some(HandoverEnd { term, fully_known_topic_ids: Vec::new() }) }
+    }
+
+    /// Splits it into parts of at most `leases_max` leases. Send each only after the previous one has been adopted.
+    pub fn into_parts(mut self, leases_max: usize) -> Vec<Handover> {
+        let mut parts = Vec::new();
+        while self.leases.len() > leases_max {
+            parts.push(Handover { leases: self.leases.drain(..leases_max).collect(), end: None });
+        }
+        parts.push(self);
+        parts
+    }
+}
 
 /// A lease of an ended term, as its leader sends it. The fields are those of the dispatcher's own lease, except that
 /// times are durations: two nodes have no monotonic clock in common.
@@ -63,9 +104,27 @@ impl HandedOverLease {
 }
 
 impl Dispatcher {
-    /// Returns the leases for the next leader, sorted by namespace. Those with an undecided outcome are included,
-    /// because their executors will report it again.
-    pub fn leases_to_hand_over(&self, now: Now) -> Vec<HandedOverLease> {
+    /// Returns the handover for the next leader, or `None` if that leader has no use for one. The dispatcher must
+    /// deliver nothing afterwards.
+    pub fn handover(&self, now: Now) -> Option<Handover> {
+        let leases = self.leases_to_hand_over(now);
+        let mut has_limited_topic = false;
+        let mut fully_known_topic_ids = Vec::new();
+        for topic in self.topics.values().filter(|topic| topic.info.settings.concurrency_total > 0) {
+            has_limited_topic = true;
+            if topic.unknown_lease_count() == 0 {
+                fully_known_topic_ids.push(topic.info.id.0);
+            }
+        }
+        if leases.is_empty() && !has_limited_topic {
+            return None;
+        }
+        Some(Handover { leases, end: Some(HandoverEnd { term: self.term.term, fully_known_topic_ids }) })
+    }
+
+    /// Returns the leases for the next leader. Those with an undecided outcome are included, because their executors
+    /// will report it again.
+    fn leases_to_hand_over(&self, now: Now) -> Vec<HandedOverLease> {
         let outlives_term = |held: &Lease| {
             let has_external_executor =
                 !held.executor.is_empty() && !held.executor.starts_with(BUILT_IN_EXECUTOR_PREFIX);
@@ -97,14 +156,14 @@ impl Dispatcher {
 
     /// Continues the leases of an earlier leader, unless this one has newer information about their rows. Returns how
     /// many it adopted.
-    pub fn adopt_handed_over_leases(
+    pub fn accept_handover(
         &mut self,
         now: Now,
-        leases: &[HandedOverLease],
+        handover: Handover,
         source: &dyn RowSource,
     ) -> Result<usize, StoreError> {
         let mut adopted_count = 0;
-        for leases in leases.chunk_by(|one, next| one.namespace == next.namespace) {
+        for leases in handover.leases.chunk_by(|one, next| one.namespace == next.namespace) {
             let references: Vec<_> = leases.iter().map(HandedOverLease::reference).collect();
             let rows = self.leases.locate_inherited_rows(&self.term, &leases[0].namespace, &references, source)?;
             for ((lease, reference), row) in leases.iter().zip(&references).zip(rows) {
@@ -116,7 +175,24 @@ impl Dispatcher {
                 }
             }
         }
+        if let Some(end) = handover.end {
+            self.fully_known_topics_by_term.insert(end.term, end.fully_known_topic_ids);
+            self.free_slots_of_fully_known_topics();
+        }
         Ok(adopted_count)
+    }
+
+    /// Nothing unknown runs in a topic if an earlier leader knew all its leases, and every leader since then has handed
+    /// its own over. After two quick moves, the second leader may not have received the handover of the first.
+    fn free_slots_of_fully_known_topics(&mut self) {
+        for term in (0..self.term.term).rev() {
+            let Some(topic_ids) = self.fully_known_topics_by_term.get(&term) else { return };
+            for &id in topic_ids {
+                if let Some(limit_share) = self.topics.get_mut(&TopicId(id)).and_then(|it| it.limit_share.as_mut()) {
+                    limit_share.unknown_leases.record_all_leases_handed_over();
+                }
+            }
+        }
     }
 
     /// Remembers the release of a lease that this leader does not know, because the handover may follow it. The grace

@@ -11,7 +11,7 @@ mod handover;
 mod table;
 mod take_back;
 
-pub use handover::HandedOverLease;
+pub use handover::{HandedOverLease, Handover, HandoverEnd};
 pub(super) use table::{Lease, LeasePhase, Leases};
 
 use super::Dispatcher;

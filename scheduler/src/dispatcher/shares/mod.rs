@@ -90,8 +90,12 @@ impl TopicState {
     /// Returns the number of slots that are occupied. A slot is free again when the log has decided the outcome.
     pub(super) fn slots_used(&self) -> u32 {
         let known: usize = self.lanes.iter().map(|lane| lane.leased_positions.len()).sum();
-        let unknown = self.limit_share.as_ref().map_or(0, |limit_share| limit_share.unknown_leases.count());
-        u32::try_from(known).unwrap_or(u32::MAX).saturating_add(unknown)
+        u32::try_from(known).unwrap_or(u32::MAX).saturating_add(self.unknown_lease_count())
+    }
+
+    /// Returns the number of slots that leases of earlier leaders may occupy.
+    pub(super) fn unknown_lease_count(&self) -> u32 {
+        self.limit_share.as_ref().map_or(0, |limit_share| limit_share.unknown_leases.count())
     }
 
     /// Returns how many more deliveries the concurrency limit allows, or `None` if there is no limit.

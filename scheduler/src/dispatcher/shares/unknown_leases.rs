@@ -3,7 +3,8 @@
 //!
 //! A new leader assumes that every slot of its share is occupied. The count falls as executors reconnect: the *hello*
 //! that opens an executor's session lists its leases. The stored share lists the executors that may hold leases, so the
-//! count is zero when all of them have sent a hello, and at the latest after one lease duration.
+//! count is zero when all of them have sent a hello, or when the earlier leader has handed all leases over, and at the
+//! latest after one lease duration.
 
 use std::collections::BTreeSet;
 
@@ -32,6 +33,8 @@ pub struct UnknownLeases {
     has_unlisted_executors: bool,
     adopted_leases: BTreeSet<Generation>,
     has_scanned_lanes: bool,
+    /// Whether this leader has delivered a job while leases were unknown.
+    may_have_redelivered: bool,
 }
 
 impl UnknownLeases {
@@ -67,6 +70,18 @@ impl UnknownLeases {
     pub fn record_all_leases_listed(&mut self, executor: &str) {
         self.absent_executors.remove(executor);
         self.clear_if_all_known();
+    }
+
+    pub fn record_delivery(&mut self) {
+        self.may_have_redelivered = true;
+    }
+
+    /// Records that earlier leaders have handed over all their leases. If one of those jobs was delivered again, its
+    /// lease was not adopted and its first attempt may still run, so the count stays.
+    pub fn record_all_leases_handed_over(&mut self) {
+        if !self.may_have_redelivered {
+            *self = UnknownLeases::default();
+        }
     }
 
     /// Records that a lease of an earlier term is now known. It accounts for one slot, because a leader reuses a slot

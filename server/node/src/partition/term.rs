@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use raft::concurrent::spawn;
-use scheduler::dispatcher::{HandedOverLease, WorkResult};
+use scheduler::dispatcher::{Handover, WorkResult};
 use scheduler::read;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::max_supported_level;
@@ -33,7 +33,7 @@ const STEP_DOWN_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const CLOCK_AGREEMENT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sends the leases of an ended term to the next leader.
-type HandOverLeases = dyn Fn(Partition, Vec<HandedOverLease>) -> BoxFuture<'static, ()> + Send + Sync;
+type HandOverLeases = dyn Fn(Partition, Handover) -> BoxFuture<'static, ()> + Send + Sync;
 
 impl Partition {
     /// Follows the partition's leadership until the node stops, and leads whenever this node is elected.
@@ -73,15 +73,19 @@ impl Partition {
                 self.0.proposer.start_following(self.leader_endpoint());
                 self.0.is_leader_ready.send_replace(false);
                 self.0.leadership.send_replace(raft::Leadership::default());
-                if let Some(dispatcher_thread) = dispatcher_thread {
-                    let partition = self.clone();
-                    let hand_over_leases = hand_over_leases.clone();
-                    spawn(async move {
-                        let leases = partition.close_executor_sessions(dispatcher_thread).await;
-                        hand_over_leases(partition, leases).await;
-                        drop(term_token);
-                    });
-                }
+                let partition = self.clone();
+                let hand_over_leases = hand_over_leases.clone();
+                let term = current.term;
+                spawn(async move {
+                    let handover = match dispatcher_thread {
+                        Some(dispatcher_thread) => partition.close_executor_sessions(dispatcher_thread).await,
+                        None => Some(Handover::of_term_without_deliveries(term)),
+                    };
+                    if let Some(handover) = handover {
+                        hand_over_leases(partition, handover).await;
+                    }
+                    drop(term_token);
+                });
                 tracing::info!(partition = self.0.number, term = current.term, "no longer leader");
             } else {
                 self.0.proposer.start_following(self.remote_leader_endpoint(&current));
@@ -105,8 +109,8 @@ impl Partition {
     }
 
     /// Closes the sessions of an ended term, with the address of the new leader. They stay open during the election,
-    /// but receive no deliveries. Returns the term's leases.
-    async fn close_executor_sessions(&self, dispatcher_thread: dispatch::DispatcherThread) -> Vec<HandedOverLease> {
+    /// but receive no deliveries. Returns the term's handover.
+    async fn close_executor_sessions(&self, dispatcher_thread: dispatch::DispatcherThread) -> Option<Handover> {
         let mut leadership = self.0.raft_group.watch_leadership();
         let leader_known = leadership.wait_for(|current| has_elected_leader(self.0.node_id, current));
         let _ = tokio::time::timeout(NEW_LEADER_WAIT_MAX, leader_known).await;

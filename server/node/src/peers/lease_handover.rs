@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use scheduler::dispatcher::HandedOverLease;
+use scheduler::dispatcher::Handover;
 
 use crate::call::CallContext;
 use crate::cluster::queries::Query;
@@ -18,12 +18,13 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends leases to the next leader, which may be this node. If that fails, executors must report their leases
 /// themselves, as after a crash.
-pub(crate) async fn send(node: Node, partition: Partition, leases: Vec<HandedOverLease>) {
+pub(crate) async fn send(node: Node, partition: Partition, handover: Handover) {
     let number = partition.number();
-    for part in leases.chunks(LEASES_PER_QUERY) {
-        let query = AdoptLeasesQuery { leases: part.to_vec() };
-        match node.query_partition(&partition, &query, CallContext::with_timeout(QUERY_TIMEOUT)).await {
-            Ok(adopted) => tracing::info!(partition = number, leases = part.len(), adopted, "handed over leases"),
+    for part in handover.into_parts(LEASES_PER_QUERY) {
+        match node.query_partition(&partition, &part, CallContext::with_timeout(QUERY_TIMEOUT)).await {
+            Ok(adopted) => {
+                tracing::info!(partition = number, leases = part.leases.len(), adopted, "handed over leases");
+            }
             Err(error) => {
                 tracing::info!(partition = number, %error, "cannot hand over leases");
                 return;
@@ -33,20 +34,14 @@ pub(crate) async fn send(node: Node, partition: Partition, leases: Vec<HandedOve
 }
 
 /// Asks a leader to adopt the leases of an earlier one. The response is the number that it adopted.
-#[derive(prost::Message)]
-pub(crate) struct AdoptLeasesQuery {
-    #[prost(message, repeated, tag = "1")]
-    leases: Vec<HandedOverLease>,
-}
-
-impl Query for AdoptLeasesQuery {
+impl Query for Handover {
     const NAME: &'static str = "leases.adopt";
     const LEADER_ONLY: bool = true;
     type Response = u64;
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
         let dispatcher = replica.wait_for_dispatcher().await?;
-        let event = |reply| DispatchEvent::AdoptLeases(self.leases.clone(), reply);
+        let event = |reply| DispatchEvent::AcceptHandover(self.clone(), reply);
         let adopted = dispatcher.send_and_await_reply(replica.number(), event).await;
         Ok(adopted.ok_or_else(|| replica.not_leader_error())? as u64)
     }

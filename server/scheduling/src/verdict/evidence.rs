@@ -131,6 +131,11 @@ pub(super) struct TopicEvidence {
     /// The part of `blocked` that becomes due within [`LEAD_TIME_MS`].
     #[prost(message, repeated, tag = "25")]
     pub blocked_cells: Vec<DueCell>,
+    /// The slots of the concurrency limit in which jobs of an earlier leader may still run, and until when.
+    #[prost(uint32, tag = "26")]
+    pub held_back_slots: u32,
+    #[prost(uint64, tag = "27")]
+    pub slots_held_back_until_ms: u64,
 }
 
 /// A *cell*: the number of triggers that are due from `from` up to and including `to`, in Unix milliseconds.
@@ -340,6 +345,10 @@ fn read_topic_evidence(
         settings_version: topic.settings_version,
         ..TopicEvidence::default()
     };
+    if let Some(slots) = dispatch_state.dispatcher_snapshot.held_back_slots.get(&topic.id) {
+        evidence.held_back_slots = slots.count;
+        evidence.slots_held_back_until_ms = slots.until.as_millis();
+    }
     let cell_of_slot = |&(from, to, certain_count): &(u64, u64, u64)| DueCell {
         from: from.max(now).min(to),
         to,

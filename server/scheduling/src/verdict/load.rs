@@ -59,6 +59,9 @@ pub(super) struct TopicLoad {
     /// Some of its triggers are created by the jobs of another topic.
     pub has_follow_on_work: bool,
     pub running: u64,
+    /// The slots of its concurrency limit in which jobs of earlier leaders may still run, and until when.
+    pub held_back_slots: u32,
+    pub slots_held_back_until_ms: u64,
     pub due_undispatched: u64,
     pub longest_undispatched_ms: u64,
     pub blocked: u64,
@@ -176,6 +179,8 @@ fn sum_topic(parts: Vec<TopicEvidence>) -> (TopicLoad, Vec<SeriesGroup>) {
         load.pause = load.pause.or(part.pause);
         load.cells.append(&mut part.cells);
         load.running += part.running;
+        load.held_back_slots += part.held_back_slots;
+        load.slots_held_back_until_ms = load.slots_held_back_until_ms.max(part.slots_held_back_until_ms);
         load.due_undispatched += part.due_undispatched;
         load.longest_undispatched_ms = load.longest_undispatched_ms.max(part.longest_undispatched_ms);
         load.blocked += part.blocked;

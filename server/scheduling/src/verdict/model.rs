@@ -264,6 +264,7 @@ impl<'a> TopicModel<'a> {
             // The failure is stored, but the node that counted it has lost its memory.
             findings.push((false, self.finding(Kind::UnknownRecovery, load.dead_or_retrying)));
         }
+        findings.extend(self.held_back_slots().map(|finding| (false, finding)));
         findings.extend(self.stuck_series());
         if load.blocking_dead_letters > 0 {
             findings.push((true, self.finding(Kind::DeadLetter, load.blocking_dead_letters)));
@@ -276,6 +277,22 @@ impl<'a> TopicModel<'a> {
             findings.push((false, self.finding(Kind::Unavailable, 0)));
         }
         findings
+    }
+
+    /// Describes the slots that new leaders leave unused, if work is due before they are free. That is only a doubt,
+    /// because the executors may report their jobs at any moment.
+    fn held_back_slots(&self) -> Option<Finding> {
+        let load = self.load;
+        let first_due = load.cells.first()?.from;
+        if load.held_back_slots == 0 || first_due >= load.slots_held_back_until_ms {
+            return None;
+        }
+        Some(Finding {
+            at: timestamp_field_from_ms(first_due),
+            late_by: proto_duration(load.slots_held_back_until_ms.saturating_sub(self.cluster.now) as f64),
+            limit: load.settings.concurrency_total.into(),
+            ..self.finding(Kind::HeldBackSlots, load.held_back_slots.into())
+        })
     }
 
     /// Returns the worst of the runs that hold up their series for unusually long, with `true` for a problem.
@@ -661,6 +678,19 @@ mod tests {
         assert_eq!(verdict.problems, []);
         assert_eq!(verdict.doubts.iter().map(Finding::kind).collect::<Vec<_>>(), [Kind::UnknownExecutors]);
         assert_eq!(verdict.peaks[0].finish, None);
+    }
+
+    #[test]
+    fn held_back_slots_are_a_doubt_only_for_work_that_is_due_before_they_are_free() {
+        let doubts = |due| {
+            let mut load = load("w", Some((100.0, false)), [(due, 1)]);
+            (load.settings.concurrency_total, load.held_back_slots, load.slots_held_back_until_ms) = (4, 3, 600_000);
+            verdict([("partner", load)]).doubts.into_iter().map(|doubt| doubt.text).collect::<Vec<_>>()
+        };
+        let expected = "shop/partner: 3 of its 4 concurrency slots are held back for up to 10m, because jobs from before \
+                        a change of leader may still run";
+        assert_eq!(doubts(599_999), [expected]);
+        assert_eq!(doubts(600_000), [""; 0]);
     }
 
     #[test]

@@ -46,6 +46,10 @@ pub(super) fn describe_finding(finding: &Finding, is_problem: bool) -> String {
         Kind::UnknownExecutors => {
             "its executors are unknown: a leader is new, or there are too many polling workers to list".to_owned()
         }
+        Kind::HeldBackSlots => format!(
+            "{count} of its {limit} concurrency slots are held back for up to {late_by}, because jobs from before a \
+             change of leader may still run"
+        ),
         Kind::UnknownRecovery => "it has failed work, and no later success is known".to_owned(),
         Kind::Unavailable | Kind::Unspecified => "the dates of some of its series could not be calculated".to_owned(),
     };

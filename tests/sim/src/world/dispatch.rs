@@ -14,7 +14,7 @@ use proto::v1;
 use proto::v1::work_response::Message;
 use scheduler::command::{Abort, CommandKind};
 use scheduler::dispatcher::{
-    Action, Config, ExecutorLeaseRef, HandedOverLease, IdleDemand, Occupancy, OutcomeReporterId, ProposalResult,
+    Action, Config, ExecutorLeaseRef, Handover, IdleDemand, Occupancy, OutcomeReporterId, ProposalResult,
     ReportedOutcome, SessionId, TermStart,
 };
 use scheduler::injected_bugs::{self, Bug};
@@ -82,7 +82,7 @@ enum Heard {
     /// The outcome of a cross-partition step.
     Step(ReportedOutcome),
     /// The leases of an earlier leader.
-    Leases(Vec<HandedOverLease>),
+    Leases(Handover),
 }
 
 impl World {
@@ -161,9 +161,9 @@ impl World {
     }
 
     /// Queues the leases of an earlier leader for the dispatcher.
-    pub fn leases_arrive(&mut self, number: usize, leases: Vec<HandedOverLease>) {
+    pub fn leases_arrive(&mut self, number: usize, handover: Handover) {
         if let Some(desk) = self.desk(number) {
-            desk.inbox.push_back(Heard::Leases(leases));
+            desk.inbox.push_back(Heard::Leases(handover));
             self.turn_in(number, 0);
         }
     }
@@ -324,9 +324,9 @@ impl World {
                     self.broke(format!("the dispatcher of node {number} cannot abort: {error}"));
                 }
             }
-            Heard::Leases(leases) => {
+            Heard::Leases(handover) => {
                 let rows = StoreAsRowSource(&self.nodes[number].store);
-                match desk.driver.dispatcher.adopt_handed_over_leases(now, &leases, &rows) {
+                match desk.driver.dispatcher.accept_handover(now, handover, &rows) {
                     Ok(adopted) => self.coverage.leases_handed_over += adopted as u64,
                     Err(error) => self.broke(format!("the dispatcher of node {number} cannot adopt: {error}")),
                 }
@@ -562,7 +562,9 @@ impl World {
         self.coverage.leader_lost_with_leases += u64::from(holds);
         if self.nodes[number].up {
             let now = Now { time: Timestamp::MIN, uptime: self.uptime(number) };
-            self.begin_lease_handover(number, desk.driver.dispatcher.leases_to_hand_over(now));
+            if let Some(handover) = desk.driver.dispatcher.handover(now) {
+                self.begin_lease_handover(number, handover);
+            }
         }
         for call in desk.aborts.into_values() {
             self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::outcome_unknown()));

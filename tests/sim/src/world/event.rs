@@ -4,7 +4,7 @@ use checkers::history::{Key, Request};
 use leader::due_times::{DueCounts, SplitTask};
 use proto::v1;
 use scheduler::command::CommandKind;
-use scheduler::dispatcher::HandedOverLease;
+use scheduler::dispatcher::Handover;
 use scheduler::read::TriggerView;
 use scheduler::reply::Reply;
 
@@ -79,7 +79,7 @@ pub enum NodeEvent {
     /// The node tries to send the leases of its ended term to the next leader.
     SendLeases(PendingLeases),
     /// The leases of an earlier leader arrive.
-    LeasesArrive(Vec<HandedOverLease>),
+    LeasesArrive(Handover),
     /// The count of a wheel slot's rows completes.
     Counted(SplitTask, DueCounts),
     /// Reads that have waited too long are rejected.

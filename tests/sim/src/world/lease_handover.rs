@@ -1,6 +1,6 @@
 //! Replaces the server's query that takes the leases of an ended term to the next leader.
 
-use scheduler::dispatcher::HandedOverLease;
+use scheduler::dispatcher::Handover;
 
 use crate::events::{MS, Micros};
 use crate::world::{NodeEvent, World};
@@ -13,17 +13,15 @@ const RETRY_FOR: Micros = 2_500 * MS;
 /// Leases that wait for the next leader.
 #[derive(Debug)]
 pub struct PendingLeases {
-    leases: Vec<HandedOverLease>,
+    handover: Handover,
     until: Micros,
 }
 
 impl World {
     /// Starts the handover of the leases of a term that has ended.
-    pub fn begin_lease_handover(&mut self, number: usize, leases: Vec<HandedOverLease>) {
-        if !leases.is_empty() {
-            let pending = PendingLeases { leases, until: self.now() + RETRY_FOR };
-            self.at_node(self.now(), number, NodeEvent::SendLeases(pending));
-        }
+    pub fn begin_lease_handover(&mut self, number: usize, handover: Handover) {
+        let pending = PendingLeases { handover, until: self.now() + RETRY_FOR };
+        self.at_node(self.now(), number, NodeEvent::SendLeases(pending));
     }
 
     /// Sends leases to the leader that this node knows, or tries again later.
@@ -35,7 +33,7 @@ impl World {
         if let Some(leader) = leader.filter(is_ready)
             && let Some(arrival) = self.net.stream(now, now, number, leader)
         {
-            self.at_node(arrival, leader, NodeEvent::LeasesArrive(pending.leases));
+            self.at_node(arrival, leader, NodeEvent::LeasesArrive(pending.handover));
         } else if now < pending.until {
             self.at_node(now + RETRY_EVERY, number, NodeEvent::SendLeases(pending));
         }

@@ -373,7 +373,7 @@ impl World {
             NodeEvent::Turn(alarm) => self.turn_alarm(node, alarm),
             NodeEvent::Dispatch(term) => self.begin_dispatch(node, term),
             NodeEvent::SendLeases(pending) => self.send_leases(node, pending),
-            NodeEvent::LeasesArrive(leases) => self.leases_arrive(node, leases),
+            NodeEvent::LeasesArrive(handover) => self.leases_arrive(node, handover),
             NodeEvent::Counted(counting, counts) => self.counted(node, counting, counts),
             NodeEvent::ReadsExpire => self.expire_reads(node),
             NodeEvent::HelloExpires(stream) => self.hello_expires(node, stream),

@@ -202,6 +202,15 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
             ),
             topic_link(),
         ),
+        FindingKind::HeldBackSlots => (
+            tr!(
+                cx,
+                "{name}: 리더가 바뀌기 전의 작업이 실행 중일 수 있어, 동시 실행 {limit}개 중 {count}개를 최대 {late_by} 동안 쓰지 않습니다.",
+                "{name} leaves {count} of its {limit} concurrency slots unused for up to {late_by}, because jobs from \
+                 before a change of leader may still run."
+            ),
+            topic_link(),
+        ),
         FindingKind::FailingProvider if !is_certain => (
             tr!(
                 cx,

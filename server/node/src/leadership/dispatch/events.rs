@@ -72,10 +72,10 @@ impl DispatchLoop {
                 self.unary_renewal_count += u64::from(!answer.extended.is_empty());
                 let _ = reply.send(answer);
             }
-            DispatchEvent::AdoptLeases(leases, reply) => {
+            DispatchEvent::AcceptHandover(handover, reply) => {
                 let snapshot = self.store()?.snapshot();
                 let rows = StoreAsRowSource(&StoreReadAdapter(&snapshot));
-                let _ = reply.send(self.driver.dispatcher.adopt_handed_over_leases(now, &leases, &rows)?);
+                let _ = reply.send(self.driver.dispatcher.accept_handover(now, handover, &rows)?);
             }
             // A streaming executor may renew its leases with unary calls. That does not make it a polling worker.
             DispatchEvent::PollerSeen(name, PollerActivity::Renewal(_))

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use proto::v1;
 use scheduler::command::Abort;
 use scheduler::dispatcher::{
-    Delivery, ExecutorLeaseRef, ExtendResult, HandedOverLease, Hello, IdleDemand, MinuteActivity, Occupancy,
-    OutcomeResult, ReportedOutcome, RunningAttempt, RunningTriggers, SessionId, Topic, Welcome,
+    Delivery, ExecutorLeaseRef, ExtendResult, Handover, Hello, IdleDemand, MinuteActivity, Occupancy, OutcomeResult,
+    ReportedOutcome, RunningAttempt, RunningTriggers, SessionId, Topic, Welcome,
 };
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
 use scheduler::shares::{ShareAssignment, ShareReport};
@@ -94,7 +94,7 @@ pub enum DispatchEvent {
         reply: oneshot::Sender<ExtendResult>,
     },
     /// An earlier leader hands over its leases. The reply is the number that were adopted.
-    AdoptLeases(Vec<HandedOverLease>, oneshot::Sender<usize>),
+    AcceptHandover(Handover, oneshot::Sender<usize>),
     /// A polling worker made a call, which may not have reached this partition.
     PollerSeen(PollerName, PollerActivity),
     /// A node lists the workers that poll at it.
@@ -142,8 +142,8 @@ pub enum DispatchEvent {
 /// Stops a dispatcher after its term.
 pub(super) struct StopRequest {
     pub new_leader_address: Option<String>,
-    /// Receives the leases for the new leader.
-    pub reply: oneshot::Sender<Vec<HandedOverLease>>,
+    /// Receives the handover for the new leader.
+    pub reply: oneshot::Sender<Option<Handover>>,
 }
 
 /// A request for the figures that a dispatcher keeps about its topics.

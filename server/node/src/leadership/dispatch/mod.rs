@@ -226,7 +226,7 @@ impl DispatchLoop {
         let mut leader = None;
         if let Some(StopRequest { new_leader_address, reply }) = stop {
             leader = new_leader_address;
-            let _ = reply.send(self.driver.dispatcher.leases_to_hand_over(self.now()));
+            let _ = reply.send(self.driver.dispatcher.handover(self.now()));
         }
         for session in self.outboxes.into_values() {
             session.send(SessionMessage::GoAway { reason: reason.clone(), leader: leader.clone() });

@@ -427,6 +427,7 @@ pub(crate) fn idle_status() -> Status {
         delivery_count: 0,
         poll_deliveries: 0,
         lost_lease_count: 0,
+        held_back_slots: Default::default(),
     }
 }
 

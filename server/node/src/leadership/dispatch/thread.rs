@@ -1,6 +1,6 @@
 //! Starts and stops the dispatcher's thread.
 
-use scheduler::dispatcher::HandedOverLease;
+use scheduler::dispatcher::Handover;
 use tokio::sync::{oneshot, watch};
 
 use super::messages::StopRequest;
@@ -42,10 +42,10 @@ impl DispatcherThread {
         let _ = (&mut self.ended).await;
     }
 
-    /// Stops the dispatcher, and returns its leases. Its sessions receive the address of the new leader.
-    pub async fn stop(self, new_leader_address: Option<String>) -> Vec<HandedOverLease> {
-        let (reply, leases) = oneshot::channel();
+    /// Stops the dispatcher, and returns its handover. Its sessions receive the address of the new leader.
+    pub async fn stop(self, new_leader_address: Option<String>) -> Option<Handover> {
+        let (reply, handover) = oneshot::channel();
         let _ = self.stop.send(StopRequest { new_leader_address, reply });
-        leases.await.unwrap_or_default()
+        handover.await.ok()?
     }
 }
