@@ -80,6 +80,11 @@ impl Cron {
         self.pattern.matches(day)
     }
 
+    /// Works like [`matches`](Self::matches), but ignores the years of a Quartz rule.
+    pub fn matches_in_any_year(&self, day: Date) -> bool {
+        self.pattern.matches_in_any_year(day)
+    }
+
     /// Returns the times of a matching day, earliest first.
     pub fn times_of_day(&self) -> Vec<Time> {
         self.pattern.times_of_day().collect()
@@ -108,6 +113,7 @@ impl Cron {
                 warnings.extend(ignored.or_else(|| kind.uneven_step_warning(item)));
             }
         }
+        warnings.extend(self.missing_day_warnings(&fields));
         if self.dialect == Dialect::Unix && self.is_dialect_inferred {
             let with_seconds = format!("0 {}", fields.join(" "));
             for other in [Dialect::Spring, Dialect::Quartz] {
@@ -122,6 +128,25 @@ impl Cron {
                     ));
                 }
             }
+        }
+        warnings
+    }
+
+    /// Warns of days that some months lack. Unlike an rrule, a cron rule cannot state what should happen then.
+    fn missing_day_warnings(&self, fields: &[&str]) -> Vec<String> {
+        let mut warnings = Vec::new();
+        // A step such as `*/10` reaches day 31 only by chance.
+        let day_field = fields.get(if self.dialect == Dialect::Unix { 2 } else { 3 });
+        let has_step = day_field.is_some_and(|text| text.contains('/'));
+        if !has_step && let Some(day) = self.pattern.day_missing_in_some_month() {
+            warnings.push(format!(
+                "a month without day {day} does not get that run. For the last day of each month, write L as the day"
+            ));
+        }
+        if self.pattern.has_fifth_weekday() {
+            let warning = "a month without that fifth weekday does not get that run. For the last one, write L instead \
+                           of #5, as in FRIL";
+            warnings.push(warning.to_owned());
         }
         warnings
     }

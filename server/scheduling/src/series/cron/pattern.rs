@@ -45,10 +45,14 @@ pub enum WeekDay {
 
 impl Pattern {
     pub fn matches(&self, date: Date) -> bool {
+        self.years.as_ref().is_none_or(|years| years.contains(&date.year())) && self.matches_in_any_year(date)
+    }
+
+    /// Ignores the field of years.
+    pub fn matches_in_any_year(&self, date: Date) -> bool {
         let day = || self.days_of_month.iter().any(|day| day.matches(date));
         let weekday = || self.weekdays.iter().any(|weekday| weekday.matches(date));
         self.months.contains(&date.month().into())
-            && self.years.as_ref().is_none_or(|years| years.contains(&date.year()))
             && if self.matches_day_or_weekday { day() || weekday() } else { weekday() && day() }
     }
 
@@ -59,6 +63,29 @@ impl Pattern {
                 self.seconds.iter().map(move |second| Time::constant(*hour as i8, *minute as i8, *second as i8, 0))
             })
         })
+    }
+
+    /// Returns a day of the rule that one of its months can lack, unless the rule also has that month's last day.
+    pub fn day_missing_in_some_month(&self) -> Option<i16> {
+        // A common year and a leap year have every length of a month.
+        let months = [2001, 2004].into_iter().flat_map(|year| self.months.iter().map(move |month| (year, *month)));
+        for (year, month) in months {
+            let last = i16::from(jiff::civil::date(year, month as i8, 1).days_in_month());
+            let last_days = [MonthDay::Number(last), MonthDay::DaysBeforeLast(0)];
+            if last_days.iter().any(|day| self.days_of_month.contains(day)) {
+                continue;
+            }
+            let missing = self.days_of_month.iter().filter_map(|day| day.number()).find(|number| *number > last);
+            if missing.is_some() {
+                return missing;
+            }
+        }
+        None
+    }
+
+    /// Returns whether the rule has a fifth weekday, such as `FRI#5`, which most months lack.
+    pub fn has_fifth_weekday(&self) -> bool {
+        self.weekdays.iter().any(|weekday| matches!(weekday, WeekDay::Nth { nth: 5, .. }))
     }
 
     /// Returns whether two patterns match the same days and times of day. Both must match every year.
@@ -72,6 +99,14 @@ impl Pattern {
 }
 
 impl MonthDay {
+    /// Returns `None` for a day that counts from the end of the month.
+    fn number(self) -> Option<i16> {
+        match self {
+            MonthDay::Number(day) | MonthDay::NearestWeekday(day) | MonthDay::NearestWeekdayOrSkip(day) => Some(day),
+            MonthDay::DaysBeforeLast(_) | MonthDay::WeekdayNearestDaysBeforeLast(_) => None,
+        }
+    }
+
     fn matches(self, date: Date) -> bool {
         let day = i16::from(date.day());
         let last = i16::from(date.days_in_month());
