@@ -152,8 +152,10 @@ async fn a_series_that_keeps_skipping_is_reported_and_its_work_can_be_aborted() 
 async fn a_manual_run_follows_the_overlap_policy_and_is_idempotent() {
     let (one, http) = start().await;
     let path = format!("{BASE}/series/s");
-    let series =
-        json!({"every": "300d", "start": "2020-01-01T00:00", "overlap": "buffer_one", "trigger": {"topic": "t"}});
+    let series = json!({
+        "every": "300d", "start": "2020-01-01T00:00", "timeZone": "UTC", "overlap": "buffer_one",
+        "trigger": {"topic": "t"},
+    });
     assert_eq!(http.put(&path, series).await.status, 200);
     let run = async |key: &str| http.post(&format!("{path}/run-now"), json!({"requestId": key})).await.json;
     let started = run("one").await;

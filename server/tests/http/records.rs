@@ -25,7 +25,7 @@ fn records() -> Vec<(&'static str, Value)> {
     });
     let birthday = json!({
         "rrule": "FREQ=YEARLY", "start": "2027-02-14T09:00", "timeZone": "Asia/Seoul", "weekend": "SUN",
-        "trigger": { "topic": "greet", "payload": "/w==" },
+        "dayOff": "skip", "trigger": { "topic": "greet", "payload": "/w==" },
     });
     let tea = json!({
         "name": "녹차", "brand": "별다방", "priceWon": 5_000, "onSale": true, "remindDays": [], "remindHour": 0,

@@ -64,7 +64,7 @@ async fn the_built_in_calendar_takes_changes_and_can_be_reset() {
     let (one, _, http) = start().await;
     let path = format!("{CALENDARS}/kr-holidays");
     let preview = async || {
-        let series = rule(json!({ "cron": "0 9 1,3 3 *", "calendars": ["kr-holidays"] }));
+        let series = rule(json!({ "cron": "0 9 1,3 3 *", "calendars": ["kr-holidays"], "dayOff": "skip" }));
         let answer = http.post(&format!("{SERIES}/preview"), json!({ "series": series, "count": 2 })).await;
         column(&answer.json["occurrences"], "note")
     };
@@ -219,7 +219,7 @@ async fn the_status_describes_the_rule_and_warns() {
     assert_eq!((&stored["cronDialect"], &status["warnings"]), (&json!("CRON_DIALECT_QUARTZ"), &json!([])));
     for (fields, warning) in [
         (json!({ "cron": "*/90 * * * *" }), "90"),
-        (json!({ "every": "24h" }), "ignores the time zone"),
+        (json!({ "cron": "0 9 31 * *" }), "write L as the day"),
         (json!({ "cron": "0 9 14 * *", "dayOff": "DAY_OFF_PREVIOUS" }), "2027-02-14T09:00 does not run"),
         (json!({ "cron": "0 9 * * SUN", "weekend": "SUN" }), "no occurrence"),
     ] {

@@ -1,5 +1,6 @@
 //! Series: the calculation of dates, the state machine, and calls to nodes.
 
+mod ambiguity;
 mod calendars;
 mod calls;
 mod clocks;

@@ -64,7 +64,7 @@ impl Rrule {
     }
 
     /// Returns the length of the shortest month in which the rule can have a date.
-    fn shortest_month_days(&self) -> i32 {
+    pub(super) fn shortest_month_days(&self) -> i32 {
         if self.calendar_scale == CalendarScale::KoreanLunar {
             return 29;
         }

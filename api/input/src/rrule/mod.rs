@@ -5,8 +5,10 @@
 //! depend on the other days of the period, so these rules list the whole period.
 //!
 //! `describe` puts a rule into words, and `scale` has the calendars in which a rule counts its months and years.
+//! `gaps` finds the rules that silently leave out some of them.
 
 mod describe;
+mod gaps;
 mod parse;
 mod scale;
 #[cfg(test)]
@@ -17,6 +19,7 @@ use std::collections::BTreeSet;
 use jiff::civil::{Date, DateTime, Weekday};
 use parking_lot::Mutex;
 
+pub use gaps::Gap;
 use scale::{CalendarScale, DayRange, Month, MonthCode};
 
 /// A rule with its start. Parts that the text omits are derived from the start.

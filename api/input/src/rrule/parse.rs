@@ -37,12 +37,12 @@ impl Rrule {
             end: RuleEnd::Never,
             last_period_cache: Mutex::default(),
         };
-        let text = text.to_ascii_uppercase().replace(' ', "");
-        if text.contains("DTSTART") {
+        let parts = split_parts(text);
+        if parts.iter().any(|part| part.contains("DTSTART")) {
             return Err("expected no DTSTART: use the field start instead".into());
         }
         let mut part_names = BTreeSet::new();
-        for part in text.trim_start_matches("RRULE:").split(';').filter(|part| !part.is_empty()) {
+        for part in parts.iter().map(String::as_str) {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
             if !part_names.insert(name) {
                 return Err(format!("expected {name} only once"));
@@ -148,6 +148,12 @@ impl Rrule {
         }
         Ok(self)
     }
+}
+
+/// Splits a rule into parts such as `FREQ=DAILY`, in upper case and without spaces.
+pub(super) fn split_parts(text: &str) -> Vec<String> {
+    let text = text.to_ascii_uppercase().replace(' ', "");
+    text.trim_start_matches("RRULE:").split(';').filter(|part| !part.is_empty()).map(str::to_owned).collect()
 }
 
 fn parse_frequency(text: &str) -> Option<Frequency> {

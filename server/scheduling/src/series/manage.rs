@@ -24,6 +24,7 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         let traceparent = node::wire::trace::parse_traceparent(&message.traceparent)?;
         let requested = message.series.unwrap_or_default();
         let id = requested.id.clone();
+        let requested_day_off = requested.day_off();
         let mut settings = convert::parse_settings(requested, self.node.time_zones())?;
         if !settings.rule.calendar_ids().is_empty() {
             // Wait until this replica has applied all committed changes of the calendars.
@@ -31,6 +32,13 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         }
         let rule_with_days_off = self.load_rule_with_days_off(leader.replica, leader.namespace, &settings.rule)?;
         rule_with_days_off.check_calendars_exist()?;
+        let now = leader.replica.current_time().as_millis();
+        if let Err(ambiguity) = rule_with_days_off.check_unambiguous(&settings.rule, requested_day_off, now) {
+            let read = leader.replica.read_few_rows_linearizable(|rows| series::get(rows, leader.namespace, &id));
+            if read.await?.is_none_or(|stored| stored.settings.rule != settings.rule) {
+                return Err(ambiguity);
+            }
+        }
         let admission = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         admission.check_topic_not_reserved("series.trigger.topic", &settings.template.topic).await?;
         let payload = &mut settings.template.payload;

@@ -5,7 +5,7 @@
 //! which calculates the dates. The *named calendars* that callers manage list its days off.
 //!
 //! - `calendar` calculates the dates of a rule, and `days_off` decides what happens on each day. `upcoming` lists the
-//!   dates of the near future.
+//!   dates of the near future. `calendar::ambiguity` rejects a new rule that would silently leave out or shift dates.
 //! - `named_calendars` handles CalendarService. `calendar_sync` copies calendars from partition 0 to the others, and
 //!   `calendar_expiry` warns when a series is about to outlast its calendar.
 //! - [`plan`] builds the leader's commands from a series and its calendar, and `timers` completes the timers.

@@ -1,6 +1,6 @@
 //! PreviewSeries: returns the next dates of a rule or of a stored series. It changes nothing.
 
-use domain::series::Date;
+use domain::series::{Date, Rule, check_id};
 use node::call::CallContext;
 use node::error::Error;
 use node::sharing::turns;
@@ -49,6 +49,12 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
         let calendar = self.load_rule_with_days_off(&self.node.settings_replica()?, namespace, &rule)?;
         if !is_stored {
             calendar.check_calendars_exist()?;
+            let now = self.node.current_time().as_millis();
+            if let Err(ambiguity) = calendar.check_unambiguous(&rule, series.day_off(), now)
+                && !self.is_stored_rule(namespace, &series, &rule, call).await?
+            {
+                return Err(ambiguity);
+            }
         }
         let after = match message.from_time.as_str() {
             "" => self.node.current_time().as_millis(),
@@ -87,5 +93,33 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
             paused: stored_status.state() == v1::SeriesState::Paused,
             warnings: if is_stored { stored_status.warnings } else { calendar.warnings(after) },
         })
+    }
+}
+
+impl SeriesHandler {
+    /// Returns whether the series that `requested` names is stored with this rule.
+    async fn is_stored_rule(
+        &self,
+        namespace: &str,
+        requested: &v1::Series,
+        rule: &Rule,
+        call: CallContext,
+    ) -> Result<bool, Error> {
+        // The Spring starter of 0.7.0 previews its rules at each start. It sends no id, but that equals the topic.
+        let id = match &requested.trigger {
+            Some(template) if requested.id.is_empty() => &template.topic,
+            _ => &requested.id,
+        };
+        if check_id("series.id", id).is_err() {
+            return Ok(false);
+        }
+        let request = v1::GetSeriesRequest { namespace: namespace.to_owned(), id: id.clone() };
+        let stored = match self.handle_or_forward_to_leader(request, CallContext::with_timeout(call.time_left())).await
+        {
+            Ok(response) => response.series.unwrap_or_default(),
+            Err(error) if tonic::Status::from(error.clone()).code() == tonic::Code::NotFound => return Ok(false),
+            Err(error) => return Err(error),
+        };
+        Ok(convert::validated_rule_from_proto(&stored, self.node.time_zones())? == *rule)
     }
 }

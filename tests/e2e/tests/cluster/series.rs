@@ -20,6 +20,7 @@ async fn put_all(client: &client::Client, first_s: i64) {
             id: format!("job-{number}"),
             rule: Some(Rule::Every(prost_types::Duration { seconds: 86_400, nanos: 0 })),
             start: start.clone(),
+            time_zone: "UTC".into(),
             trigger: Some(Template { topic: "nightly".into(), ..Template::default() }),
             ..Series::default()
         };

@@ -28,14 +28,14 @@ struct RuleOptions {
     every: Option<Duration>,
     /// An RFC 5545 recurrence rule, as in "FREQ=WEEKLY;INTERVAL=2;BYDAY=WE". It may have FREQ (DAILY to YEARLY),
     /// INTERVAL, BYDAY, BYMONTHDAY, BYMONTH, BYSETPOS, WKST, and COUNT or UNTIL. RSCALE=DANGI and SKIP select Korean
-    /// lunar dates. Needs --zone and --start.
+    /// lunar dates. Needs --zone and --start, and SKIP if some months or years lack its date.
     #[arg(long, value_name = "RULE", requires_all = ["zone", "start"])]
     rrule: Option<String>,
     /// The time zone of the rule, as in Asia/Seoul.
     #[arg(long, visible_alias = "time-zone")]
     zone: Option<String>,
-    /// The earliest local time at which the series runs, as in 2027-01-06T14:00; UTC without --zone. It also sets the
-    /// time of day of --rrule.
+    /// The earliest local time at which the series runs, as in 2027-01-06T14:00. Needs --zone. It also sets the time of
+    /// day of --rrule.
     #[arg(long, value_name = "TIME")]
     start: Option<String>,
     /// The policy for a local time that a clock change skips or repeats.
@@ -44,7 +44,8 @@ struct RuleOptions {
     /// A calendar whose days are days off, as in kr-holidays. Can be repeated.
     #[arg(long = "calendar", value_name = "ID")]
     calendars: Vec<String>,
-    /// The policy for an occurrence on a day off. With --calendar or --weekend, the default is skip.
+    /// The policy for an occurrence on a day off. With --calendar or --weekend, the default is skip. A rule that is
+    /// rarer than weekly has no default.
     #[arg(long, value_enum, value_name = "POLICY", ignore_case = true)]
     day_off: Option<DayOffPolicy>,
     /// The weekdays that are days off, as in SAT,SUN, or none. The default is none with skip, and otherwise SAT,SUN.

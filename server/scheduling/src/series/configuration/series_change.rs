@@ -29,6 +29,7 @@ impl LeaderHandler<v1::PreviewSeriesChangeRequest> for SeriesHandler {
         let stored_message = stored.clone().map(|series| self.to_proto(leader, series)).transpose()?;
         let mut response = Response { stored: stored_message, ..Default::default() };
         let stored_payload = response.stored.as_mut().map(take_payload);
+        let requested_day_off = wanted.as_ref().map(v1::Series::day_off).unwrap_or_default();
         let settings = match (wanted, &stored) {
             (Some(mut wanted), _) => {
                 wanted.id.clone_from(&id);
@@ -64,11 +65,14 @@ impl LeaderHandler<v1::PreviewSeriesChangeRequest> for SeriesHandler {
         if !is_rule_new && new_calendars.is_empty() {
             return Ok(response);
         }
+        let now = leader.replica.current_time().as_millis();
+        if is_rule_new {
+            new_rule.check_unambiguous(&settings.rule, requested_day_off, now)?;
+        }
         let before = match stored {
             Some(series) => Some(Schedule { rule: load_rule(&series.settings.rule, &[])?, series }),
             None => None,
         };
-        let now = leader.replica.current_time().as_millis();
         deadline::run_blocking(|| {
             turns::as_read(|| add_effects_on_runs(&mut response, before, settings, new_rule, now))
         });

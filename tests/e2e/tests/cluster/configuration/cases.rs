@@ -72,6 +72,7 @@ async fn an_invalid_file_changes_nothing_and_its_error_names_the_line() {
         ("0 9 25 * *", "0 25 9 * *", "shop.toml:5: series[0].cron: "),
         ("Asia/Seoul", "Seoul", "shop.toml:6: series[0].time_zone: "),
         ("[\"office\"]", "[\"ofice\"]", "shop.toml:7: series[0].calendars"),
+        ("dayOff = \"previous\"", "", "shop.toml:3: series[0].day_off: expected a policy"),
         ("dayOff", "daysOff", "shop.toml:8: series[0].daysOff: no such field"),
         ("payloadText", "payload", "shop.toml:10: series[0].trigger.payload: expected payloadText"),
         ("payloadText", "payloadJson", "shop.toml:10: series[0].trigger.payloadJson: expected a table"),

@@ -140,7 +140,7 @@ fn random_series(random: &mut Random, id: &'static str) -> Object {
         ];
         series.set_any(random, "/calendars", &calendars);
         let policies = [
-            ("", json!("DAY_OFF_SKIP")),
+            ("dayOff = 'skip'", json!("DAY_OFF_SKIP")),
             ("dayOff = 'next'", json!("DAY_OFF_NEXT")),
             ("dayOff = 'previous'", json!("DAY_OFF_PREVIOUS")),
         ];

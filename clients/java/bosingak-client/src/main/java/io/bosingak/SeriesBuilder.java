@@ -18,12 +18,14 @@ import java.util.stream.Collectors;
 
 /** Creates or changes a recurring series. It needs one of {@code cron}, {@code every} and {@code rrule}. */
 public final class SeriesBuilder extends ContentBuilder<SeriesBuilder> {
+    private final String id;
     private final String path;
     private final Map<String, Object> body = Json.object("trigger", content);
 
     SeriesBuilder(Context context, String topic, String id) {
         super(context, topic);
         path = "series/" + Checks.segment("id", id);
+        this.id = id;
     }
 
     /** Sets a cron expression in the server's default dialect. */
@@ -118,7 +120,10 @@ public final class SeriesBuilder extends ContentBuilder<SeriesBuilder> {
      * @hidden
      */
     public void checkRule() {
-        context.call("series.preview", "POST", "series/preview", Json.object("series", body, "count", 1), null);
+        // With the id, the server also accepts a rule that only the stored series may have.
+        Map<String, Object> series = Json.object("id", id);
+        series.putAll(body);
+        context.call("series.preview", "POST", "series/preview", Json.object("series", series, "count", 1), null);
     }
 
     /** Makes the call. It is idempotent, so it can run at every deployment. */

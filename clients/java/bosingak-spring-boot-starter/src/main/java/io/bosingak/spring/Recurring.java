@@ -37,7 +37,10 @@ public @interface Recurring {
     /** Up to 8 calendars whose days are days off. "kr-holidays" has the public holidays of South Korea. */
     String[] calendars() default {};
 
-    /** The policy for an occurrence on a day off. The default is SKIP, the only policy for {@link #every}. */
+    /**
+     * The policy for an occurrence on a day off. The default is SKIP, the only policy for {@link #every}. A rule that
+     * is rarer than weekly, such as a monthly one, must set it.
+     */
     Series.DayOff dayOff() default Series.DayOff.UNSPECIFIED;
 
     /** The weekdays that are days off, such as "SUN", or "NONE". The default is "NONE" with SKIP, else "SAT,SUN". */

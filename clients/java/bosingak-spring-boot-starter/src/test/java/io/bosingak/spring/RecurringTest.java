@@ -205,7 +205,7 @@ class RecurringTest {
         String daily = "cron=0 0 9 * * *";
         start(Skipping.class, daily, "calendars=kr-holidays").close();
         assertDays("2027-09-13", "2027-09-13 2027-09-17 2027-09-18");
-        start(Skipping.class, "every=24h", "calendars=kr-holidays", "weekend=sat, SUN")
+        start(Skipping.class, "every=24h", "zone=UTC", "calendars=kr-holidays", "weekend=sat, SUN")
                 .close();
         assertDays("2027-09-13", "2027-09-13 2027-09-17 2027-09-20");
         start(Payroll.class, "cron=0 0 9 26 * *").close();
@@ -226,6 +226,8 @@ class RecurringTest {
                 arguments(Skipping.class, "cron=@daily;calendars=kr-holiday", "kr-holiday"),
                 arguments(Skipping.class, "cron=@daily;weekend=SAT,SON", "weekend: expected weekdays"),
                 arguments(Skipping.class, "every=1h;weekend=SUN;zone=", "zone: expected the time zone of the days off"),
+                arguments(Skipping.class, "cron=@monthly;calendars=kr-holidays", "expected a policy"),
+                arguments(Skipping.class, "every=24h;calendars=kr-holidays", "counts from 00:00 UTC"),
                 arguments(Payroll.class, "every=1h", "dayOff: expected SKIP"),
                 arguments(NoDaysOff.class, "", "dayOff: expected calendars or a weekend"));
     }

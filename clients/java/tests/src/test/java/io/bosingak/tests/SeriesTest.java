@@ -47,7 +47,10 @@ class SeriesTest {
                         .weekend(eve, eve.minus(1), eve)
                         .put()));
         assertEquals("SAT,SUN", payroll().dayOff(Series.DayOff.NEXT).put().weekend());
-        assertEquals(CHRISTMAS.plusDays(1), next(payroll().cron("0 9 25,26 * *").put()));
+        assertInvalid("dayOff", payroll().cron("0 9 25,26 * *")::put);
+        assertEquals(
+                CHRISTMAS.plusDays(1),
+                next(payroll().cron("0 9 25,26 * *").dayOff(Series.DayOff.SKIP).put()));
         assertEquals(
                 CHRISTMAS,
                 next(payroll().calendars().dayOff(Series.DayOff.UNSPECIFIED).put()));
@@ -61,6 +64,7 @@ class SeriesTest {
     void everyOtherOptionIsStoredAndRead() {
         String trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
         payroll()
+                .dayOff(Series.DayOff.SKIP)
                 .clockChange(ClockChange.LATER)
                 .priority(Priority.LOW)
                 .maxAttempts(7)
@@ -77,7 +81,8 @@ class SeriesTest {
                 series.trigger().retry());
         Map<String, Object> run = client.call("POST", "series/payroll/run-now", null);
         assertEquals(trace, client.get(Json.text(run.get("triggerId"))).traceparent());
-        assertNull(payroll().maxAttempts(1).put().trigger().retry().jitterPercent());
+        Series withoutJitter = payroll().dayOff(Series.DayOff.SKIP).maxAttempts(1).put();
+        assertNull(withoutJitter.trigger().retry().jitterPercent());
     }
 
     @Test

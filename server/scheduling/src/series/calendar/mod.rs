@@ -8,6 +8,8 @@
 //! day in the zone of the rule. A *clock change* is a change of that zone's offset, as for daylight saving time. A *day
 //! off* is a weekend day or a holiday; the holidays come from the *named calendars* that the rule lists.
 
+mod ambiguity;
+
 use std::collections::BTreeMap;
 
 use domain::series::{Date, Rule};
@@ -45,6 +47,8 @@ enum Recurrence {
     Interval {
         first_s: i64,
         step_s: i64,
+        /// Without a start, `first_s` is 0 in every zone.
+        has_start: bool,
     },
     Local(Box<LocalRule>),
 }
@@ -108,7 +112,7 @@ impl RuleWithDaysOff {
             let first_s = start.map_or(0, |start| local_time_to_timestamps(&zone, start, policy, false)[0].0);
             return Ok(RuleWithDaysOff {
                 zone,
-                recurrence: Recurrence::Interval { first_s, step_s: rule.every_s.into() },
+                recurrence: Recurrence::Interval { first_s, step_s: rule.every_s.into(), has_start: start.is_some() },
                 days_off,
             });
         }
@@ -155,7 +159,7 @@ impl RuleWithDaysOff {
         let after_s = (after / 1_000).cast_signed();
         let until_s = (until / 1_000).cast_signed();
         let (interval_dates, local_dates) = match self.recurrence {
-            Recurrence::Interval { first_s, step_s } => {
+            Recurrence::Interval { first_s, step_s, .. } => {
                 let elapsed_steps = ((after_s - first_s).div_euclid(step_s) + 1).max(0);
                 let step = move |at_s: i64| (at_s <= until_s).then(|| self.interval_date_at(at_s, step_s));
                 let next = move |date: &Date| step((date.due_ms / 1_000).cast_signed() + step_s);
@@ -204,9 +208,7 @@ impl RuleWithDaysOff {
     /// Returns the ways in which the rule may not do what a caller intended.
     pub fn warnings(&self, now: u64) -> Vec<String> {
         let mut warnings = match &self.recurrence {
-            Recurrence::Interval { first_s, step_s } => {
-                self.interval_warning(*first_s, *step_s, now).into_iter().collect()
-            }
+            Recurrence::Interval { .. } => self.describe_ignored_zone(now).into_iter().collect(),
             Recurrence::Local(local) => match &local.days {
                 DayRule::Cron(cron) => cron.warnings(),
                 DayRule::Rrule(_) => Vec::new(),
@@ -242,19 +244,6 @@ impl RuleWithDaysOff {
             expiry.warning(today).filter(|_| rrule.until_utc().unwrap_or_else(|| rrule.last_allowed_time(end)) >= end)
         });
         named.chain(lunar)
-    }
-
-    fn interval_warning(&self, first_s: i64, step_s: i64, now: u64) -> Option<String> {
-        let now = times::timestamp_from_seconds((now / 1_000).cast_signed());
-        let offset_s = i64::from(self.zone.to_offset(now).seconds());
-        let text = if first_s == 0 && step_s % 3_600 == 0 && offset_s % step_s != 0 {
-            "every ignores the time zone, and counts from 00:00 UTC: set a start, or use a cron rule for a local time"
-        } else if step_s % 86_400 == 0 && self.zone.following(now).next().is_some() {
-            "every ignores the clock changes of the time zone, so its local time shifts: use a cron rule to keep it"
-        } else {
-            return None;
-        };
-        Some(text.to_owned())
     }
 
     /// Rejects a rule that names a calendar that does not exist.
