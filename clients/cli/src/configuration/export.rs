@@ -102,6 +102,9 @@ fn calendar_section(calendar: &CalendarSettings) -> String {
 fn series_section(series: &Series, with_payloads: bool) -> Result<String, Failure> {
     stored_series::check_payload_readable(series)?;
     let mut fields = vec![Field { key: "id".to_owned(), value: json!(series.id) }];
+    if stored_series::has_state(series, SeriesState::Paused) {
+        fields.push(Field { key: "paused".to_owned(), value: json!(true) });
+    }
     for field in fields::of_series(series) {
         let is_hidden = field.key.starts_with("trigger.payload") && !with_payloads;
         fields.push(if is_hidden { Field { key: "keepPayload".to_owned(), value: json!(true) } } else { field });

@@ -88,7 +88,7 @@ fn plain_value(descriptor: &FieldDescriptor, value: &prost_reflect::Value) -> Va
 }
 
 /// Returns `buffer-one` for `OVERLAP_BUFFER_ONE`.
-fn short_enum_name(descriptor: &FieldDescriptor, number: i32) -> Option<String> {
+pub fn short_enum_name(descriptor: &FieldDescriptor, number: i32) -> Option<String> {
     let values = descriptor.kind().as_enum()?.clone();
     let prefix = values.default_value().name().strip_suffix("UNSPECIFIED")?.to_owned();
     Some(values.get_value(number)?.name().strip_prefix(&prefix)?.to_lowercase().replace('_', "-"))

@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 
 use client::FieldViolation;
+use prost::Name;
 use proto::series::v1::{CalendarSettings, Series, Settings, TopicSettings};
 use protojson::Error;
+use protojson::prost_reflect::{Kind, MessageDescriptor};
 use serde_json::{Map, Value, json};
 
+use super::fields::short_enum_name;
 use super::ownership::OWNER_LABEL;
 use super::source::{Source, violation};
-use crate::common::failure::Failure;
+use crate::common::failure::{EXIT_USAGE, Failure};
 
 type Object = Map<String, Value>;
 
@@ -25,18 +28,25 @@ pub struct WantedSeries {
     /// It has the owner's label.
     pub series: Series,
     pub keeps_payload: bool,
+    /// Whether the series is paused when it is created. A stored series keeps its state.
+    pub starts_paused: bool,
 }
 
 impl ConfigurationFile {
     /// Rejects a file that names another namespace than `namespace`, to which it will be applied.
     pub fn parse(source: Source, namespace: &str) -> Result<ConfigurationFile, Failure> {
         let mut reader = Reader { root: source.to_json()?, violations: Vec::new() };
+        if reader.root.is_empty() {
+            // A failed export or download leaves such a file, and every namespace would match it.
+            let message = format!("{}: expected a configuration, but the file has no keys", source.name);
+            return Err(Failure::error(message).with_exit_code(EXIT_USAGE));
+        }
         reader.check_namespace(namespace);
         let owner = reader.take_owner();
         let quotas = reader.root.remove("quotas");
         let settings = Settings {
-            quotas: quotas.and_then(|quotas| reader.convert("quotas", quotas, protojson::from_object)),
-            topics: reader.take_list("topics", protojson::from_object, |topic: &TopicSettings| &topic.name),
+            quotas: quotas.and_then(|quotas| reader.convert("quotas", quotas, parse_message)),
+            topics: reader.take_list("topics", parse_message, |topic: &TopicSettings| &topic.name),
             calendars: reader.take_list("calendars", parse_calendar, |calendar| &calendar.id),
         };
         let parse_series = |object| parse_series(object, owner.as_deref());
@@ -117,13 +127,39 @@ impl Reader {
     }
 }
 
+fn parse_message<M: Name + Default>(object: Object) -> Result<M, Error> {
+    reject_enum_numbers(&protojson::message_descriptor(&M::full_name())?, &object, "")?;
+    protojson::from_object(object)
+}
+
+/// The API also accepts the number of an enum's value. But a person reads `missed = 2` as a count, not as `none`.
+fn reject_enum_numbers(message: &MessageDescriptor, object: &Object, prefix: &str) -> Result<(), Error> {
+    for (key, value) in object {
+        let Some(field) = protojson::find_field(message, key) else { continue };
+        match (field.kind(), value) {
+            (Kind::Message(inner), Value::Object(table)) => {
+                reject_enum_numbers(&inner, table, &format!("{prefix}{key}."))?;
+            }
+            (Kind::Enum(choices), Value::Number(number)) => {
+                // The first value is UNSPECIFIED.
+                let choices = choices.values().skip(1);
+                let names: Vec<_> = choices.filter_map(|choice| short_enum_name(&field, choice.number())).collect();
+                let expected = format!("expected one of {}, got {number}", names.join(", "));
+                return Err(Error::for_field(format!("{prefix}{key}"), expected));
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
 /// A day without a name may be only its date.
 fn parse_calendar(mut object: Object) -> Result<CalendarSettings, Error> {
     let days = object.get_mut("days").and_then(Value::as_array_mut);
     for day in days.into_iter().flatten().filter(|day| day.is_string()) {
         *day = json!({ "date": day });
     }
-    protojson::from_object(object)
+    parse_message(object)
 }
 
 fn parse_series(mut object: Object, owner: Option<&str>) -> Result<WantedSeries, Error> {
@@ -132,10 +168,12 @@ fn parse_series(mut object: Object, owner: Option<&str>) -> Result<WantedSeries,
     }
     let keep_payload = object.remove("keepPayload").or_else(|| object.remove("keep_payload")).unwrap_or(json!(false));
     let keeps_payload = keep_payload.as_bool().ok_or(Error::for_field("keepPayload", "expected true or false"))?;
+    let paused = object.remove("paused").unwrap_or(json!(false));
+    let starts_paused = paused.as_bool().ok_or(Error::for_field("paused", "expected true or false"))?;
     if let Some(trigger) = object.get_mut("trigger").and_then(Value::as_object_mut) {
         translate_payload(trigger)?;
     }
-    let mut series: Series = protojson::from_object(object).map_err(without_payload)?;
+    let mut series: Series = parse_message(object).map_err(without_payload)?;
     if let Some(owner) = owner {
         let labels = &mut series.trigger.get_or_insert_default().labels;
         if labels.insert(OWNER_LABEL.to_owned(), owner.to_owned()).is_some_and(|label| label != owner) {
@@ -143,7 +181,7 @@ fn parse_series(mut object: Object, owner: Option<&str>) -> Result<WantedSeries,
             return Err(Error::for_field(format!("trigger.labels.{OWNER_LABEL}"), expected));
         }
     }
-    Ok(WantedSeries { series, keeps_payload })
+    Ok(WantedSeries { series, keeps_payload, starts_paused })
 }
 
 /// An error may end up in the log of a pull request.

@@ -39,7 +39,7 @@ pub struct ApplyOptions {
     /// Prints the plan, and changes nothing.
     #[arg(long)]
     dry_run: bool,
-    /// Like --dry-run, but exits with code 5 if the plan has a change.
+    /// Like --dry-run, but exits with code 5 if the plan has a change, or the file's owner has an unlisted series.
     #[arg(long, conflicts_with = "dry_run")]
     check: bool,
     /// Deletes the series of the file's owner that the file does not list.
@@ -60,13 +60,13 @@ pub async fn apply(context: &mut Context, options: ApplyOptions) -> Result<u8, F
         Err(closed_pipe) if closed_pipe.exit_code() == 0 => {}
         printed => printed?,
     }
+    if options.check && !plan.is_match() {
+        let message = format!("namespace {} differs from {}", plan.namespace, file.source.name);
+        return Err(Failure::error(message).with_exit_code(EXIT_PARTIAL_OR_UNHEALTHY));
+    }
     let count = plan.change_count();
     if count == 0 || options.dry_run {
         return Ok(0);
-    }
-    if options.check {
-        let message = format!("namespace {} differs from {}", plan.namespace, file.source.name);
-        return Err(Failure::error(message).with_exit_code(EXIT_PARTIAL_OR_UNHEALTHY));
     }
     write::make_changes(context, &plan).await?;
     print_note(context.out.format, &format!("applied {}", plural(count, "change")));

@@ -1,7 +1,8 @@
 //! The plan of `apply`: a step for each object, with its differences and its calls.
 
 use proto::series::v1::{
-    DeleteSeriesRequest, PutCalendarRequest, PutSeriesRequest, Run, RunChange, UpdateCalendarRequest,
+    DeleteSeriesRequest, PauseSeriesRequest, PutCalendarRequest, PutSeriesRequest, Run, RunChange,
+    UpdateCalendarRequest,
 };
 use proto::v1::{SetTopicTargetRequest, UpdateNamespaceRequest, UpdateTopicRequest};
 
@@ -17,6 +18,15 @@ pub struct Plan {
 impl Plan {
     pub fn change_count(&self) -> usize {
         self.steps.iter().filter(|step| step.is_change()).count()
+    }
+
+    pub fn count(&self, action: Action) -> usize {
+        self.steps.iter().filter(|step| step.action == action).count()
+    }
+
+    /// Returns whether the namespace already matches the file.
+    pub fn is_match(&self) -> bool {
+        self.change_count() == 0 && self.count(Action::Unlisted) == 0
     }
 }
 
@@ -53,8 +63,10 @@ pub enum Action {
     Delete,
     /// The series stays as it is, but a calendar changes its runs.
     Keep,
-    /// The series is not stored, because its rule has no future dates.
+    /// The series is not stored, because the last date of its rule has passed.
     Skip,
+    /// The series has the file's owner, but the file does not list it. Only --prune deletes it.
+    Unlisted,
 }
 
 impl Action {
@@ -65,6 +77,7 @@ impl Action {
             Action::Delete => "delete",
             Action::Keep => "keep",
             Action::Skip => "skip",
+            Action::Unlisted => "unlisted",
         }
     }
 }
@@ -94,6 +107,14 @@ pub struct RunEffects {
     pub first_changes: Vec<RunChange>,
     pub change_count: u32,
     pub starts_at_once: Option<Run>,
+    /// The changes of a paused series are those that it has once it is resumed.
+    pub is_paused: bool,
+}
+
+impl RunEffects {
+    pub fn is_empty(&self) -> bool {
+        self.change_count == 0 && self.starts_at_once.is_none()
+    }
 }
 
 #[derive(Clone)]
@@ -104,5 +125,6 @@ pub enum Call {
     PutCalendar(PutCalendarRequest),
     UpdateCalendar(UpdateCalendarRequest),
     PutSeries { request: Box<PutSeriesRequest>, keeps_payload: bool },
+    PauseSeries(PauseSeriesRequest),
     DeleteSeries(DeleteSeriesRequest),
 }

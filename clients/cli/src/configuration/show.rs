@@ -40,7 +40,8 @@ fn step_to_json(step: &Step) -> Result<Value, Failure> {
 
 fn step_lines(step: &Step) -> Vec<String> {
     let mut details: Vec<String> = step.differences.iter().map(describe_difference).collect();
-    details.extend(step.runs.first_changes.iter().map(describe_run_change));
+    let condition = if step.runs.is_paused { ", once the series is resumed" } else { "" };
+    details.extend(step.runs.first_changes.iter().map(|change| describe_run_change(change) + condition));
     let unlisted_count = (step.runs.change_count as usize).saturating_sub(step.runs.first_changes.len());
     if unlisted_count > 0 {
         details.push(format!("and at least {unlisted_count} more"));
@@ -80,15 +81,18 @@ fn describe_run_change(RunChange { before, after, note }: &RunChange) -> String 
 }
 
 fn summary(plan: &Plan) -> String {
-    if plan.change_count() == 0 {
-        return "no changes".to_owned();
-    }
-    let count = |action| plan.steps.iter().filter(|step| step.action == action).count();
     let counts = [Action::Create, Action::Change, Action::Delete]
-        .map(|action| format!("{} to {}", count(action), action.name()));
+        .map(|action| format!("{} to {}", plan.count(action), action.name()));
+    let mut summary = if plan.change_count() == 0 { "no changes".to_owned() } else { counts.join(", ") };
+
     // In a long plan, a reader could miss these warnings.
-    match plan.steps.iter().filter(|step| step.runs.starts_at_once.is_some()).count() {
-        0 => counts.join(", "),
-        starting => format!("{}; a run of {starting} series starts at once", counts.join(", ")),
+    let starting_count = plan.steps.iter().filter(|step| step.runs.starts_at_once.is_some()).count();
+    if starting_count > 0 {
+        summary += &format!("; a run of {starting_count} series starts at once");
     }
+    let unlisted_count = plan.count(Action::Unlisted);
+    if unlisted_count > 0 {
+        summary += &format!("; the file lacks {unlisted_count} series of its owner");
+    }
+    summary
 }

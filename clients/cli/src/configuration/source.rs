@@ -37,7 +37,8 @@ impl Source {
                 Failure::error(format!("{}:{line}: {}", self.name, error.message())).with_exit_code(EXIT_USAGE)
             })
         };
-        input::file::parse_tolerating_unicode_spaces(&self.text, parse).map(table_to_json)
+        let table = input::file::parse_tolerating_unicode_spaces(&self.text, parse)?;
+        table_to_json(table, "").map_err(|violation| self.invalid(&[violation]))
     }
 
     /// Returns the error for fields of the file, whose paths have the form `series[2].trigger.topic`.
@@ -88,20 +89,31 @@ fn offset_of(root: &DeValue<'_>, path: &str) -> usize {
     offset
 }
 
-fn table_to_json(table: toml::Table) -> Map<String, Value> {
-    table.into_iter().map(|(key, value)| (key, value_to_json(value))).collect()
+/// `prefix` is the path of the table with a final dot, or empty for the whole file.
+fn table_to_json(table: toml::Table, prefix: &str) -> Result<Map<String, Value>, FieldViolation> {
+    let mut object = Map::new();
+    for (key, value) in table {
+        let value = value_to_json(value, &format!("{prefix}{key}"))?;
+        object.insert(key, value);
+    }
+    Ok(object)
 }
 
-fn value_to_json(value: toml::Value) -> Value {
-    match value {
+fn value_to_json(value: toml::Value, path: &str) -> Result<Value, FieldViolation> {
+    Ok(match value {
         toml::Value::String(text) => text.into(),
         toml::Value::Integer(number) => number.into(),
         toml::Value::Float(number) if number.is_finite() => number.into(),
-        // As a number, it would become null, which means an omitted field.
-        toml::Value::Float(number) => number.to_string().into(),
+        toml::Value::Float(_) => return Err(violation(path, "expected a value that JSON has, not nan or inf")),
         toml::Value::Boolean(flag) => flag.into(),
         toml::Value::Datetime(time) => time.to_string().into(),
-        toml::Value::Array(items) => items.into_iter().map(value_to_json).collect(),
-        toml::Value::Table(table) => table_to_json(table).into(),
-    }
+        toml::Value::Array(items) => {
+            let mut list = Vec::new();
+            for (index, item) in items.into_iter().enumerate() {
+                list.push(value_to_json(item, &format!("{path}[{index}]"))?);
+            }
+            list.into()
+        }
+        toml::Value::Table(table) => table_to_json(table, &format!("{path}."))?.into(),
+    })
 }

@@ -1,5 +1,6 @@
 //! Builds the plan for a file. It validates the whole file, and changes nothing.
 
+mod renames;
 mod series;
 mod settings;
 

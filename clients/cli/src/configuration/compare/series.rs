@@ -1,14 +1,15 @@
-//! The steps for series: those in the file, those that a changed calendar affects, and those to prune.
+//! The steps for series: those in the file, those that a changed calendar affects, and the owner's others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 
 use futures::{StreamExt, stream};
 use proto::series::v1::{
-    CalendarSettings, DeleteSeriesRequest, PreviewSeriesChangeRequest, PreviewSeriesChangeResponse, PutSeriesRequest,
-    Series, SeriesState,
+    CalendarSettings, DeleteSeriesRequest, PauseSeriesRequest, PreviewSeriesChangeRequest, PreviewSeriesChangeResponse,
+    PutSeriesRequest, Series, SeriesState,
 };
 
+use super::renames::{self, NewSeries};
 use super::{Scope, violations_in_file};
 use crate::common::Context;
 use crate::common::failure::{EXIT_CONFLICT, Failure};
@@ -25,18 +26,19 @@ pub async fn steps(
     scope: Scope,
     changed_calendars: &[CalendarSettings],
 ) -> Result<Vec<Step>, Failure> {
-    let needs_unlisted = scope.prunes || !changed_calendars.is_empty();
+    let needs_unlisted = file.owner.is_some() || !changed_calendars.is_empty();
     let stored = if needs_unlisted { stored_series::list_by_id(context).await? } else { BTreeMap::new() };
     let listed_ids: BTreeSet<&String> = file.series.iter().map(|wanted| &wanted.series.id).collect();
-    let unlisted = stored.values().filter(|series| !listed_ids.contains(&series.id));
-    let (pruned, kept): (Vec<&Series>, Vec<&Series>) =
-        unlisted.partition(|series| scope.prunes && ownership::owner(series) == file.owner.as_ref());
+    let unlisted: Vec<&Series> = stored.values().filter(|series| !listed_ids.contains(&series.id)).collect();
+    let is_owned = |series: &Series| file.owner.is_some() && ownership::owner(series) == file.owner.as_ref();
+    let owned_unlisted: Vec<&Series> = unlisted.iter().copied().filter(|series| is_owned(series)).collect();
+    let kept = unlisted.into_iter().filter(|series| !(scope.prunes && is_owned(series)));
     let uses_changed_calendar =
         |series: &&Series| changed_calendars.iter().any(|calendar| series.calendars.contains(&calendar.id));
 
     // The listed series come first, so that an index is also the position in the file.
     let mut subjects: Vec<_> = file.series.iter().map(|wanted| (&wanted.series, Some(wanted))).collect();
-    subjects.extend(kept.into_iter().filter(uses_changed_calendar).map(|series| (series, None)));
+    subjects.extend(kept.filter(uses_changed_calendar).map(|series| (series, None)));
     let mut progress = Progress::new(context.out.format, "comparing series", subjects.len());
     let previews = stream::iter(&subjects)
         .map(|(series, wanted)| context.client.send(preview_request(series, *wanted, changed_calendars)));
@@ -45,6 +47,7 @@ pub async fn steps(
     let mut steps = Vec::new();
     let mut violations = Vec::new();
     let mut conflicts = Vec::new();
+    let mut created = Vec::new();
     while let Some((index, preview)) = previews.next().await {
         progress.advance();
         let path = format!("series[{index}]");
@@ -59,12 +62,12 @@ pub async fn steps(
         let step = series_step(&series.id, wanted, &preview);
         if let Some(stored) = preview.stored.as_ref().filter(|_| wanted.is_some()) {
             stored_series::check_payload_readable(stored)?;
-            if step.action == Action::Skip && !stored_series::has_state(stored, SeriesState::Ended) {
-                violations.push(violation(&path, "expected a rule with a date in the next ten years"));
-            }
             if let Some(owner) = ownership::describe_displaced_owner(stored, series).filter(|_| step.is_change()) {
                 conflicts.push(violation(&path, format!("{} belongs to {owner}", stored.id)));
             }
+        }
+        if let Some(wanted) = wanted.filter(|_| step.action == Action::Create) {
+            created.push(NewSeries { path, wanted, normalized: preview.wanted.unwrap_or_default() });
         }
         steps.push(step);
     }
@@ -75,10 +78,41 @@ pub async fn steps(
         let hint = "another id, or --adopt once the other owner no longer declares it";
         return Err(file.source.invalid(&conflicts).with_exit_code(EXIT_CONFLICT).with_hint_if_missing(hint));
     }
-    steps
-        .retain(|step| step.action != Action::Keep || step.runs.change_count > 0 || step.runs.starts_at_once.is_some());
-    steps.extend(pruned.into_iter().map(deletion_step));
+    check_renames(file, &owned_unlisted, &created, scope)?;
+
+    steps.retain(|step| step.action != Action::Keep || !step.runs.is_empty() || !step.warnings.is_empty());
+    for series in owned_unlisted {
+        if scope.prunes {
+            steps.push(deletion_step(series));
+        } else if !stored_series::has_state(series, SeriesState::Ended) {
+            steps.push(unlisted_step(series));
+        }
+    }
+    // Deletions come last, so that a replacement exists first.
+    steps.sort_by_key(|step| step.action == Action::Delete);
     Ok(steps)
+}
+
+fn check_renames(
+    file: &ConfigurationFile,
+    owned_unlisted: &[&Series],
+    created: &[NewSeries<'_>],
+    scope: Scope,
+) -> Result<(), Failure> {
+    let mut conflicts = Vec::new();
+    for old in owned_unlisted {
+        if !stored_series::has_state(old, SeriesState::Ended)
+            && let Some(new) = renames::find_successor(old, created)
+            && let Some(harm) = renames::describe_harm(old, new, scope)
+        {
+            conflicts.push(violation(&new.path, harm));
+        }
+    }
+    if conflicts.is_empty() {
+        return Ok(());
+    }
+    let hint = "if this is no rename, list the old series too, or first remove it with `bosingak series delete`";
+    Err(file.source.invalid(&conflicts).with_exit_code(EXIT_CONFLICT).with_hint_if_missing(hint))
 }
 
 /// `series` is the wanted one if the file has it, and otherwise the stored one.
@@ -106,21 +140,25 @@ fn path_in_file(path: &str, field: &str) -> Option<String> {
 }
 
 fn series_step(id: &str, wanted: Option<&WantedSeries>, preview: &PreviewSeriesChangeResponse) -> Step {
-    let mut step = Step::new(Action::Keep, ObjectKind::Series, id, vec![], vec![]);
+    let stored = preview.stored.as_ref();
     if preview.has_no_dates {
-        let warnings = vec!["its rule has no date in the next ten years".to_owned()];
-        return Step { action: Action::Skip, warnings, ..step };
+        return expired_rule_step(id, stored);
     }
+    let starts_paused = wanted.is_some_and(|wanted| wanted.starts_paused);
+    let mut step = Step::new(Action::Keep, ObjectKind::Series, id, differences(preview), vec![]);
     step.runs = RunEffects {
         first_changes: preview.run_changes.clone(),
         change_count: preview.run_change_count,
         starts_at_once: preview.starts_at_once.clone(),
+        is_paused: stored.map_or(starts_paused, |stored| stored_series::has_state(stored, SeriesState::Paused)),
     };
-    let stored = preview.stored.as_ref();
-    if stored.is_some_and(|stored| stored_series::has_state(stored, SeriesState::Paused)) {
+    if stored.is_some() && step.runs.is_paused && !(step.differences.is_empty() && step.runs.is_empty()) {
         step.warnings.push("it stays paused".to_owned());
     }
-    step.differences = differences(preview);
+    if starts_paused && stored.is_some_and(|stored| stored_series::has_state(stored, SeriesState::Active)) {
+        step.warnings.push("it is not paused, and paused = true counts only when a series is created".to_owned());
+    }
+
     let Some(wanted) = wanted.filter(|_| !step.differences.is_empty()) else { return step };
     step.action = if stored.is_some() { Action::Change } else { Action::Create };
     step.warnings.extend(preview.warnings.iter().cloned());
@@ -131,7 +169,21 @@ fn series_step(id: &str, wanted: Option<&WantedSeries>, preview: &PreviewSeriesC
         ..Default::default()
     };
     step.calls.push(Call::PutSeries { request: Box::new(request), keeps_payload: wanted.keeps_payload });
+    if stored.is_none() && starts_paused {
+        step.differences.push(Difference { field: "paused".to_owned(), before: None, after: Some(true.into()) });
+        step.calls.push(Call::PauseSeries(PauseSeriesRequest { id: id.to_owned(), ..Default::default() }));
+    }
     step
+}
+
+/// Returns the step for a rule whose last date has passed. Had the file been applied in time, the series would have
+/// ended. So a stored series that still runs under an earlier rule is deleted.
+fn expired_rule_step(id: &str, stored: Option<&Series>) -> Step {
+    let step = match stored.filter(|stored| !stored_series::has_state(stored, SeriesState::Ended)) {
+        Some(running) => deletion_step(running),
+        None => Step::new(Action::Skip, ObjectKind::Series, id, vec![], vec![]),
+    };
+    Step { warnings: vec!["the last date of its rule in the file has passed".to_owned()], ..step }
 }
 
 fn differences(preview: &PreviewSeriesChangeResponse) -> Vec<Difference> {
@@ -150,4 +202,10 @@ fn deletion_step(stored: &Series) -> Step {
     let expected_version = stored_series::version(stored);
     let request = DeleteSeriesRequest { id: stored.id.clone(), expected_version, ..Default::default() };
     Step::new(Action::Delete, ObjectKind::Series, &stored.id, vec![], vec![Call::DeleteSeries(request)])
+}
+
+fn unlisted_step(stored: &Series) -> Step {
+    let warning = "it has the file's owner, and stays: add it to the file, or delete it with --prune";
+    let step = Step::new(Action::Unlisted, ObjectKind::Series, &stored.id, vec![], vec![]);
+    Step { warnings: vec![warning.to_owned()], ..step }
 }

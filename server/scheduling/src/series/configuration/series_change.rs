@@ -34,7 +34,7 @@ impl LeaderHandler<v1::PreviewSeriesChangeRequest> for SeriesHandler {
             (Some(mut wanted), _) => {
                 wanted.id.clone_from(&id);
                 if keep_payload {
-                    copy_payload(stored_payload.clone(), &mut wanted)?;
+                    copy_payload(stored_payload.clone().unwrap_or_default(), &mut wanted)?;
                 }
                 let settings = convert::parse_settings(wanted, self.node.time_zones())?;
                 let admission = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
@@ -58,16 +58,24 @@ impl LeaderHandler<v1::PreviewSeriesChangeRequest> for SeriesHandler {
             Ok::<_, Error>(RuleWithDaysOff::from_rule(rule, self.node.time_zones())?.with_named_calendars(snapshot))
         };
         let new_rule = load_rule(&settings.rule, &new_calendars)?;
+        let now = leader.replica.current_time().as_millis();
+        let is_rule_new = stored.as_ref().is_none_or(|stored| stored.settings.rule != settings.rule);
+        // A file stays valid after its series has ended and been removed, so this comes before the other checks.
+        if is_rule_new && has_last_date_passed(&settings, &new_rule, now)? {
+            response.has_no_dates = true;
+            return Ok(response);
+        }
+        if keep_payload && stored.is_none() {
+            let expected = "expected only for a series that exists: give a new one its payload";
+            return Err(Error::invalid("keep_payload", expected));
+        }
         if is_put_needed(&response) {
             new_rule.check_calendars_exist()?;
         }
-        let is_rule_new = stored.as_ref().is_none_or(|stored| stored.settings.rule != settings.rule);
-        if !is_rule_new && new_calendars.is_empty() {
-            return Ok(response);
-        }
-        let now = leader.replica.current_time().as_millis();
         if is_rule_new {
             new_rule.check_unambiguous(&settings.rule, requested_day_off, now)?;
+        } else if new_calendars.is_empty() {
+            return Ok(response);
         }
         let before = match stored {
             Some(series) => Some(Schedule { rule: load_rule(&series.settings.rule, &[])?, series }),
@@ -80,17 +88,28 @@ impl LeaderHandler<v1::PreviewSeriesChangeRequest> for SeriesHandler {
     }
 }
 
+/// Returns whether a new rule has only past dates. Rejects one that has no past date either, such as 30 February.
+fn has_last_date_passed(settings: &Settings, rule: &RuleWithDaysOff, now: u64) -> Result<bool, Error> {
+    if plan::put_command(settings.clone(), 0, rule, now).first_date.is_some() {
+        return Ok(false);
+    }
+    if deadline::run_blocking(|| rule.occurrences_after(0, now).next().is_some()) {
+        return Ok(true);
+    }
+    let field = format!("series.{}", settings.rule.schedule_field_name());
+    Err(Error::invalid(field, "expected a rule with a date in the next ten years"))
+}
+
 fn take_payload(series: &mut v1::Series) -> Bytes {
     std::mem::take(&mut series.trigger.get_or_insert_default().payload)
 }
 
-fn copy_payload(stored: Option<Bytes>, wanted: &mut v1::Series) -> Result<(), Error> {
+fn copy_payload(stored: Bytes, wanted: &mut v1::Series) -> Result<(), Error> {
     let payload = &mut wanted.trigger.get_or_insert_default().payload;
     if !payload.is_empty() {
         return Err(Error::invalid("keep_payload", "expected either this or a payload"));
     }
-    let expected = "expected only for a series that exists: give a new one its payload";
-    *payload = stored.ok_or_else(|| Error::invalid("keep_payload", expected))?;
+    *payload = stored;
     Ok(())
 }
 
@@ -131,7 +150,6 @@ fn add_effects_on_runs(
             }
         }
         _ => {
-            response.has_no_dates = plan::put_command(settings.clone(), 0, &rule, now).first_date.is_none();
             series.handled_until = series.handled_until.max(now);
             if !series::differ_only_in_days_off(&series.settings.rule, &settings.rule) {
                 series.last_handled_date_name.clear();

@@ -83,6 +83,13 @@ async fn an_invalid_file_changes_nothing_and_its_error_names_the_line() {
         ("trigger.payloadText = \"secret\"", "status.state = 'paused'", "shop.toml:10: series[0].status: "),
         ("\"30d\"", "\"401d\"", "shop.toml:14: topics[0].limits.retention: "),
         ("\"30d\"", "inf", "shop.toml:14: topics[0].limits.retention: "),
+        ("payloadText = \"secret\"", "payloadJson.a = [nan]", "shop.toml:10: series[0].trigger.payloadJson.a[0]: "),
+        ("\"payroll\"", "nan", "shop.toml:4: series[0].id: expected a value that JSON has"),
+        ("dayOff", "missed = 2\ndayOff", "shop.toml:8: series[0].missed: expected one of latest, none, all, got 2"),
+        ("retention = \"30d\"", "history = 1", "shop.toml:14: topics[0].limits.history: expected one of "),
+        ("dayOff", "paused = 'yes'\ndayOff", "shop.toml:8: series[0].paused: expected true or false"),
+        ("0 9 25 * *", "0 9 30 2 *", "shop.toml:5: series[0].cron: expected a rule with a date"),
+        (PAYROLL, "# nothing\n", "shop.toml: expected a configuration, but the file has no keys"),
         ("[[topics]]", "[topics]", "shop.toml:12: topics: expected a list"),
         ("[[topics]]", "[[topic]]", "shop.toml:12: topic: no such field"),
         ("days = []", "days = [\n2027-03-25,\n'25.03.2027']", "shop.toml:20: calendars[0].days[1].date: "),
@@ -116,7 +123,10 @@ async fn pauses_exclusions_and_a_kept_payload_survive_changes() {
     let export = server.expect(0, "namespace export", "").await;
     let changed = export.replace("0 9 25", "0 10 25").replace("30d", "31d") + "[quotas]\npendingMax = 50";
     let plan = server.expect(0, APPLY, &changed).await;
-    assert_has(&plan, &["it stays paused", "2027-02-25T10:00 will run", "+ pendingMax: 50"]);
+    assert_has(
+        &plan,
+        &["it stays paused", "2027-02-25T10:00 will run, once the series is resumed", "+ pendingMax: 50"],
+    );
     assert!(!plan.contains("2027-03-25"), "{plan}");
 
     let series = server.json("series get payroll").await;
@@ -157,14 +167,81 @@ async fn only_adopt_takes_over_the_series_of_another_owner_or_of_spring() {
 async fn a_file_does_not_break_when_a_rule_has_run_out() {
     let server = Server::start("").await;
     let file = "[[series]]\nid = 'twice'\nrrule = 'FREQ=DAILY;COUNT=2'\ntimeZone = 'UTC'\nstart = 2027-02-02T09:00\n\
-                trigger.topic = 't'";
+                trigger = { topic = 't', payloadText = 'a' }";
     server.expect(0, APPLY, file).await;
-    server.expect(2, APPLY, &file.replace("2027", "2026")).await;
+    let export = server.expect(0, "namespace export", "").await;
+    assert_has(&export, &["keepPayload = true"]);
     for _ended_and_then_removed in 0..2 {
         server.json("clock advance 6d").await;
         server.expect(0, "apply shop.toml --check", file).await;
+        server.expect(0, "apply shop.toml --check", &export).await;
     }
     assert_has(&server.expect(0, APPLY, file).await, &["skip series twice", "no changes"]);
+}
+
+#[tokio::test]
+async fn a_file_that_ends_a_series_also_ends_it_when_it_is_applied_late() {
+    let server = Server::start("").await;
+    let endless = "[[series]]\nid = 'daily'\nrrule = 'FREQ=DAILY'\ntimeZone = 'UTC'\nstart = 2027-01-01T09:00\n\
+                   trigger.topic = 't'";
+    server.expect(0, APPLY, endless).await;
+    let ended = endless.replace("DAILY", "DAILY;UNTIL=20270130");
+    assert_has(&server.expect(5, "apply shop.toml --check", &ended).await, &["delete series daily", "has passed"]);
+    server.expect(0, APPLY, &ended).await;
+    server.expect(3, "series get daily", "").await;
+    server.expect(0, "apply shop.toml --check", &ended).await;
+}
+
+#[tokio::test]
+async fn a_check_fails_while_the_owner_has_an_unlisted_series() {
+    let server = Server::start("").await;
+    server.json("series put manual --every 1d --topic t").await;
+    server.expect(0, APPLY, PAYROLL).await;
+    server.expect(0, "apply shop.toml --check", "owner = 'hr'").await;
+    let report = ["unlisted series payroll", "the file lacks 1 series of its owner"];
+    assert_has(&server.expect(0, APPLY, "owner = 'billing'").await, &report);
+    assert_has(&server.expect(5, "apply shop.toml --check", "owner = 'billing'").await, &report);
+    server.expect(0, "apply shop.toml --prune", "owner = 'billing'").await;
+    server.expect(0, "apply shop.toml --check", "owner = 'billing'").await;
+}
+
+#[tokio::test]
+async fn a_rename_is_rejected_if_it_would_repeat_a_run_or_lose_a_pause_or_an_exclusion() {
+    let server = Server::start("").await;
+    server.expect(0, APPLY, PAYROLL).await;
+    let (prune, renamed) = ("apply shop.toml --prune", PAYROLL.replace("payroll", "salary"));
+    let subject = "shop.toml:3: series[0]: salary has the topic and payload of payroll";
+    assert_has(&server.expect(4, APPLY, &renamed).await, &[subject, "would run both"]);
+    let moved = renamed.replace("0 9 25", "0 14 25");
+    assert_has(&server.expect(4, prune, &moved).await, &["with a new rule"]);
+    server.expect(0, "apply shop.toml --prune --dry-run", &moved.replace("secret", "other work")).await;
+
+    server.json("series exclude payroll 2027-03-25").await;
+    assert_has(&server.expect(4, prune, &renamed).await, &["would run its excluded dates"]);
+    server.json("series exclude payroll 2027-03-25 --undo").await;
+    server.json("series pause payroll").await;
+    assert_has(&server.expect(4, prune, &renamed).await, &["would end its pause"]);
+    server.expect(3, "series get salary", "").await;
+
+    let paused = renamed.replace("dayOff", "paused = true\ndayOff");
+    assert_has(&server.expect(0, prune, &paused).await, &["1 to create, 0 to change, 1 to delete"]);
+    assert_eq!(server.json("series get salary").await["status"]["state"], "SERIES_STATE_PAUSED");
+}
+
+#[tokio::test]
+async fn an_exported_pause_counts_only_when_the_series_is_created() {
+    let server = Server::start("").await;
+    server.expect(0, APPLY, PAYROLL).await;
+    server.json("series pause payroll").await;
+    let export = server.expect(0, "namespace export --with-payloads", "").await;
+    let state = async || server.json("series get payroll").await["status"]["state"].clone();
+    server.json("series delete payroll").await;
+    assert_has(&server.expect(0, APPLY, &export).await, &["+ paused: true", "will run, once the series is resumed"]);
+    assert_eq!(state().await, "SERIES_STATE_PAUSED");
+
+    server.json("series resume payroll").await;
+    assert_has(&server.expect(0, APPLY, &export.replace("0 9 25", "0 10 25")).await, &["it is not paused"]);
+    assert_eq!(state().await, "SERIES_STATE_ACTIVE");
 }
 
 #[tokio::test]

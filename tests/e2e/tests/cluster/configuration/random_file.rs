@@ -104,7 +104,8 @@ fn random_series(random: &mut Random, id: &'static str) -> Object {
     let mut series = Object::new("series", "id", id);
     // No worker runs in these tests, so another policy would skip every run but the first.
     series.set("overlap = 'allow'", "/overlap", json!("OVERLAP_ALLOW"));
-    series.set("trigger.topic = 'pay'", "/trigger/labels/managed-by", json!("billing"));
+    // With a common topic, a pruned and a new series could look like a rename.
+    series.set(&format!("trigger.topic = 'pay-{id}'"), "/trigger/labels/managed-by", json!("billing"));
     let payloads = [
         ("", json!("")),
         ("trigger.payloadJson = { b = 1, a = 'secret' }", json!("eyJhIjoic2VjcmV0IiwiYiI6MX0=")),

@@ -167,8 +167,10 @@ async fn future_runs(server: &Server) -> RunsBySeries {
 
 async fn fired_runs(server: &Server) -> RunsBySeries {
     let mut runs = RunsBySeries::new();
-    for trigger in items(&server.json("trigger list --topic pay --limit 0").await["triggers"]) {
-        runs.entry(trigger["labels"]["series"].as_str().unwrap().to_owned()).or_default().extend(due(trigger));
+    for trigger in items(&server.json("trigger list --limit 0").await["triggers"]) {
+        if trigger["topic"].as_str().unwrap().starts_with("pay") {
+            runs.entry(trigger["labels"]["series"].as_str().unwrap().to_owned()).or_default().extend(due(trigger));
+        }
     }
     runs
 }
