@@ -1,6 +1,6 @@
 //! Configures an [`Executor`] and validates its settings.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +42,7 @@ pub struct Builder {
     max_in_flight: Option<u32>,
     pools: Vec<PoolConfig>,
     run_alone_exempt_topics: BTreeSet<String>,
-    renews_to_max_run_time: bool,
+    built_in_time_limits: BTreeMap<String, Duration>,
     drain_timeout: Option<Duration>,
     observers: Observers,
 }
@@ -66,7 +66,7 @@ impl Executor {
             max_in_flight: None,
             pools: Vec::new(),
             run_alone_exempt_topics: BTreeSet::new(),
-            renews_to_max_run_time: false,
+            built_in_time_limits: BTreeMap::new(),
             drain_timeout: None,
             observers: Observers::default(),
         }
@@ -89,6 +89,13 @@ impl Builder {
     /// thousands of jobs would run one at a time. Use this for handlers that no payload can crash.
     pub(crate) fn exempt_from_run_alone(mut self, topics: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.run_alone_exempt_topics.extend(topics.into_iter().map(Into::into));
+        self
+    }
+
+    /// Limits the built-in handlers of these topics, unless the topic has a maximum run time or
+    /// [`Builder::extend_leases`] is set.
+    pub(crate) fn built_in_time_limit<'a>(mut self, topics: impl Iterator<Item = &'a str>, limit: Duration) -> Self {
+        self.built_in_time_limits.extend(topics.map(|topic| (topic.to_owned(), limit)));
         self
     }
 
@@ -157,30 +164,30 @@ impl Builder {
         self
     }
 
-    /// Sets how long before the end of its lease a handler is dropped, so that its report arrives in time. The default
-    /// is 500 ms. At most a quarter of the lease is used as the margin.
+    /// Sets how long before its time limit, or the end of a lease that could not be renewed, a handler is dropped, so
+    /// that its report arrives in time. The default is 500 ms. At most a quarter of the lease is used as the margin.
     pub fn lease_margin(mut self, margin: Duration) -> Self {
         self.settings.lease_margin = margin;
         self
     }
 
-    /// Lets a handler run for this long from its start, by extending its lease. The topic's maximum run time still
-    /// applies. By default a handler has the topic's lease.
+    /// Limits how long each handler of this executor may run, from its start. The limit is at least the topic's lease,
+    /// and at most its maximum run time. Leases are renewed without this setting too: see [`Handler`].
     pub fn extend_leases(mut self, run_time_max: Duration) -> Self {
         self.settings.extend_up_to = Some(run_time_max);
         self
     }
 
-    /// Lets a handler run for its topic's maximum run time, by extending its lease. It has no effect on a topic without
-    /// a maximum run time, or together with [`Builder::extend_leases`].
-    pub fn renew_to_max_run_time(mut self) -> Self {
-        self.renews_to_max_run_time = true;
+    /// Has no effect, because every executor renews its leases up to the topic's maximum run time.
+    #[deprecated(note = "leases are always renewed; remove this call")]
+    pub fn renew_to_max_run_time(self) -> Self {
         self
     }
 
     /// Limits how long a shutdown waits for running handlers. They are then dropped, and their work is delivered again
     /// at once, without using an attempt. That takes up to 10 s more for handlers that are slow to end, and up to 3 s
-    /// more if the cluster does not respond. By default, every running handler gets its whole time.
+    /// more if the cluster does not respond. By default, a shutdown waits for an hour, or longer if a running
+    /// handler's time limit ends later.
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
         self.drain_timeout = Some(timeout);
         self
@@ -227,7 +234,7 @@ impl Builder {
             client: self.client,
             handlers: self.handlers,
             run_alone_exempt_topics: self.run_alone_exempt_topics,
-            renews_to_max_run_time: self.renews_to_max_run_time,
+            built_in_time_limits: self.built_in_time_limits,
             drain_timeout: self.drain_timeout,
             observers: self.observers,
         })

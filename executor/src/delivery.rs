@@ -12,8 +12,11 @@ use proto::v1::{ChildCounts, Dependency, FencingToken, Progress, delivery_outcom
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::engine::{self, AbortCause};
 use crate::outcome::{DataError, DelayKind, OUTPUT_BYTES_MAX, Outcome, ReportExtras, SNOOZE_DELAY_MIN};
 
+/// The longest time until a deadline, a century. A longer time could overflow the clock.
+pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
 /// The delay of a throttled job if the other system names none.
 const THROTTLE_DELAY_DEFAULT: Duration = Duration::from_secs(1);
 
@@ -24,7 +27,8 @@ const THROTTLE_DELAY_DEFAULT: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug)]
 pub struct Delivery {
     proto: Arc<proto::v1::Delivery>,
-    deadline: Instant,
+    /// `None` if the handler has no time limit.
+    deadline: Option<Instant>,
     /// The additions to the handler's report, such as its output. `AssertUnwindSafe` keeps this public type unwind
     /// safe.
     report_extras: Arc<AssertUnwindSafe<Mutex<ReportExtras>>>,
@@ -40,6 +44,11 @@ pub(crate) trait JobHandle: Debug + Send + Sync + RefUnwindSafe {
         false
     }
 
+    /// See [`Delivery::abort_cause`].
+    fn abort_cause(&self) -> Option<AbortCause> {
+        None
+    }
+
     /// See [`Delivery::opt_into_interrupt_signal`].
     fn opt_into_interrupt_signal(&self) -> Option<watch::Receiver<bool>> {
         None
@@ -50,7 +59,7 @@ pub(crate) trait JobHandle: Debug + Send + Sync + RefUnwindSafe {
 }
 
 impl Delivery {
-    pub(crate) fn new(proto: Arc<proto::v1::Delivery>, deadline: Instant) -> Self {
+    pub(crate) fn new(proto: Arc<proto::v1::Delivery>, deadline: Option<Instant>) -> Self {
         Delivery { proto, deadline, report_extras: Arc::default(), job_handle: None, seller_name: Arc::default() }
     }
 
@@ -177,6 +186,11 @@ impl Delivery {
         is_shutting_down.then(|| self.delayed_retry(DelayKind::Interrupted, SNOOZE_DELAY_MIN, reason.to_owned()))
     }
 
+    /// Returns why the executor has dropped the handler, if it has.
+    pub(crate) fn abort_cause(&self) -> Option<AbortCause> {
+        self.job_handle.as_ref()?.abort_cause()
+    }
+
     /// Asks the executor not to drop the handler at a shutdown, but to set the returned channel to `true`. The handler
     /// must then return soon. Returns `None` if no executor runs the handler.
     pub(crate) fn opt_into_interrupt_signal(&self) -> Option<watch::Receiver<bool>> {
@@ -192,12 +206,10 @@ impl Delivery {
         self.report_extras.lock().create_delayed_retry(delay, after, error)
     }
 
-    /// Creates a delivery from its protocol message, with a lease that starts now. Use it to test handlers.
+    /// Creates a delivery from its protocol message, with a maximum run time that starts now. Use it to test handlers.
     pub fn from_proto(proto: proto::v1::Delivery) -> Self {
-        let lease = proto.lease.and_then(|lease| lease.try_into().ok()).unwrap_or_default();
-        // A lease so long that it overflows the clock ends now.
-        let now = Instant::now();
-        Delivery::new(Arc::new(proto), now.checked_add(lease).unwrap_or(now))
+        let deadline = engine::max_run_time(&proto).map(|limit| Instant::now() + limit.min(DEADLINE_MAX));
+        Delivery::new(Arc::new(proto), deadline)
     }
 
     /// Returns the namespace (tenant) of the trigger.
@@ -293,19 +305,24 @@ impl Delivery {
         self.proto.idempotency_key.clone()
     }
 
-    /// Returns the length of the lease. The handler gets all of it, from its own start.
+    /// Returns the length of the lease. The executor renews it while the handler runs.
     pub fn lease(&self) -> Duration {
         self.proto.lease.and_then(|lease| lease.try_into().ok()).unwrap_or_default()
     }
 
-    /// Returns the time at which the handler is dropped.
+    /// Returns the time at which the handler is dropped, unless it loses its lease earlier. Without a
+    /// [time limit](crate::Handler), that is a century from now.
     pub fn deadline(&self) -> Instant {
-        self.deadline
+        self.deadline.unwrap_or_else(|| Instant::now() + DEADLINE_MAX)
     }
 
-    /// Returns the time that is left until the handler is dropped.
+    /// Returns the time that is left until the [deadline](Delivery::deadline).
     pub fn time_left(&self) -> Duration {
-        self.deadline.saturating_duration_since(Instant::now())
+        self.deadline().saturating_duration_since(Instant::now())
+    }
+
+    pub(crate) fn has_time_limit(&self) -> bool {
+        self.deadline.is_some()
     }
 
     /// Returns the protocol message of this delivery.

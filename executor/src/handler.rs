@@ -10,7 +10,9 @@ use crate::outcome::Outcome;
 /// The code that processes the triggers of one topic. Any async closure that takes a [`Delivery`] and returns a value
 /// that converts into an [`Outcome`] is a handler.
 ///
-/// When the lease ends, the future is dropped at its next `await`. A panic is reported as a failure and retried.
+/// The executor renews the lease while the handler runs. The handler has no time limit, unless its topic has a maximum
+/// run time or [`Builder::extend_leases`](crate::Builder::extend_leases) is set. At that limit, or when the lease is
+/// lost, the future is dropped at its next `await`. A panic is reported as a failure and retried.
 ///
 /// Put work that blocks a thread in `tokio::task::spawn_blocking`, and move the [`Delivery`] there. Such work cannot be
 /// stopped, so a dropped handler counts as running until all clones of its delivery are gone: it counts towards the

@@ -34,8 +34,9 @@
 //! - The crate uses only the public protocol. It depends on neither the server, Raft nor RocksDB.
 //! - [`engine::Engine`] makes every decision about streams, credit, leases and reports. It has no clock, I/O or task,
 //!   so the simulation runs the same code.
-//! - A handler is dropped before its lease ends, or when the server revokes the lease. One executor does not start a
-//!   trigger again until its earlier handler has ended, or has been abandoned and logged.
+//! - A lease is renewed while its handler runs. The handler is dropped at its time limit, before the end of a lease
+//!   that could not be renewed, or when the server revokes the lease.
+//! - One executor does not start a trigger again until its earlier handler has ended, or has been abandoned and logged.
 //! - A shutdown reports every job that it stops, and such a job does not lose an attempt.
 //! - A report is kept, and resent on every new stream, until the server has returned a final result for it.
 //! - Within a shard, work never overtakes earlier work that the executor has returned to the server unstarted.

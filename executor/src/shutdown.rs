@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+/// Without a timeout, the minimum time before a shutdown interrupts the handlers. A handler that has no time limit may
+/// hang, and would otherwise keep its job and its process forever.
+const INTERRUPT_AFTER_MIN: Duration = Duration::from_secs(3_600);
 /// Without a timeout, the minimum time that a shutdown waits for the results of its reports.
 const WAIT_MIN: Duration = Duration::from_secs(30);
 /// Without a timeout, the minimum time that a shutdown waits for results after the last handler has ended.
@@ -19,13 +22,18 @@ const LAST_REPORT_WAIT_WITH_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct ShutdownDeadlines {
     began_at: Instant,
     timeout: Option<Duration>,
+    /// The time at which the handlers are interrupted if there is no timeout.
+    default_interrupt_at: Instant,
     has_interrupted: bool,
     idle_since: Option<Instant>,
 }
 
 impl ShutdownDeadlines {
-    pub fn new(now: Instant, timeout: Option<Duration>) -> Self {
-        ShutdownDeadlines { began_at: now, timeout, has_interrupted: false, idle_since: None }
+    /// Begins a shutdown. Without a timeout, it interrupts no handler before `last_expected_end`, the time by which the
+    /// running ones reach their time limits.
+    pub fn new(now: Instant, timeout: Option<Duration>, last_expected_end: Option<Instant>) -> Self {
+        let default_interrupt_at = last_expected_end.unwrap_or(now).max(now + INTERRUPT_AFTER_MIN);
+        ShutdownDeadlines { began_at: now, timeout, default_interrupt_at, has_interrupted: false, idle_since: None }
     }
 
     /// Makes the timeout end now, if it has not ended yet.
@@ -35,7 +43,13 @@ impl ShutdownDeadlines {
 
     /// Returns the time at which to interrupt the handlers, unless that has been done.
     pub fn interrupt_at(&self) -> Option<Instant> {
-        self.began_at.checked_add(self.timeout.filter(|_| !self.has_interrupted)?)
+        if self.has_interrupted {
+            return None;
+        }
+        match self.timeout {
+            Some(timeout) => self.began_at.checked_add(timeout),
+            None => Some(self.default_interrupt_at),
+        }
     }
 
     /// Returns `true` once, when the handlers must be interrupted.

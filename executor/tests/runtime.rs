@@ -86,7 +86,7 @@ async fn handlers_that_panic_hang_or_are_late_delay_no_others() {
         expired.extend(session.outcomes().await);
     }
     assert_eq!(begun.elapsed().as_millis() / 100, 95, "{:?}", begun.elapsed());
-    expired.iter().for_each(|o| assert!(retry_text(o).starts_with("not done within its lease of 10 s;"), "{o:?}"));
+    expired.iter().for_each(|o| assert_eq!(retry_text(o), "its lease of 10 s could not be extended in time"));
     session.accept(&expired);
     let summary = running.stop().await;
     assert_eq!((summary.started, summary.accepted, summary.aborted, summary.left), (5, 5, 2, 0));

@@ -65,7 +65,7 @@ DELIVERY = [
         "Deliveries",
         "ops",
         """All deliveries, and the redeliveries among them. Normally redeliveries are near 0. Otherwise jobs fail,
-        executors crash, or jobs outlast their lease.""",
+        executors crash, or leases expire.""",
         [
             query(f"sum(rate(bosingak_deliveries_total{{{NODES}}}[$__rate_interval]))", "deliveries"),
             query(f"sum(rate(bosingak_redeliveries_total{{{NODES}}}[$__rate_interval]))", "redeliveries"),
@@ -83,7 +83,7 @@ DELIVERY = [
     graph(
         "Expired leases",
         "ops",
-        """Deliveries that were not completed within their lease, and are delivered again. Normal is 0, with one peak
+        """Deliveries whose lease was not renewed in time, and are delivered again. Normal is 0, with one peak
         when an executor crashes. More than 5 % of all deliveries raises BosingakLeaseExpiryStorm.""",
         query(f"sum by (node) (rate(bosingak_lease_expired_total{{{NODES}}}[$__rate_interval]))", "node {{node}}"),
         stack=True,

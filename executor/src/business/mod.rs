@@ -74,9 +74,9 @@ pub const PAYMENT_TOPICS: [&str; 3] = ["payment.confirm", "payment.query", "paym
 pub const MESSAGE_TOPICS: [&str; 7] =
     ["gift.send", "gift.find", "notify.kakao", "notify.sms", "notify.email", "notify.push", "notify.operator"];
 
-/// The longest run time of a handler. It may call a provider four times, each with its own timeout, and wait between
+/// The default time limit of a handler. It may call a provider four times, each with its own timeout, and wait between
 /// the calls. The slowest provider is a mail relay, with up to 15 minutes.
-const HANDLER_RUN_TIME_MAX: Duration = Duration::from_secs(1_200);
+const HANDLER_TIME_LIMIT: Duration = Duration::from_secs(1_200);
 /// The pool size of `notify.push`. Each handler may hold a socket, and a process can often open only 1,024 files.
 const PUSH_POOL_SIZE: usize = 256;
 /// The pool size of each topic of the operators' Slack channel, which takes one message a second.
@@ -104,6 +104,12 @@ pub struct Services {
     pub settle: Duration,
 }
 
+/// Returns every topic that has a built-in handler.
+fn all_topics() -> impl Iterator<Item = &'static str> {
+    let added_with_others = ["payment.refund-part", "operator.alert", "notify.slack"];
+    PAYMENT_TOPICS.into_iter().chain(MESSAGE_TOPICS).chain(added_with_others)
+}
+
 impl Services {
     /// Creates services with default settings and no providers.
     pub fn new(client: Client) -> Self {
@@ -117,8 +123,8 @@ impl Services {
         }
     }
 
-    /// Adds the handlers of these topics to an executor, and lets it extend leases for up to 20 minutes. Topics that
-    /// have no built-in handler are ignored.
+    /// Adds the handlers of these topics to an executor. Topics that have no built-in handler are ignored. Each handler
+    /// may run for 20 minutes, unless its topic has a maximum run time or [`Builder::extend_leases`] is set.
     ///
     /// Each topic gets a [pool](Builder::pool) that is large enough for its provider's default limits. If
     /// [`Builder::concurrency`] was called before, each topic runs that many jobs at once instead, and in `gift.send`
@@ -130,7 +136,8 @@ impl Services {
         // that, and after two crashes thousands of gifts would otherwise run one at a time.
         let is_built_in = |topic: &&str| PAYMENT_TOPICS.contains(topic) || MESSAGE_TOPICS.contains(topic);
         let exempt_topics = topics.iter().map(AsRef::as_ref).filter(is_built_in).chain(["payment.refund-part"]);
-        let builder = builder.extend_leases(HANDLER_RUN_TIME_MAX).exempt_from_run_alone(exempt_topics);
+        let builder =
+            builder.exempt_from_run_alone(exempt_topics).built_in_time_limit(all_topics(), HANDLER_TIME_LIMIT);
         topics.iter().fold(builder, |builder, topic| self.add_topic(builder, topic.as_ref(), concurrency))
     }
 

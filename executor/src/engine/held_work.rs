@@ -2,7 +2,7 @@
 //!
 //! An *offer* is a delivery that may start only after the server has granted a *claim* on it.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use proto::v1::{Delivery, HeldLease, Progress};
 use super::lease::Lease;
 use super::partition::held_lease_proto;
 use super::stopping::StoppingHandlers;
+use super::time_limit::TimeLimit;
 use super::{Settings, WorkId};
 
 /// A handler that has run this long no longer keeps a job from running alone.
@@ -19,9 +20,8 @@ const IGNORE_HANDLER_AFTER: Duration = Duration::from_secs(600);
 /// The deliveries of all partitions that have no outcome yet.
 #[derive(Debug, Default)]
 pub(super) struct HeldWork {
-    /// Whether leases are extended up to the topic's maximum run time. See
-    /// [`super::Engine::with_renewal_to_max_run_time`].
-    pub renews_to_max_run_time: bool,
+    /// The time limits of built-in handlers, by topic.
+    pub built_in_time_limits: BTreeMap<String, Duration>,
     /// The id of the newest work.
     last_id: WorkId,
     by_id: HashMap<WorkId, Work>,
@@ -63,7 +63,9 @@ impl HeldWork {
     pub fn insert(&mut self, now: Duration, delivery: Arc<Delivery>, settings: &Settings) {
         self.last_id += 1;
         let id = self.last_id;
-        let lease = Lease::new(now, &delivery, settings, self.renews_to_max_run_time);
+        let built_in_limit = self.built_in_time_limits.get(&delivery.topic).copied();
+        let time_limit = TimeLimit::of(&delivery, settings.extend_up_to, built_in_limit);
+        let lease = Lease::new(now, &delivery, settings, time_limit);
         self.queue.push_back(id);
         if delivery.run_alone {
             self.exclusive_work.get_or_insert(id);
@@ -111,7 +113,7 @@ impl HeldWork {
     }
 
     /// Marks a delivery as running. Returns it, with the deadline of its handler.
-    pub fn start(&mut self, now: Duration, id: WorkId) -> Option<(Arc<Delivery>, Duration)> {
+    pub fn start(&mut self, now: Duration, id: WorkId) -> Option<(Arc<Delivery>, Option<Duration>)> {
         let work = self.by_id.get_mut(&id)?;
         let delivery_and_deadline = (work.delivery.clone(), work.lease.start_and_get_deadline(now));
         self.pending_claims.remove(&id);
@@ -235,6 +237,11 @@ impl HeldWork {
         let mut running: Vec<_> = running.map(|(id, work)| (*id, work.delivery.clone())).collect();
         running.sort_unstable_by_key(|(id, _)| *id);
         running
+    }
+
+    /// Returns the latest [`Lease::expected_end`] of the running handlers.
+    pub fn last_expected_end(&self) -> Option<Duration> {
+        self.by_id.values().filter_map(|work| work.lease.expected_end()).max()
     }
 
     pub fn has_work_in_partition(&self, partition: u32) -> bool {

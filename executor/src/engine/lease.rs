@@ -1,7 +1,9 @@
 //! The time limits of one delivery: when to extend its lease, and when to stop its handler.
 //!
-//! The server counts a lease from dispatch, but a handler gets its whole time from its own start. An extension makes up
-//! the difference. It is requested only when half of the lease has passed, so a fast handler causes no message.
+//! A lease is extended for as long as its handler may run, which is forever unless the handler has a *time limit*. An
+//! extension is requested only when half of the lease has passed, so a fast handler causes no message.
+//!
+//! The server counts a lease from dispatch, but a time limit counts from the handler's start.
 //!
 //! An extension is requested at once if it has something to report: new progress, or a delayed start in a topic with a
 //! maximum run time, which the server must count from that start. No extension gives the handler more time than it is
@@ -11,7 +13,7 @@
 //! received    started       extension                 handler is dropped
 //!    |-----------|--------------|-----------------------------|-margin-|
 //!    |<------------------- first lease ------------------->|
-//!                |<----------------- allowed run time ---------------->|
+//!                |<---------------- time limit ---------------->|
 //! ```
 
 use std::time::Duration;
@@ -19,6 +21,7 @@ use std::time::Duration;
 use proto::v1::Delivery;
 
 use super::Settings;
+use super::time_limit::{self, TimeLimit};
 
 /// The lease of a delivery that states none.
 const LEASE_DEFAULT: Duration = Duration::from_secs(30);
@@ -28,9 +31,7 @@ pub(super) struct Lease {
     length: Duration,
     /// How long before the end of its time a handler is dropped, so that its report arrives in time.
     margin: Duration,
-    /// The time that the handler gets, and the setting that determines it.
-    allowed_run_time: Duration,
-    limit_source: TimeLimitSource,
+    time_limit: Option<TimeLimit>,
     has_max_run_time: bool,
     received_at: Duration,
     /// The earliest time from which the server may be counting the lease.
@@ -42,13 +43,6 @@ pub(super) struct Lease {
     /// The delivery is an offer, which may start only with the server's consent. The next extension asks for that.
     is_claiming_offer: bool,
     pending_extension: Option<Extension>,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum TimeLimitSource {
-    Lease { renews_to_max_run_time: bool },
-    ExtendUpToSetting,
-    MaxRunTime,
 }
 
 /// An extension that the server has not answered yet.
@@ -65,26 +59,14 @@ pub(super) fn length(delivery: &Delivery) -> Duration {
 }
 
 impl Lease {
-    /// Starts tracking a delivery that has just arrived. The handler gets the length of the lease, or
-    /// `settings.extend_up_to` if that is longer. Without that setting, `renews_to_max_run_time` gives it the topic's
-    /// maximum run time, which is the upper limit in every case.
-    pub fn new(now: Duration, delivery: &Delivery, settings: &Settings, renews_to_max_run_time: bool) -> Self {
+    /// Starts tracking a delivery that has just arrived.
+    pub fn new(now: Duration, delivery: &Delivery, settings: &Settings, time_limit: Option<TimeLimit>) -> Self {
         let length = length(delivery);
-        let max_run_time = delivery.max_run_time.and_then(|time| Duration::try_from(time).ok());
-        let max_run_time = max_run_time.filter(|time| !time.is_zero());
-        let extend_up_to = settings.extend_up_to.or(max_run_time.filter(|_| renews_to_max_run_time));
-        let wanted_run_time = length.max(extend_up_to.unwrap_or_default());
-        let (allowed_run_time, limit_source) = match max_run_time {
-            Some(max_run_time) if max_run_time <= wanted_run_time => (max_run_time, TimeLimitSource::MaxRunTime),
-            _ if settings.extend_up_to.is_some() => (wanted_run_time, TimeLimitSource::ExtendUpToSetting),
-            _ => (length, TimeLimitSource::Lease { renews_to_max_run_time }),
-        };
         Lease {
             length,
             margin: settings.lease_margin.min(length / 4),
-            allowed_run_time,
-            limit_source,
-            has_max_run_time: max_run_time.is_some(),
+            time_limit,
+            has_max_run_time: time_limit::max_run_time(delivery).is_some(),
             received_at: now,
             renewed_at: now,
             started_at: None,
@@ -103,8 +85,8 @@ impl Lease {
         self.started_at
     }
 
-    /// Records the start of the handler, and returns its deadline.
-    pub fn start_and_get_deadline(&mut self, now: Duration) -> Duration {
+    /// Records the start of the handler, and returns its deadline if it has a time limit.
+    pub fn start_and_get_deadline(&mut self, now: Duration) -> Option<Duration> {
         // After a very short wait, count the lease from now, which saves an extension. The margin covers the error.
         if now.saturating_sub(self.received_at) <= self.margin / 10 {
             self.renewed_at = now;
@@ -112,7 +94,13 @@ impl Lease {
             self.start_unreported = self.has_max_run_time;
         }
         self.started_at = Some(now);
-        self.needed_until().saturating_sub(self.margin)
+        self.time_limit.map(|_| self.needed_until().saturating_sub(self.margin))
+    }
+
+    /// Returns the end of a running handler's time limit. If it has none, returns the end of its first lease.
+    pub fn expected_end(&self) -> Option<Duration> {
+        let run_time = self.time_limit.map_or(self.length, TimeLimit::duration);
+        Some(self.started_at?.saturating_add(run_time))
     }
 
     pub fn begin_claiming_offer(&mut self) {
@@ -174,21 +162,9 @@ impl Lease {
 
     /// Returns the error text for a handler whose time is up.
     pub fn expiry_error(&self) -> String {
-        let lease = self.length.as_secs_f64();
-        let allowed_s = self.allowed_run_time.as_secs_f64();
-        if self.needed_until() > self.granted_until() {
-            return format!("its lease of {lease} s could not be extended in time");
-        }
-        let option = "--extend-leases (extend_leases in Rust)";
-        match self.limit_source {
-            TimeLimitSource::MaxRunTime => format!("not done within the topic's maximum run time of {allowed_s} s"),
-            TimeLimitSource::ExtendUpToSetting => {
-                format!("not done within {allowed_s} s; to allow more, raise {option}")
-            }
-            TimeLimitSource::Lease { renews_to_max_run_time } => {
-                let alternative = if renews_to_max_run_time { " or set the topic's maximum run time" } else { "" };
-                format!("not done within its lease of {lease} s; to allow more, use {option}{alternative}")
-            }
+        match self.time_limit {
+            Some(time_limit) if self.needed_until() <= self.granted_until() => time_limit.error(),
+            _ => format!("its lease of {} s could not be extended in time", self.length.as_secs_f64()),
         }
     }
 
@@ -198,6 +174,9 @@ impl Lease {
 
     /// Returns the time until which the work needs its lease. There is no limit while it waits for a handler.
     fn needed_until(&self) -> Duration {
-        self.started_at.map_or(Duration::MAX, |started_at| started_at.saturating_add(self.allowed_run_time))
+        match (self.started_at, self.time_limit) {
+            (Some(started_at), Some(time_limit)) => started_at.saturating_add(time_limit.duration()),
+            _ => Duration::MAX,
+        }
     }
 }

@@ -9,7 +9,7 @@
 //! | `streams`, `connection` | which node to connect to, and when |
 //! | `admission`, `prefetch` | which work starts, which is released, and how much to ask for |
 //! | `credit_window`, `credit_loans` | the credit of each stream, and the extra credit that busy ones borrow |
-//! | `held_work`, `lease` | the deliveries that are held, and their time limits |
+//! | `held_work`, `lease`, `time_limit` | the deliveries that are held, their leases, and how long they may run |
 //! | `occupancy` | whether the process is idle, for jobs that must run alone |
 //! | `stopping` | the handlers that were aborted but may still run, and the interruption of a drain |
 //! | `partition`, `outbox` | the messages and reports to send to a partition |
@@ -49,6 +49,7 @@ mod partition;
 mod prefetch;
 mod stopping;
 mod streams;
+mod time_limit;
 mod types;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -70,7 +71,8 @@ use partition::{PartitionState, held_lease_proto};
 use prefetch::PrefetchThrottle;
 pub(crate) use stopping::ABORTED_HANDLER_WAIT_MAX;
 use stopping::{StoppingHandlers, interrupted_by_shutdown_outcome};
-pub use types::{Action, Event, Settings, Settled, StreamId, WorkId};
+pub(crate) use time_limit::max_run_time;
+pub use types::{AbortCause, Action, Event, Settings, Settled, StreamId, WorkId};
 
 /// The backoff of a report that got a transient error.
 const REPORT_BACKOFF: Backoff =
@@ -157,11 +159,10 @@ impl Engine {
         }
     }
 
-    /// Extends the lease of a handler up to its topic's maximum run time, if the topic has one and
-    /// [`Settings::extend_up_to`] is not set.
-    #[must_use]
-    pub fn with_renewal_to_max_run_time(mut self) -> Self {
-        self.held_work.renews_to_max_run_time = true;
+    /// Limits the handlers of these topics, unless the topic has a maximum run time or [`Settings::extend_up_to`] is
+    /// set.
+    pub(crate) fn with_built_in_time_limits(mut self, limits_by_topic: BTreeMap<String, Duration>) -> Self {
+        self.held_work.built_in_time_limits = limits_by_topic;
         self
     }
 
@@ -450,7 +451,7 @@ impl Engine {
     fn abort_after_lost_lease(&mut self, now: Duration, id: WorkId, work: &Work, actions: &mut Vec<Action>) {
         if work.is_running() {
             self.record_incident(&work.delivery, || Incident::LeaseLost);
-            self.abort_handler(now, id, &work.delivery, actions);
+            self.abort_handler(now, id, &work.delivery, AbortCause::LeaseLost, actions);
         }
     }
 
@@ -489,7 +490,7 @@ impl Engine {
                 LeaseTimer::Expired(_) => {
                     let delivery = work.delivery.clone();
                     let error = work.lease.expiry_error();
-                    self.abort_handler(now, id, &delivery, actions);
+                    self.abort_handler(now, id, &delivery, AbortCause::Expired, actions);
                     self.finish_work(now, id, Outcome::retry(error).into_proto());
                 }
             }

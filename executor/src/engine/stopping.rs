@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use proto::v1::{Delivery, SnoozeCause, delivery_outcome};
 
-use super::{Action, Engine, Incident, WorkId};
+use super::{AbortCause, Action, Engine, Incident, WorkId};
 use crate::outcome::{INTERRUPTED_REASON, SNOOZE_DELAY_MIN, snooze_report};
 
 /// The longest wait for an aborted handler. It exceeds the time that a command has between SIGTERM and SIGKILL.
@@ -78,7 +78,7 @@ impl Engine {
         self.begin_drain(now, actions);
         let running = self.held_work.running();
         for (work, delivery) in &running {
-            self.abort_handler(now, *work, delivery, actions);
+            self.abort_handler(now, *work, delivery, AbortCause::Shutdown, actions);
         }
         self.has_aborted_all_handlers = true;
         if !self.confirms_aborts {
@@ -102,18 +102,25 @@ impl Engine {
         running > 0 || !self.stopping_handlers.is_empty()
     }
 
+    /// Returns the time by which every running handler has reached its time limit. For a handler without one, its first
+    /// lease counts instead.
+    pub(crate) fn last_expected_end(&self) -> Option<Duration> {
+        self.held_work.last_expected_end()
+    }
+
     /// Aborts a running handler, unless an interruption has already done so.
     pub(super) fn abort_handler(
         &mut self,
         now: Duration,
         work: WorkId,
         delivery: &Arc<Delivery>,
+        cause: AbortCause,
         actions: &mut Vec<Action>,
     ) {
         if self.has_aborted_all_handlers {
             return;
         }
-        actions.push(Action::Abort { work });
+        actions.push(Action::Abort { work, cause });
         if self.confirms_aborts {
             self.stopping_handlers.insert(work, delivery.clone(), now.saturating_add(ABORTED_HANDLER_WAIT_MAX));
         }

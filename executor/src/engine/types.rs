@@ -33,7 +33,8 @@ pub struct Settings {
     pub max_in_flight: u32,
     /// How long before the end of its lease a handler is dropped. At most a quarter of the lease is used.
     pub lease_margin: Duration,
-    /// The time from a handler's start up to which its lease is extended.
+    /// The time limit of every handler, from its start. It is at least the lease, and at most the topic's maximum run
+    /// time. Without either limit, a lease is extended for as long as its handler runs.
     pub extend_up_to: Option<Duration>,
     /// The seed of all randomness. It also identifies the process to the server, so it must differ at every start, or
     /// be 0.
@@ -120,20 +121,34 @@ pub enum Action {
         work: WorkId,
         /// The delivery to pass to the handler.
         delivery: Arc<Delivery>,
-        /// The time on the driver's clock at which the handler will be dropped, unless the server revokes the lease
-        /// earlier.
-        deadline: Duration,
+        /// The time on the driver's clock at which the handler will be dropped, if it has a time limit. It is dropped
+        /// earlier if its lease is revoked, or cannot be extended.
+        deadline: Option<Duration>,
     },
     /// Drop a handler. The engine ignores its outcome, except after [`super::Engine::interrupt`] has cut a shutdown
     /// short.
     Abort {
         /// The id from [`Action::Start`].
         work: WorkId,
+        /// The reason for dropping it.
+        cause: AbortCause,
     },
     /// A report has its result. Releases are reports too.
     Settled(Settled),
     /// The drain that [`Event::Drain`] began is complete: all work has ended, and all reports are durable.
     Drained,
+}
+
+/// The reason for an [`Action::Abort`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AbortCause {
+    /// The handler has reached its time limit, or its lease could not be extended. The next attempt is about to start.
+    Expired,
+    /// The server has taken the lease away, for example because the trigger was aborted.
+    LeaseLost,
+    /// A shutdown cannot wait any longer.
+    Shutdown,
 }
 
 /// A report, with the server's final result.

@@ -20,7 +20,7 @@ use super::jobs::{JobEnd, JobEvent, Jobs};
 use super::log::JobLog;
 use super::process::ProcessMember;
 use super::{Executor, PoolId, Summary};
-use crate::delivery::Delivery;
+use crate::delivery::{DEADLINE_MAX, Delivery};
 use crate::engine::{Action, Engine, Event, Settings, Settled};
 use crate::monitor::{ConnectionMonitor, TroubleNotice};
 use crate::outcome::Outcome;
@@ -29,8 +29,6 @@ use crate::outcome::Outcome;
 const NAME_TAKEN_REASON: &str = "a newer stream of this executor took over";
 /// The shortest interval between two warnings about a rejected cluster epoch, or about a shared name.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// The latest deadline of a handler, a century. An unlimited extension would overflow the clock.
-const DEADLINE_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
 /// How long progress is collected before it is sent.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -113,7 +111,7 @@ impl Driver {
             pool_settings: pools,
             handlers,
             run_alone_exempt_topics: exempt_topics,
-            renews_to_max_run_time,
+            built_in_time_limits,
             observers,
             ..
         } = executor;
@@ -124,12 +122,12 @@ impl Driver {
                 .with_fallback_addresses(client.endpoints().to_vec())
                 // The server asks that a job runs alone if it may have crashed an executor. These topics ignore that.
                 .with_run_alone_exempt_topics(exempt_topics.clone())
+                .with_built_in_time_limits(built_in_time_limits.clone())
                 // An aborted handler counts as running until `on_job_end` reports that it has stopped.
                 .with_confirmed_aborts()
                 // An incident describes how a job did not succeed. `advance_engines` logs them.
                 .with_incident_recording();
-            // With this option, leases are extended up to the topic's maximum run time.
-            PoolEngine::new(if renews_to_max_run_time { engine.with_renewal_to_max_run_time() } else { engine })
+            PoolEngine::new(engine)
         };
         Driver {
             pools: pools.into_iter().map(pool).collect(),
@@ -273,6 +271,17 @@ impl Driver {
         self.pools.iter().any(|pool| pool.engine.has_active_handlers())
     }
 
+    /// Returns the latest [`Engine::last_expected_end`] of all pools.
+    pub fn last_expected_end(&self) -> Option<Instant> {
+        let end = self.pools.iter().filter_map(|pool| pool.engine.last_expected_end()).max()?;
+        Some(self.instant_of(end))
+    }
+
+    /// Converts a time of the engines.
+    fn instant_of(&self, time: Duration) -> Instant {
+        self.started_at + time.min(DEADLINE_MAX)
+    }
+
     pub fn is_drained(&self) -> bool {
         self.pools.iter().all(|pool| pool.is_drained)
     }
@@ -355,16 +364,16 @@ impl Driver {
             Action::Send { stream, request } => self.connections.send(pool, stream, request),
             Action::Start { work, delivery, deadline } => {
                 self.summary.started += 1;
-                let deadline = self.started_at + deadline.min(DEADLINE_MAX);
+                let deadline = deadline.map(|deadline| self.instant_of(deadline));
                 self.jobs.start(
                     pool,
                     work,
                     Delivery::new(delivery, deadline).with_seller_name(self.seller_name.clone()),
                 );
             }
-            Action::Abort { work } => {
+            Action::Abort { work, cause } => {
                 self.summary.aborted += u64::from(!self.is_interrupted);
-                self.jobs.abort(pool, work);
+                self.jobs.abort(pool, work, cause);
             }
             Action::Settled(settled) => self.on_settled(&settled),
             Action::Drained => self.pools[pool].is_drained = true,

@@ -5,7 +5,7 @@ use std::any::Any;
 use std::collections::HashMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use futures::FutureExt;
 use parking_lot::Mutex;
@@ -15,7 +15,7 @@ use tokio::task::{AbortHandle, JoinError, JoinSet};
 
 use super::PoolId;
 use crate::delivery::{Delivery, JobHandle};
-use crate::engine::WorkId;
+use crate::engine::{AbortCause, WorkId};
 use crate::handler::Handler;
 use crate::outcome::{Outcome, RETRY_AFTER_MAX};
 
@@ -66,6 +66,7 @@ struct JobEndSender {
     has_sent: AtomicBool,
     /// Whether the handler returns by itself when a shutdown interrupts it, so that its task need not be aborted.
     handles_interruption: AtomicBool,
+    abort_cause: OnceLock<AbortCause>,
     shared: Arc<SharedJobState>,
 }
 
@@ -103,6 +104,7 @@ impl Jobs {
             work,
             has_sent: AtomicBool::new(false),
             handles_interruption: AtomicBool::new(false),
+            abort_cause: OnceLock::new(),
             shared: self.shared.clone(),
         });
         let delivery = delivery.with_job_handle(end_sender.clone());
@@ -119,14 +121,15 @@ impl Jobs {
     }
 
     /// Drops a handler at its next `await`, unless it was interrupted and returns by itself.
-    pub fn abort(&mut self, pool: PoolId, work: WorkId) {
+    pub fn abort(&mut self, pool: PoolId, work: WorkId, cause: AbortCause) {
         let Some((task, end_sender)) = self.running.remove(&(pool, work)) else { return };
-        let is_interrupted = *self.shared.is_interrupted.borrow();
-        if !(is_interrupted
-            && end_sender.upgrade().is_some_and(|end_sender| end_sender.handles_interruption.load(Ordering::Relaxed)))
-        {
-            task.abort();
+        if let Some(end_sender) = end_sender.upgrade() {
+            end_sender.abort_cause.get_or_init(|| cause);
+            if cause == AbortCause::Shutdown && end_sender.handles_interruption.load(Ordering::Relaxed) {
+                return;
+            }
         }
+        task.abort();
     }
 
     /// Forgets a handler that has ended. Returns `false` if it was aborted.
@@ -156,6 +159,10 @@ impl JobEndSender {
 impl JobHandle for JobEndSender {
     fn is_shutting_down(&self) -> bool {
         self.shared.is_draining.load(Ordering::Relaxed)
+    }
+
+    fn abort_cause(&self) -> Option<AbortCause> {
+        self.abort_cause.get().copied()
     }
 
     fn opt_into_interrupt_signal(&self) -> Option<watch::Receiver<bool>> {

@@ -14,7 +14,7 @@ mod jobs;
 mod log;
 mod process;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::future::{Future, pending};
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,8 +48,8 @@ pub struct Executor {
     /// The topics that ignore the server's request to run a job alone, which it makes if the job may have crashed an
     /// executor.
     pub(crate) run_alone_exempt_topics: BTreeSet<String>,
-    /// Whether a handler's lease is extended up to its topic's maximum run time, unless its pool sets `extend_up_to`.
-    pub(crate) renews_to_max_run_time: bool,
+    /// The time limits of built-in handlers, by topic.
+    pub(crate) built_in_time_limits: BTreeMap<String, Duration>,
     pub(crate) drain_timeout: Option<Duration>,
     pub(crate) observers: Observers,
 }
@@ -79,7 +79,7 @@ pub struct Summary {
     pub superseded: u64,
     /// The number of reports that were rejected permanently.
     pub refused: u64,
-    /// The number of handlers that were dropped because their lease expired or was revoked.
+    /// The number of handlers that were dropped at their time limit, or because their lease expired or was revoked.
     pub aborted: u64,
     /// The number of streams that were opened.
     pub streams: u64,
@@ -151,12 +151,14 @@ impl Executor {
                 // The shutdown comes first, so that no handler starts after it.
                 biased;
                 () = &mut shutdown, if shutdown_deadlines.is_none() => {
-                    shutdown_deadlines = Some(ShutdownDeadlines::new(Instant::now(), drain_timeout));
+                    let expected_end = driver.last_expected_end();
+                    shutdown_deadlines = Some(ShutdownDeadlines::new(Instant::now(), drain_timeout, expected_end));
                     driver.begin_drain();
                 }
                 () = &mut interrupt, if !is_interrupted => {
                     is_interrupted = true;
-                    shutdown_deadlines.get_or_insert_with(|| ShutdownDeadlines::new(Instant::now(), None)).expire_timeout_now();
+                    let begin_shutdown = || ShutdownDeadlines::new(Instant::now(), None, None);
+                    shutdown_deadlines.get_or_insert_with(begin_shutdown).expire_timeout_now();
                 }
                 _ = node_inbox.recv_many(&mut node_batch, EVENT_BATCH) => {}
                 _ = job_inbox.recv_many(&mut job_batch, EVENT_BATCH) => {}

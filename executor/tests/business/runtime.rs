@@ -110,6 +110,31 @@ async fn a_later_concurrency_only_lowers_the_size_of_built_in_pools() {
     assert_eq!(handlers("notify.push", |builder| builder.pool(["notify.push"], 9).concurrency(3)).await, 9);
 }
 
+#[tokio::test(start_paused = true)]
+async fn only_the_built_in_topics_are_limited_to_twenty_minutes() {
+    for (topic, is_limited) in [("payment.query", true), ("reports", false)] {
+        let mut net = Net::with_one_leader();
+        let client = net.client(&["a:1"]);
+        let builder = Services::new(client.clone()).register(Executor::builder(client), [topic]);
+        let take_an_hour = |_: executor::Delivery| tokio::time::sleep(Duration::from_secs(3_600));
+        let executor = builder.handler(topic, take_an_hour).build().expect("settings");
+        let running = tokio::spawn(executor.run(std::future::pending()));
+        let mut session = net.session().await;
+        session.welcome();
+        session.lease_seconds = 30;
+        session.deliver(topic, "x", 1);
+
+        match session.outcomes_after_extensions().await.remove(0).outcome {
+            Some(delivery_outcome::Outcome::Retry(failure)) if is_limited => {
+                assert_eq!(failure.error, "not done within the built-in handler's limit of 1200 s");
+            }
+            Some(delivery_outcome::Outcome::Success(_)) if !is_limited => {}
+            other => panic!("{topic}: {other:?}"),
+        }
+        running.abort();
+    }
+}
+
 /// After two crashes, the cluster marks every gift that was in flight. One by one, a burst would take hours.
 #[tokio::test]
 async fn gifts_whose_leases_have_expired_do_not_run_alone() {

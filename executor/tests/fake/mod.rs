@@ -183,6 +183,20 @@ impl Session {
         }
     }
 
+    /// Like `outcomes`, but grants every lease extension meanwhile.
+    pub async fn outcomes_after_extensions(&mut self) -> Vec<DeliveryOutcome> {
+        loop {
+            match self.receive().await.expect("the executor is there") {
+                work_request::Message::Outcomes(report) => return report.outcomes,
+                work_request::Message::Extend(extend) => {
+                    let results = proto::v1::ExtendResults { extended: extend.leases, lost: Vec::new() };
+                    self.send(work_response::Message::Extended(results));
+                }
+                _ => {}
+            }
+        }
+    }
+
     /// Responds to an outcome with a permanent error.
     pub fn reject(&self, outcome: &DeliveryOutcome) {
         let error = Some(proto::RpcStatus { code: Code::InvalidArgument as i32, ..Default::default() });

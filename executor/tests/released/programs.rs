@@ -135,6 +135,11 @@ async fn work(client: Client) -> Result<Summary, Box<dyn Error>> {
     Ok(tokio::spawn(executor.run(shutdown_signal())).await?)
 }
 
+#[expect(deprecated, reason = "the manual of the last release shows it")]
+fn opt_into_renewal(builder: executor::Builder) -> executor::Builder {
+    builder.renew_to_max_run_time()
+}
+
 fn from_command_line(options: &RunOptions, client: Client) -> Result<Option<executor::Builder>, executor::Error> {
     options.with_handlers(options.builder(client, "default"))
 }

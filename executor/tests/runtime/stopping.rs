@@ -50,6 +50,30 @@ async fn the_drain_timeout_reports_a_job_when_it_has_really_ended() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn by_default_a_shutdown_waits_for_an_hour_or_for_a_later_time_limit() {
+    for (lease, max_run_time, expected_s, is_interrupted) in
+        [(600, 0, 3_600, true), (3_700, 0, 3_700, true), (600, 3_800, 3_800, false)]
+    {
+        let mut net = Net::with_one_leader();
+        let (handler, mut started) = lingering();
+        let running = run(Executor::builder(net.client(&["a:1"])).handler("t", handler));
+        let mut session = net.session().await;
+        session.welcome_in_epoch(1);
+        session.lease_seconds = lease;
+        let max_run_time = Some(prost_types::Duration { seconds: max_run_time, nanos: 0 });
+        session.deliver_with("t", "x", proto::v1::Delivery { attempt: 1, max_run_time, ..Default::default() });
+        started.recv().await;
+
+        let (begun, stopping) = (Instant::now(), tokio::spawn(running.stop()));
+        let outcomes = session.outcomes_after_extensions().await;
+        assert_eq!(is_interruption(&outcomes[0]), is_interrupted, "{outcomes:?}");
+        assert!(begun.elapsed().as_secs().abs_diff(expected_s) <= 1, "{:?}", begun.elapsed());
+        session.accept(&outcomes);
+        assert_eq!(stopping.await.expect("it does not panic").left, u64::from(is_interrupted));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_interrupt_ends_a_shutdown_even_if_the_cluster_is_gone() {
     for (is_shutting_down, is_reachable) in [(true, true), (false, true), (true, false)] {
         let mut net = Net::with_one_leader();
@@ -103,7 +127,7 @@ async fn panics_in_destructors_lose_no_slot() {
     let running = run(Executor::builder(net.client(&["a:1"])).handler("t", handler).concurrency(1));
     let mut session = net.session().await;
     session.welcome_in_epoch(1);
-    for (id, error) in [("in-payload", "handler panicked"), ("at-abort", "not done within")] {
+    for (id, error) in [("in-payload", "handler panicked"), ("at-abort", "its lease of 10 s could not")] {
         session.deliver("t", id, 1);
         let outcomes = session.outcomes().await;
         assert!(retry_text(&outcomes[0]).starts_with(error), "{outcomes:?}");

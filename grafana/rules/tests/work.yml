@@ -88,7 +88,7 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', severity: 'warning'}
             exp_annotations:
-              summary: 'Executors of cluster c do not finish within their leases'
+              summary: 'Executors of cluster c do not renew their leases in time'
               description: '0.17 leases expire per second, which is more than 5 % of deliveries. These triggers are delivered again, so work may be done twice. After the last attempt they become dead letters.'
               runbook_url: 'docs/runbooks/BosingakLeaseExpiryStorm.md'
   - name: 'an executor crashed: its leases expire once, among many deliveries'

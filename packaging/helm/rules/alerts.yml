@@ -429,7 +429,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Executors of cluster {{ $labels.cluster }} do not finish within their leases
+          summary: Executors of cluster {{ $labels.cluster }} do not renew their leases in time
           description: >-
             {{ printf "%.2f" $value }} leases expire per second, which is more than 5 % of deliveries. These triggers
             are delivered again, so work may be done twice. After the last attempt they become dead letters.

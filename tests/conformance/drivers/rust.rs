@@ -40,7 +40,6 @@ struct Command {
     concurrency: usize,
     drain_timeout: u64,
     extend_leases: u64,
-    renew_to_max_run_time: bool,
     depends_on: Vec<String>,
     ignore_failed_dependencies: bool,
     parent: Option<String>,
@@ -150,9 +149,6 @@ impl Driver {
         }
         if command.extend_leases > 0 {
             builder = builder.extend_leases(Duration::from_secs(command.extend_leases));
-        }
-        if command.renew_to_max_run_time {
-            builder = builder.renew_to_max_run_time();
         }
         if command.drain_timeout > 0 {
             builder = builder.drain_timeout(Duration::from_secs(command.drain_timeout));

@@ -134,13 +134,13 @@ async fn run_executor(
         .build()
         .map_err(|error| Failure::usage(&format!("--{}", error.field), error.message, "another value"))?;
     print_note(context.out.format, &format!("{} works on {}", executor.name(), executor.topics().join(", ")));
-    let running = reloader.run(executor, stop_signal.notified());
-    tokio::pin!(running);
+    // The executor has its own task, so that it renews its leases while a full pipe blocks the printing.
+    let mut running = tokio::spawn(reloader.run(executor, stop_signal.clone().notified_owned()));
     let mut is_queue_open = true;
     let mut print_result = Ok(());
     let summary = loop {
         tokio::select! {
-            summary = &mut running => break summary,
+            ended = &mut running => break ended.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic())),
             delivery = print_queue.recv(), if is_queue_open => match delivery {
                 Some((delivery, acknowledge)) => {
                     print_result = print_result.and_then(|()| print_delivery(context, &delivery));
@@ -196,7 +196,7 @@ fn handler_option_error(error: ::executor::Error) -> Failure {
 }
 
 /// Prints the counts of an executor that has stopped, and returns the exit code. `accepted` counts the reports that the
-/// server accepted, and `aborted` the handlers that were dropped because their lease ended.
+/// server accepted, and `aborted` the handlers that were dropped at their time limit or lost their lease.
 fn print_summary(context: &mut Context, summary: Summary, prints_deliveries: bool) -> Result<u8, Failure> {
     let Summary { started, accepted, already_decided, superseded, refused, aborted, streams, partitions, left } =
         summary;

@@ -67,7 +67,7 @@ pub enum TopicSubcommand {
 pub struct UpdateOptions {
     /// The name of the topic.
     name: String,
-    /// How long an executor may work on a delivery unless it extends the lease: 1s to 12h.
+    /// How long an executor keeps a job after its last renewal, as when it has crashed: 1s to 12h.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     lease: Option<Duration>,
     /// How long one attempt may take, including lease extensions: 1s to 7d; 0s means no limit.

@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use proto::v1::SnoozeCause;
 use proto::v1::delivery_outcome::Outcome;
@@ -44,6 +45,19 @@ fn a_delivery_that_cannot_be_printed_is_handed_back() {
     let status = bosingak(&["executor", "run", "--topic", "unprinted", "--print"]).stdout(writer).status();
     assert_eq!(status.expect("it ends").code(), Some(0));
     assert_eq!(snoozes("unprinted"), [SnoozeCause::Unspecified]);
+}
+
+/// The fake's job in this topic is larger than a pipe, which the test never reads.
+#[test]
+fn a_lease_is_renewed_while_the_output_is_blocked() {
+    let args = ["executor", "run", "--topic", "full-pipe", "--print", "--output", "json"];
+    let mut child = bosingak(&args).stdout(Stdio::piped()).spawn().expect("it starts");
+    let is_missing = |topics: &mut Vec<String>| !topics.iter().any(|topic| topic == "full-pipe");
+    let patience = Duration::from_secs(60);
+    let wait = fake::RENEWAL_ARRIVED.wait_while_for(&mut fake::RENEWED_TOPICS.lock(), is_missing, patience);
+    child.kill().expect("it is killed");
+    child.wait().expect("it ends");
+    assert!(!wait.timed_out(), "no renewal has arrived");
 }
 
 #[test]

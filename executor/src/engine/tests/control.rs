@@ -32,7 +32,7 @@ impl Script {
 #[test]
 fn a_handler_that_waited_gets_its_whole_time() {
     for (extend_up_to, max_run_time, expected_ms) in [
-        (None, None, 9_500),
+        (Some(S), None, 9_500),
         (Some(25 * S), None, 24_500),
         (Some(25 * S), seconds(12), 11_500),
         (None, seconds(10), 9_500),
@@ -49,19 +49,43 @@ fn a_handler_that_waited_gets_its_whole_time() {
 
 #[test]
 fn renewal_ends_at_the_limit_that_the_error_names() {
-    for (extend_up_to, max_run_time, expected_ms, expected_error) in [
-        (None, seconds(40), 39_500, "the topic's maximum run time of 40 s"),
-        (None, None, 9_500, "use --extend-leases (extend_leases in Rust) or set the topic's maximum run time"),
-        (Some(25 * S), seconds(40), 24_500, "within 25 s; to allow more, raise --extend-leases"),
+    for (extend_up_to, built_in, max_run_time, expected_ms, expected_error) in [
+        (None, None, seconds(40), 39_500, "the topic's maximum run time of 40 s"),
+        (Some(25 * S), None, seconds(40), 24_500, "within 25 s; to allow more, raise --extend-leases"),
+        (None, Some(20 * S), None, 19_500, "the built-in handler's limit of 20 s"),
+        (None, Some(S), None, 9_500, "the built-in handler's limit of 10 s"),
+        (None, Some(20 * S), seconds(40), 39_500, "the topic's maximum run time of 40 s"),
+        (Some(25 * S), Some(20 * S), None, 24_500, "within 25 s; to allow more, raise --extend-leases"),
     ] {
         let mut script = Script::connected(Settings { extend_up_to, ..one_handler() });
-        script.engine = script.engine.with_renewal_to_max_run_time().with_incident_recording();
+        let built_in_limits = built_in.map(|limit| ("t".to_owned(), limit)).into_iter().collect();
+        script.engine = script.engine.with_built_in_time_limits(built_in_limits).with_incident_recording();
         let token = script.deliver_with(1, "x", 1, |delivery| delivery.max_run_time = max_run_time);
         assert_eq!(script.time_until_abort("x", 1, token), expected_ms * MS, "{expected_error}");
         let incidents = script.engine.take_incidents();
         let [(_, Incident::Failed { error, .. })] = &incidents[..] else { panic!("{incidents:?}") };
         assert!(error.contains(expected_error), "{error}");
     }
+}
+
+#[test]
+fn a_handler_without_a_time_limit_keeps_its_lease_also_during_a_drain() {
+    let mut script = Script::connected(Settings::default());
+    script.engine = script.engine.with_built_in_time_limits([("another topic".to_owned(), S)].into());
+    let token = script.deliver(1, "x", 1, 1);
+    let lease = HeldLease { id: "x".into(), generation: 1, token: Some(token), ..HeldLease::default() };
+    for renewal in 0..1_000 {
+        if renewal == 500 {
+            script.event(Event::Drain);
+        }
+        script.logged();
+        script.advance(5 * S);
+        assert_eq!(script.logged(), ["send 1 extend x"], "at {:?}", script.now);
+        let results = ExtendResults { extended: vec![lease.clone()], lost: Vec::new() };
+        script.message(1, work_response::Message::Extended(results));
+    }
+    script.finish(script.last_work, Outcome::Success);
+    assert_eq!(script.logged(), ["send 1 outcomes 1:x success token 1"]);
 }
 
 #[test]

@@ -23,6 +23,7 @@ struct Script {
     /// The actions since the last check.
     logged: Vec<String>,
     last_work: WorkId,
+    last_abort_cause: Option<AbortCause>,
     counter: u64,
     largest_message: usize,
 }
@@ -30,7 +31,15 @@ struct Script {
 impl Script {
     fn new(settings: Settings) -> Self {
         let engine = Engine::new(settings);
-        Script { engine, now: Duration::ZERO, logged: Vec::new(), last_work: 0, counter: 0, largest_message: 0 }
+        Script {
+            engine,
+            now: Duration::ZERO,
+            logged: Vec::new(),
+            last_work: 0,
+            last_abort_cause: None,
+            counter: 0,
+            largest_message: 0,
+        }
     }
 
     /// Returns an engine whose stream 1 is connected to partition 0 at node `a`.
@@ -139,7 +148,10 @@ impl Script {
                     self.last_work = work;
                     format!("start {} attempt {}", delivery.id, delivery.attempt)
                 }
-                Action::Abort { .. } => "abort".to_owned(),
+                Action::Abort { cause, .. } => {
+                    self.last_abort_cause = Some(cause);
+                    "abort".to_owned()
+                }
                 Action::Settled(settled) => {
                     format!("settled {} {}", settled.delivery.id, settled.verdict.as_str_name())
                 }
@@ -300,14 +312,14 @@ fn leases_that_were_not_adopted_stop_and_the_others_go_on() {
 
 /// Fails if `Lease::expires_at` ignores the margin: the report would arrive after the end of the lease.
 #[test]
-fn a_handler_that_hangs_is_dropped_before_its_lease_ends() {
+fn a_handler_is_dropped_before_the_end_of_a_lease_that_is_not_extended() {
     let mut script = Script::connected(Settings::default());
     script.deliver(1, "x", 1, 1);
     script.logged();
     script.advance(9_499 * MS);
-    assert_eq!(script.logged(), Vec::<String>::new());
+    assert_eq!(script.logged(), ["send 1 extend x"]);
     script.advance(MS);
-    let error = "not done within its lease of 10 s; to allow more, use --extend-leases (extend_leases in Rust)";
+    let error = "its lease of 10 s could not be extended in time";
     assert_eq!(script.logged(), ["abort", &format!("send 1 outcomes 1:x retry({error}) token 1"), "send 1 credit 1"]);
 }
 
@@ -348,8 +360,7 @@ fn leases_of_running_handlers_are_extended_up_to_a_limit() {
 
 #[test]
 fn a_lease_that_is_lost_stops_its_handler_but_not_its_successor() {
-    let settings = Settings { extend_up_to: Some(60 * S), ..Settings::default() };
-    let mut script = Script::connected(settings);
+    let mut script = Script::connected(Settings::default());
     let first = script.deliver(1, "x", 1, 1);
     let second = script.deliver(1, "x", 1, 2);
     script.logged();

@@ -42,7 +42,7 @@ impl Script {
 
 #[test]
 fn the_newest_progress_is_sent_at_once_and_repeated() {
-    let mut script = Script::connected(Settings { extend_up_to: Some(60 * S), ..Settings::default() });
+    let mut script = Script::connected(Settings::default());
     let token = script.deliver(1, "x", 1, 1);
     for done in 1..=3 {
         script.progress(script.last_work, done);
@@ -63,7 +63,7 @@ fn the_newest_progress_is_sent_at_once_and_repeated() {
 
 #[test]
 fn progress_gives_a_handler_no_more_time() {
-    for (extend_up_to, max_run_time, expected) in [(None, None, 9_500 * MS), (Some(60 * S), Some(12 * S), 11_500 * MS)]
+    for (extend_up_to, max_run_time, expected) in [(Some(10 * S), None, 9_500 * MS), (None, Some(12 * S), 11_500 * MS)]
     {
         let mut script = Script::connected(Settings { extend_up_to, ..Settings::default() });
         let max_run_time = max_run_time.and_then(|time: Duration| time.try_into().ok());

@@ -41,6 +41,19 @@ impl Script {
     }
 }
 
+/// The cause decides how soon a command is killed. After an expiry, it must be dead before the next attempt starts.
+#[test]
+fn an_abort_has_its_cause() {
+    let cause_after = |end: fn(&mut Script)| {
+        let mut script = running_x(1);
+        end(&mut script);
+        script.last_abort_cause
+    };
+    assert_eq!(cause_after(|script| script.advance(10 * S)), Some(AbortCause::Expired));
+    assert_eq!(cause_after(|script| script.revoke("x", 1, 1)), Some(AbortCause::LeaseLost));
+    assert_eq!(cause_after(Script::interrupt), Some(AbortCause::Shutdown));
+}
+
 #[test]
 fn a_trigger_waits_for_its_earlier_handler_while_others_start() {
     // A requeue gives the trigger a new generation.

@@ -16,6 +16,7 @@ use tokio::process::{Child, Command};
 use tokio::sync::{Notify, oneshot};
 
 use crate::delivery::Delivery;
+use crate::engine::AbortCause;
 use crate::handler::Handler;
 use crate::handlers::{format_fencing_token, links};
 use crate::outbound::{format_rfc3339, parse_seconds};
@@ -28,13 +29,16 @@ const EX_DATAERR: i32 = 65;
 const EX_TEMPFAIL: i32 = 75;
 /// The time between SIGTERM and SIGKILL.
 const KILL_GRACE: Duration = Duration::from_secs(5);
-/// The time between SIGTERM and SIGKILL at the end of the lease, when the next attempt is about to start.
-const KILL_GRACE_AT_LEASE_END: Duration = Duration::from_secs(1);
+/// The time between SIGTERM and SIGKILL at the time limit or the end of the lease, when the next attempt is about to
+/// start.
+const KILL_GRACE_AT_EXPIRY: Duration = Duration::from_secs(1);
 /// The longest time between the signals that a service manager, such as systemd, sends to a command and to its
 /// executor.
 const SERVICE_MANAGER_SIGNAL_GAP_MAX: Duration = Duration::from_millis(250);
 /// The delay for `retry-after: 0`. Rate limiters that round down ask for 0, which would be a busy loop.
 const SNOOZE_FOR_ZERO_RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The highest `BOSINGAK_LEASE_MS`, almost 25 days. Many timers take a signed 32-bit number of milliseconds.
+const TIME_LEFT_MAX: Duration = Duration::from_millis(i32::MAX as u64);
 /// The size limit of `BOSINGAK_DEPENDENCIES`. The outputs of all dependencies of a delivery fit, and Linux allows 128
 /// KiB in one variable.
 const DEPENDENCIES_BYTES_MAX: usize = 120 << 10;
@@ -50,8 +54,9 @@ const DEPENDENCIES_BYTES_MAX: usize = 120 << 10;
 /// standard error and exits with 75.
 ///
 /// The command leads its own process group. When the trigger is aborted or a shutdown times out, the group gets
-/// SIGTERM, and SIGKILL 5 s later. At the end of the lease, SIGKILL follows after 1 s. If the command ends by itself,
-/// the programs that it has left in the background keep running, also after the executor has exited.
+/// SIGTERM, and SIGKILL 5 s later. At the [time limit](Handler), or if the lease could not be renewed, SIGKILL follows
+/// after 1 s. If the command ends by itself, the programs that it has left in the background keep running, also after
+/// the executor has exited.
 ///
 /// Environment: `BOSINGAK_NAMESPACE`, `_ID`, `_TOPIC`, `_SHARD_KEY`, `_PARTITION`, `_GENERATION`, `_ATTEMPT`, `_DUE`,
 /// `_FIRED` and `_CREATED` (RFC 3339, UTC), `_FENCING_TOKEN` (`epoch.term.counter`), `_IDEMPOTENCY_KEY`, `_LEASE_MS`
@@ -134,7 +139,8 @@ async fn supervise(mut child: Child, delivery: &Delivery, mut outcome_sender: on
             () = output_too_large.notified() => None,
         };
         if status.is_none() {
-            group.terminate(if delivery.time_left().is_zero() { KILL_GRACE_AT_LEASE_END } else { KILL_GRACE }).await;
+            let has_expired = delivery.abort_cause() == Some(AbortCause::Expired);
+            group.terminate(if has_expired { KILL_GRACE_AT_EXPIRY } else { KILL_GRACE }).await;
         }
         let _ = ended_sender.send(());
         status
@@ -219,7 +225,7 @@ fn environment(delivery: &Delivery) -> Vec<(&'static str, String)> {
         ("BOSINGAK_CREATED", delivery.created().map(format_rfc3339).unwrap_or_default()),
         ("BOSINGAK_FENCING_TOKEN", format_fencing_token(delivery.fencing_token())),
         ("BOSINGAK_IDEMPOTENCY_KEY", delivery.idempotency_key()),
-        ("BOSINGAK_LEASE_MS", delivery.time_left().as_millis().to_string()),
+        ("BOSINGAK_LEASE_MS", delivery.time_left().min(TIME_LEFT_MAX).as_millis().to_string()),
         ("BOSINGAK_LABELS", serde_json::json!(delivery.labels()).to_string()),
         ("BOSINGAK_TRACEPARENT", delivery.traceparent().unwrap_or_default().to_owned()),
         (

@@ -24,11 +24,17 @@ fn delivery(payload: &str) -> Delivery {
         labels: [("k".to_owned(), "v\"".to_owned())].into(),
         ..Default::default()
     };
-    Delivery::new(Arc::new(facts), Instant::now() + Duration::from_secs(30))
+    Delivery::new(Arc::new(facts), Some(Instant::now() + Duration::from_secs(30)))
 }
 
 async fn shell(line: &str, payload: &str) -> Outcome {
     Exec::shell(line).handle(delivery(payload)).await
+}
+
+#[tokio::test]
+async fn the_time_left_of_a_command_without_a_limit_fits_a_32_bit_timer() {
+    let unlimited = Delivery::from_proto(proto::v1::Delivery::default());
+    assert_eq!(Exec::shell(r#"[ "$BOSINGAK_LEASE_MS" = 2147483647 ]"#).handle(unlimited).await, Outcome::Success);
 }
 
 #[tokio::test]

@@ -27,6 +27,11 @@ pub use statuses::StatusError;
 
 /// The maximum number of redirects that are followed for one delivery.
 const REDIRECTS_MAX: usize = 5;
+/// The time that a receiver gets if the handler has no time limit. A receiver that never responds would otherwise keep
+/// its job forever.
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(600);
+/// The time limit for connecting, including the TLS handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A request times out this long before the handler's deadline, which leaves time to report the timeout.
 const REPORT_MARGIN: Duration = Duration::from_millis(50);
 /// A connection that breaks this soon after a request may have been closed as idle while the request was on its way.
@@ -47,6 +52,9 @@ pub struct UrlError(String);
 /// | 401, 403, 404, 405, 407, 413, 415, 421, 422 | retry: the receiver is not set up for the request yet |
 /// | a redirect that is not followed, or a status added with [`Http::retry_status`] | retry |
 /// | any other | permanent failure |
+///
+/// The receiver must respond within the handler's [time limit](Handler). Without one, it gets ten minutes, or one lease
+/// if that is longer.
 ///
 /// The next request waits for the backoff or for Retry-After, whichever is longer. 301, 302, 307 and 308 are followed,
 /// with the same method and body, only if they change nothing but a trailing slash or `http://` to `https://`.
@@ -89,7 +97,8 @@ impl Http {
                     .or_else(|_| outbound::client_builder(RootCertificates::Empty, &url)),
                 other => Err(format!("http:// or https:// expected, got {other}:")),
             };
-            builder?.pool_max_idle_per_host(idle_max).build().map_err(|error| outbound::innermost_cause(&error))
+            let builder = builder?.connect_timeout(CONNECT_TIMEOUT).pool_max_idle_per_host(idle_max);
+            builder.build().map_err(|error| outbound::innermost_cause(&error))
         };
         Ok(Http {
             client: client(usize::MAX).map_err(UrlError)?,
@@ -150,9 +159,10 @@ impl Http {
             Err(error) => return Outcome::fail(error),
         };
         self.signer.sign(&delivery, &mut headers);
+        let deadline = response_deadline(&delivery);
         let mut url = self.url.clone();
         for _ in 0..=REDIRECTS_MAX {
-            let response = match self.send(&delivery, &url, &headers).await {
+            let response = match self.send(&delivery, &url, &headers, deadline).await {
                 Ok(response) => response,
                 Err(error) => return no_response_outcome(&delivery, &error),
             };
@@ -177,9 +187,15 @@ impl Http {
     }
 
     /// Sends a request, and repeats it once if the receiver may have closed its connection as idle.
-    async fn send(&self, delivery: &Delivery, url: &Url, headers: &HeaderMap) -> reqwest::Result<Response> {
+    async fn send(
+        &self,
+        delivery: &Delivery,
+        url: &Url,
+        headers: &HeaderMap,
+        deadline: Instant,
+    ) -> reqwest::Result<Response> {
         let send = |client: &Client| {
-            let request = client.post(url.clone()).timeout(delivery.time_left().saturating_sub(REPORT_MARGIN));
+            let request = client.post(url.clone()).timeout(deadline.saturating_duration_since(Instant::now()));
             request.headers(headers.clone()).body(delivery.payload().clone()).send()
         };
         let began = Instant::now();
@@ -198,15 +214,25 @@ impl Handler for Http {
     }
 }
 
+/// Returns the time by which the response must be complete, after all redirects.
+fn response_deadline(delivery: &Delivery) -> Instant {
+    let timeout = if delivery.has_time_limit() {
+        delivery.time_left().saturating_sub(REPORT_MARGIN)
+    } else {
+        TIMEOUT_DEFAULT.max(delivery.lease())
+    };
+    Instant::now() + timeout
+}
+
 /// Returns the outcome of a request that got no complete response.
 fn no_response_outcome(delivery: &Delivery, error: &reqwest::Error) -> Outcome {
     if !error.is_timeout() || error.is_connect() {
         return Outcome::retry(outbound::innermost_cause(error));
     }
-    Outcome::retry(if delivery.as_proto().max_run_time.is_some_and(|limit| limit != Default::default()) {
+    Outcome::retry(if delivery.has_time_limit() {
         "no response in time: the limit is the topic's maximum run time, or --extend-leases if that is shorter"
     } else {
-        "no response within the lease: to allow more time, set the topic's --max-run-time, or use --extend-leases"
+        "no response in time: to allow more than ten minutes, set the topic's maximum run time (--max-run-time)"
     })
 }
 

@@ -15,7 +15,7 @@ use super::fake_receivers::{FakeWebApp, Framework};
 use super::*;
 use crate::handlers::describe_report;
 
-const LEASE: Duration = Duration::from_secs(20);
+const TIME_LIMIT: Duration = Duration::from_secs(20);
 
 fn delivery(payload: &str) -> Delivery {
     let facts = proto::v1::Delivery {
@@ -27,7 +27,7 @@ fn delivery(payload: &str) -> Delivery {
         payload: payload.to_owned().into(),
         ..Default::default()
     };
-    Delivery::new(Arc::new(facts), Instant::now() + LEASE)
+    Delivery::new(Arc::new(facts), Some(Instant::now() + TIME_LIMIT))
 }
 
 /// Posts a payload, and describes the report.
@@ -187,18 +187,35 @@ async fn facts_are_headers_and_the_payload_is_the_body() {
 }
 
 #[tokio::test]
-async fn timeouts_and_connection_errors_are_retried() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let url = format!("http://{}", listener.local_addr().expect("an address"));
-    // The listener accepts connections into its backlog and never responds.
-    let http = Http::new(&url).expect("a URL");
-    let soon = Duration::from_millis(200).try_into().ok();
-    for (max_run_time, limit) in [(None, "within the lease"), (soon, "the topic's maximum run time")] {
-        let delivery = Delivery::from_proto(proto::v1::Delivery { lease: soon, max_run_time, ..Default::default() });
-        let report = describe_report(&delivery, http.handle(delivery.clone()).await);
-        assert!(report.starts_with("again: no response"), "{report}");
-        assert!(report.contains(limit) && report.contains("--extend-leases"), "{report}");
+async fn a_receiver_gets_ten_minutes_or_the_maximum_run_time() {
+    let seconds = |seconds| Some(prost_types::Duration { seconds, nanos: 0 });
+    for (lease, max_run_time, expected_minutes, expected_error) in [
+        (seconds(30), None, 10, "to allow more than ten minutes"),
+        (seconds(900), None, 15, "to allow more than ten minutes"),
+        (seconds(30), seconds(300), 5, "the limit is the topic's maximum run time"),
+        (seconds(30), seconds(3_600), 60, "the limit is the topic's maximum run time"),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let http = Http::new(&format!("http://{}", listener.local_addr().expect("an address"))).expect("a URL");
+        let began = Instant::now();
+        let delivery = Delivery::from_proto(proto::v1::Delivery { lease, max_run_time, ..Default::default() });
+        let posting = tokio::spawn(http.handle(delivery.clone()));
+        let mut request = BufReader::new(listener.accept().await.expect("a connection").0).lines();
+        request.next_line().await.expect("a request");
+
+        // The receiver never responds, so the paused clock jumps to the timeout.
+        tokio::time::pause();
+        let report = describe_report(&delivery, posting.await.expect("it does not panic"));
+        assert_eq!((began.elapsed() + REPORT_MARGIN).as_secs() / 60, expected_minutes, "{report}");
+        assert!(report.starts_with("again: no response") && report.contains(expected_error), "{report}");
+        tokio::time::resume();
     }
+}
+
+#[tokio::test]
+async fn connection_errors_are_retried() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let http = Http::new(&format!("http://{}", listener.local_addr().expect("an address"))).expect("a URL");
     drop(listener);
     let outcome = http.handle(delivery("")).await;
     assert!(matches!(outcome, Outcome::Retry { .. }), "{outcome:?}");

@@ -61,12 +61,13 @@ pub struct RunOptions {
     /// and the default is large enough for the providers' default limits.
     #[arg(long, default_value_t = 16, value_name = "N")]
     pub concurrency: usize,
-    /// Let a handler run for this many seconds from its start, by extending its lease. Without it, --exec and --http
-    /// may run for the topic's maximum run time if it has one, and otherwise for its lease.
+    /// Stop a job after this many seconds, but not before one lease or after the topic's maximum run time. Leases are
+    /// renewed without this option too. If neither limit is set, --http gets 10 minutes, --gift gets 20 minutes, and
+    /// --exec has no limit.
     #[arg(long, value_parser = parse_seconds, value_name = "SECONDS")]
     pub extend_leases: Option<u64>,
     /// How many seconds a shutdown waits for running jobs. It then stops them, and they are delivered again without
-    /// using an attempt. With "auto", each of them gets its whole time.
+    /// using an attempt. "auto" is an hour, or longer if a running job's time limit ends later.
     #[arg(long, default_value = "auto", value_parser = parse_drain_timeout, value_name = "SECONDS")]
     pub drain_timeout: u64,
 }
@@ -124,10 +125,6 @@ impl WorkerOptions {
             // The services are the payment and message providers. `register` adds the handlers that use them.
             let (services, topics) = config.services(builder.client()).map_err(flag_error)?;
             builder = services.register(builder, topics);
-            // `register` has also set a limit for extending leases, which the flag overrides.
-            if let Some(longest) = run.extend_leases {
-                builder = builder.extend_leases(Duration::from_secs(longest));
-            }
         } else {
             return Ok(None);
         }
@@ -135,8 +132,6 @@ impl WorkerOptions {
     }
 
     fn handle_all_topics(&self, builder: Builder, handler: impl Handler + Clone) -> Builder {
-        // Extend each lease until the topic's maximum run time, if it has one.
-        let builder = builder.renew_to_max_run_time();
         self.run.topics.iter().fold(builder, |builder, topic| builder.handler(topic, handler.clone()))
     }
 

@@ -18,7 +18,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 
 use futures::{Stream, StreamExt};
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 use prost_types::Timestamp;
 use proto::admin::v1::audit_service_server::AuditServiceServer;
 use proto::admin::v1::cluster_service_server::ClusterServiceServer;
@@ -44,6 +44,11 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_types::{ErrorDetails, StatusExt};
+
+/// The first topic of the executor, for each renewal of leases.
+pub static RENEWED_TOPICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
+/// Signals a change of [`RENEWED_TOPICS`].
+pub static RENEWAL_ARRIVED: Condvar = Condvar::new();
 
 /// The outcomes that executors have reported, each with the first topic of its executor.
 pub static REPORTED: Mutex<Vec<(String, delivery_outcome::Outcome)>> = Mutex::new(Vec::new());
@@ -221,7 +226,7 @@ impl ExecutorService for Fake {
                 let sent = match request.message {
                     Some(work_request::Message::Hello(hello)) => {
                         topic.clone_from(&hello.topics[0]);
-                        let delivery = Delivery {
+                        let mut delivery = Delivery {
                             id: "delivered".into(),
                             topic: topic.clone(),
                             payload: "종".into(),
@@ -230,6 +235,10 @@ impl ExecutorService for Fake {
                             lease: Some(prost_types::Duration { seconds: 30, nanos: 0 }),
                             ..Delivery::default()
                         };
+                        if topic == "full-pipe" {
+                            delivery.payload = vec![b'x'; 2 << 20].into();
+                            delivery.lease = Some(prost_types::Duration { seconds: 6, nanos: 0 });
+                        }
                         let deliveries = Deliveries { deliveries: vec![delivery] };
                         send(work_response::Message::Welcome(Welcome { accepts_release: true, ..Welcome::default() }))
                             .and_then(|()| send(work_response::Message::Deliveries(deliveries)))
@@ -245,6 +254,8 @@ impl ExecutorService for Fake {
                         send(work_response::Message::Results(OutcomeResults { results: results.collect() }))
                     }
                     Some(work_request::Message::Extend(extend)) => {
+                        RENEWED_TOPICS.lock().push(topic.clone());
+                        RENEWAL_ARRIVED.notify_all();
                         let results = ExtendResults { extended: extend.leases, ..ExtendResults::default() };
                         send(work_response::Message::Extended(results))
                     }

@@ -118,7 +118,8 @@ fn engine(number: usize, concurrency: usize, gifts: &'static [&'static str], see
         concurrency,
         max_in_flight: 2 * concurrency as u32,
         lease_margin: Duration::from_millis(200),
-        extend_up_to: number.is_multiple_of(2).then_some(Duration::from_secs(4)),
+        // Handlers hang, also in topics without a maximum run time, so each executor needs a limit. Zero is one lease.
+        extend_up_to: Some(Duration::from_secs(if number.is_multiple_of(2) { 4 } else { 0 })),
         seed,
     })
 }
@@ -262,7 +263,7 @@ impl World {
                 }
             }
             Action::Start { work, delivery, .. } => self.begin_work(number, work, &delivery),
-            Action::Abort { work } => {
+            Action::Abort { work, .. } => {
                 let worker = &mut self.workers[number];
                 let dropped = worker.works.remove(&work).is_some() || worker.jobs.remove(&work).is_some();
                 self.coverage.aborted += u64::from(dropped);
