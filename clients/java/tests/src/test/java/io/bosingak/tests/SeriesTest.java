@@ -81,7 +81,8 @@ class SeriesTest {
                 series.trigger().retry());
         Map<String, Object> run = client.call("POST", "series/payroll/run-now", null);
         assertEquals(trace, client.get(Json.text(run.get("triggerId"))).traceparent());
-        Series withoutJitter = payroll().dayOff(Series.DayOff.SKIP).maxAttempts(1).put();
+        Series withoutJitter =
+                payroll().dayOff(Series.DayOff.SKIP).maxAttempts(1).put();
         assertNull(withoutJitter.trigger().retry().jitterPercent());
     }
 
