@@ -83,7 +83,7 @@ DELIVERY = [
     graph(
         "Expired leases",
         "ops",
-        """Deliveries whose lease was not renewed in time, and are delivered again. Normal is 0, with one peak
+        """Leases that were not renewed in time. Their jobs are delivered again. Normal is 0, with one peak
         when an executor crashes. More than 5 % of all deliveries raises BosingakLeaseExpiryStorm.""",
         query(f"sum by (node) (rate(bosingak_lease_expired_total{{{NODES}}}[$__rate_interval]))", "node {{node}}"),
         stack=True,
