@@ -1,12 +1,14 @@
 //! Rows of one Raft group: an ordered map from bytes to bytes in one RocksDB directory.
 //!
 //! `budget` has a store's part of the node's write buffers and open files. `group_dir` switches a group from one store
-//! to another through the file `CURRENT`. `in_memory` has reads that never wait for the disk.
+//! to another through the file `CURRENT`. `in_memory` has reads that never wait for the disk. `garbage`
+//! estimates what a compaction would free.
 
 mod applied_state;
 mod batch;
 mod budget;
 mod file_limits;
+mod garbage;
 mod group_dir;
 mod in_memory;
 mod options;
@@ -104,13 +106,19 @@ struct Database {
     dir: PathBuf,
     /// The store's limits on memtable size and open files. `None` if the store is read-only.
     budget: Mutex<Option<StoreBudget>>,
+    compaction_filter: Option<CompactionFilter>,
     delete_on_close: AtomicBool,
     // Dropped last, to signal that no file in the directory is open any more.
     close_signal: watch::Sender<()>,
 }
 
 impl Database {
-    fn new(db: DB, dir: &Path, budget: Option<StoreBudget>) -> Arc<Database> {
+    fn new(
+        db: DB,
+        dir: &Path,
+        budget: Option<StoreBudget>,
+        compaction_filter: Option<CompactionFilter>,
+    ) -> Arc<Database> {
         let db = Some(db);
         let dir = dir.to_owned();
         let budget = Mutex::new(budget);
@@ -118,6 +126,7 @@ impl Database {
             db,
             dir,
             budget,
+            compaction_filter,
             delete_on_close: AtomicBool::new(false),
             close_signal: watch::Sender::default(),
         })
@@ -231,8 +240,8 @@ impl Store {
         filter: Option<CompactionFilter>,
     ) -> Result<Store, StoreError> {
         let budget = store_resources.budget_per_store();
-        let db = DB::open(&store_resources.options(budget, filter)?, dir)?;
-        Ok(Store { database: Database::new(db, dir, Some(budget)) })
+        let db = DB::open(&store_resources.options(budget, filter.clone())?, dir)?;
+        Ok(Store { database: Database::new(db, dir, Some(budget), filter) })
     }
 
     /// Reads how far the log has been applied to the rows in `dir`, without changing any file.
@@ -240,7 +249,7 @@ impl Store {
         // `None`: no compaction filter. `false`: an existing write-ahead log is not an error.
         let db =
             DB::open_for_read_only(&store_resources.options(store_resources.budget_per_store(), None)?, dir, false)?;
-        Store { database: Database::new(db, dir, None) }.applied_state()
+        Store { database: Database::new(db, dir, None, None) }.applied_state()
     }
 
     /// Opens rows that no node has open, read-only and without creating any file.
@@ -250,7 +259,7 @@ impl Store {
         // Without a custom logger, RocksDB creates a LOG file in the directory.
         options.set_info_logger(InfoLogger::new_callback_logger(LogLevel::Fatal, |_, _| ()));
         let db = DB::open_for_read_only(&options, dir, false)?;
-        Ok(Store { database: Database::new(db, dir, None) })
+        Ok(Store { database: Database::new(db, dir, None, None) })
     }
 
     fn db(&self) -> &DB {

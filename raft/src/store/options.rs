@@ -21,6 +21,8 @@ const MEMTABLES_MAX: usize = 12;
 const MEMTABLES_PER_FLUSH: usize = 9;
 /// Size limit of a memtable. Above it, slower inserts cost more than fewer flushes save.
 const MEMTABLE_BYTES_MAX: usize = 4 << 20;
+/// The compression of the files that a compaction writes.
+const COMPRESSION: DBCompressionType = DBCompressionType::Lz4;
 
 /// Memory and threads of the stores of one node, shared by its groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -141,20 +143,12 @@ impl StoreResources {
         budget: StoreBudget,
         drop_filter: Option<CompactionFilter>,
     ) -> Result<Options, StoreError> {
-        let mut table = BlockBasedOptions::default();
+        let mut table = table_format();
         table.set_block_cache(&self.cache);
-        // A scan of due rows reads some 75 rows per block; a smaller block would double the index.
-        table.set_block_size(16 << 10);
-        // 10 bits per key. `false` selects a filter for the file, not one for each block.
-        table.set_bloom_filter(10.0, false);
-        // A file's filter and index are read in parts of 4 KiB. Otherwise one cache miss reads hundreds of kilobytes.
-        table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-        table.set_partition_filters(true);
         table.set_pin_top_level_index_and_filter(true);
         table.set_cache_index_and_filter_blocks(true);
         table.set_cache_index_and_filter_blocks_with_high_priority(true);
         table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-        table.set_format_version(6);
 
         // The rows of a batch are sorted by key, so each is near the previous one with the same first byte (the row
         // type). With this hint the memtable searches from there, not from the top of its skip list. The binding has no
@@ -174,7 +168,7 @@ impl StoreResources {
         options.set_memtable_whole_key_filtering(true);
         options.set_memtable_prefix_bloom_ratio(0.05);
         // Level 0 is not compressed, because its files are soon rewritten.
-        options.set_compression_per_level(&[DBCompressionType::None, DBCompressionType::Lz4]);
+        options.set_compression_per_level(&[DBCompressionType::None, COMPRESSION]);
         options.set_level_compaction_dynamic_level_bytes(true);
         options.set_target_file_size_base(32 << 20);
         // Each compaction of level 0 rewrites the whole next level, so wait for many files if they can all be open.
@@ -217,6 +211,29 @@ impl StoreResources {
     pub(crate) fn write_buffer_used_bytes(&self) -> usize {
         self.buffers.get_usage()
     }
+}
+
+/// Returns the options that decide the layout of a file.
+fn table_format() -> BlockBasedOptions {
+    let mut table = BlockBasedOptions::default();
+    // A scan of due rows reads some 75 rows per block; a smaller block would double the index.
+    table.set_block_size(16 << 10);
+    // 10 bits per key. `false` selects a filter for the file, not one for each block.
+    table.set_bloom_filter(10.0, false);
+    // A file's filter and index are read in parts of 4 KiB. Otherwise one cache miss reads hundreds of kilobytes.
+    table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+    table.set_partition_filters(true);
+    table.set_format_version(6);
+    table
+}
+
+/// Returns options that write a file as a compaction would, but to memory.
+pub(super) fn for_table_in_memory() -> Result<Options, StoreError> {
+    let mut options = Options::default();
+    options.set_env(&Env::mem_env()?);
+    options.set_block_based_table_factory(&table_format());
+    options.set_compression_type(COMPRESSION);
+    Ok(options)
 }
 
 /// Returns options that disable the write-ahead log. Writes lost in a crash are applied again from the Raft log.

@@ -41,6 +41,15 @@ impl Store {
             std::thread::sleep(Duration::from_millis(10));
         }
         self.flush()?;
+        self.split_for_compaction(ranges)
+    }
+
+    /// Divides all keys into ranges that one compaction can rewrite.
+    pub fn compaction_ranges(&self) -> Result<Vec<KeyRange>, StoreError> {
+        self.split_for_compaction(&[vec![0]..vec![u8::MAX; 2]])
+    }
+
+    fn split_for_compaction(&self, ranges: &[KeyRange]) -> Result<Vec<KeyRange>, StoreError> {
         let tables = self.db().live_files()?.into_iter();
         let mut tables: Vec<_> = tables.filter_map(|table| Some((table.start_key?, table.size))).collect();
         tables.sort();
