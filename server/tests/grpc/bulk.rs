@@ -3,17 +3,20 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use node::replica::disk::{DataKind, NamespaceBytes};
 use proto::series::v1 as series;
 use proto::series::v1::series_service_client::SeriesServiceClient;
 use proto::v1::bulk_service_client::BulkServiceClient;
+use proto::v1::delivery_outcome::Outcome;
 use proto::v1::{self, BulkAction};
 use serde_json::{Value, json};
 
 use crate::links::{batch, request, schedule_all};
-use crate::support::{HOUR, One, after, reason, until};
+use crate::support::{HOUR, One, after, outcome, poll_request, reason, seconds, until};
 use crate::world::{NOON_BEFORE, World, reservation};
 
 const TOPIC: &str = "mail";
+const MIB: u64 = 1 << 20;
 
 /// Starts a node with a virtual clock, and pauses the topic.
 async fn start() -> World {
@@ -132,34 +135,49 @@ impl Bulk {
     }
 }
 
-/// The restart leaves the node only its files to go by, as after an upgrade.
+fn random_32_kib() -> bytes::Bytes {
+    let mut bytes = vec![0_u8; 32 << 10];
+    rand::fill(&mut bytes[..]);
+    bytes.into()
+}
+
+/// Restarts a node of one partition with a full disk. It then has only its files to go by, as after an upgrade.
+async fn restart_with_full_disk(one: One) -> World {
+    one.server.node().raft().groups()[0].store_if_open().unwrap().flush().unwrap();
+    let full = World::open(one.stop().await, NOON_BEFORE, |config| {
+        (config.partition_count, config.free_space_min_bytes) = (1, u64::MAX);
+    });
+    full.await
+}
+
+async fn until_stored(one: &One, condition: impl Fn(&NamespaceBytes) -> bool) -> NamespaceBytes {
+    let stored = || one.server.node().disk().stored_bytes().by_namespace.get("default").cloned();
+    until(async || stored().filter(&condition)).await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_accepts_removals_and_frees_their_space() {
-    const MIB: u64 = 1 << 20;
     let one = World::without_executors(|config| config.partition_count = 1).await.one;
     pause(&one, TOPIC).await;
     // 4 MiB in each topic, which do not compress.
     for (topic, delay) in [(TOPIC, Duration::ZERO), ("later", HOUR)] {
         for number in 0..128 {
-            let mut payload = vec![0_u8; 32 << 10];
-            rand::fill(&mut payload[..]);
             let labels = [("half".to_owned(), (number % 2).to_string())].into();
             let request = after(&format!("{topic}-{number}"), topic, delay);
-            one.scheduler().schedule(v1::ScheduleRequest { payload: payload.into(), labels, ..request }).await.unwrap();
+            one.scheduler()
+                .schedule(v1::ScheduleRequest { payload: random_32_kib(), labels, ..request })
+                .await
+                .unwrap();
         }
     }
     Bulk::preview(&one, BulkAction::Skip, of_topic(TOPIC)).await.apply().await;
     put_hourly_series(&one).await.unwrap();
-    one.server.node().raft().groups()[0].store_if_open().unwrap().flush().unwrap();
 
-    let full = World::open(one.stop().await, NOON_BEFORE, |config| {
-        (config.partition_count, config.free_space_min_bytes) = (1, u64::MAX);
-    });
-    let one = &full.await.one;
-    let stored = || one.server.node().disk().stored_bytes().by_namespace.get("default").copied();
-    let before = until(async || stored()).await;
-    assert!((2 * MIB..8 * MIB).contains(&before.dead_letters), "{before:?}");
-    assert!((2 * MIB..8 * MIB).contains(&(before.total - before.dead_letters)), "{before:?}");
+    let one = &restart_with_full_disk(one).await.one;
+    let before = until_stored(one, |_| true).await;
+    for kind in [DataKind::DeadLetters, DataKind::Scheduled] {
+        assert!((2 * MIB..8 * MIB).contains(&before.of_kind(kind)), "{before:?}");
+    }
     assert_eq!(reason(one.scheduler().schedule(after("more", TOPIC, HOUR)).await).1, "DISK_LOW");
     assert_eq!(reason(put_hourly_series(one).await).1, "DISK_LOW");
 
@@ -169,8 +187,54 @@ async fn a_full_disk_accepts_removals_and_frees_their_space() {
     assert_eq!(Bulk::preview(one, BulkAction::Drop, of_topic(TOPIC)).await.apply().await.0, 128);
     let half = v1::TriggerFilter { topic: "later".into(), ..even_half() };
     assert_eq!(Bulk::preview(one, BulkAction::Cancel, half).await.apply().await.0, 64);
-    until(async || stored().filter(|now| now.dead_letters < MIB && now.total - now.dead_letters < 3 * MIB)).await;
+    until_stored(one, |now| now.of_kind(DataKind::DeadLetters) < MIB && now.of_kind(DataKind::Scheduled) < 3 * MIB)
+        .await;
     assert_eq!(one.get("later-3").await.payload.len(), 32 << 10);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_disk_frees_aborted_retries_and_expired_outputs() {
+    let world = World::without_executors(|config| config.partition_count = 1).await;
+    let one = world.one;
+    let limits = Some(v1::TopicLimits { retention: Some(seconds(600)), ..Default::default() });
+    let update = v1::UpdateTopicRequest { name: TOPIC.into(), limits, ..Default::default() };
+    one.topics().update_topic(update).await.unwrap();
+    one.scheduler().schedule(after("later", TOPIC, 2 * HOUR)).await.unwrap();
+    // 6 MiB wait for a retry, and 3 MiB are outputs.
+    let failure = v1::Failure { error: "broken".into(), retry_after: Some(seconds(3_600)), ..Default::default() };
+    for batch in 0..9 {
+        let is_failing = batch < 6;
+        let item = |number| v1::ScheduleRequest {
+            payload: if is_failing { random_32_kib() } else { bytes::Bytes::new() },
+            ..after(&format!("t{batch}-{number}"), TOPIC, Duration::ZERO)
+        };
+        one.scheduler().batch_schedule(v1::BatchScheduleRequest { items: (0..32).map(item).collect() }).await.unwrap();
+        let result = || match is_failing {
+            true => Outcome::Retry(failure.clone()),
+            false => Outcome::Success(v1::Success { output: random_32_kib(), ..Default::default() }),
+        };
+        let mut outcomes = Vec::new();
+        while outcomes.len() < 32 {
+            let polled = one.executor().poll(poll_request("worker", TOPIC, 32, 10)).await.unwrap().into_inner();
+            outcomes.extend(polled.deliveries.iter().map(|delivery| outcome(delivery, result())));
+        }
+        let complete = v1::CompleteRequest { executor: "worker".into(), outcomes, ..Default::default() };
+        one.executor().complete(complete).await.unwrap();
+    }
+
+    let full = restart_with_full_disk(one).await;
+    let one = &full.one;
+    let largest = until_stored(one, |now| now.of_kind(DataKind::Due) < MIB).await.largest_kind().unwrap();
+    assert_eq!((largest.kind(), largest.topic.as_str()), (DataKind::Retrying, TOPIC));
+    let due_to = Some(prost_types::Timestamp { seconds: full.advance(1).await, nanos: 0 });
+    let due = v1::TriggerFilter { due_to, ..of_topic(TOPIC) };
+    assert_eq!(Bulk::preview(one, BulkAction::Abort, due).await.apply().await.0, 192);
+    let left = until_stored(one, |now| now.of_kind(DataKind::Retrying) < MIB).await;
+    assert_eq!(left.largest_kind().unwrap().kind(), DataKind::Ended);
+
+    full.advance(700).await;
+    until_stored(one, |now| now.total < MIB).await;
+    assert_eq!(one.get("later").await.state(), v1::TriggerState::Scheduled);
 }
 
 #[tokio::test(flavor = "multi_thread")]

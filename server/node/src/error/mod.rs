@@ -106,7 +106,7 @@ pub enum Error {
     /// The rest of the disk is kept for the other namespaces. The call had no effect.
     #[error(
         "the namespace {namespace} has used its share of the disk, which has {free_bytes} bytes free \
-         (storage.free_space_min is {min_bytes} bytes); drop dead letters or cancel triggers to free space"
+         (storage.free_space_min is {min_bytes} bytes); `bosingak cluster status` shows what fills it"
     )]
     DiskShareUsed { namespace: String, free_bytes: u64, min_bytes: u64 },
     /// The command may or may not have been applied. The caller should retry with the same ids.

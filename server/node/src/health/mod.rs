@@ -6,7 +6,7 @@
 //! - `forwarding` probes the client ports of the other nodes, and `replica_progress` measures their replicas' lag.
 //! - `missing_keys` finds the gift and payload keys that only other nodes have.
 //! - `open_parents` finds the parent triggers that cannot fire, because their list of children was never closed.
-//! - `overload` names the namespace that overloads the cluster.
+//! - `overload` names the namespace that overloads the cluster, and `full_disk` the one that fills a disk.
 //! - `watch` logs alarms, and notifies the operators of one that lasts. `episodes` finds the start and the end of each
 //!   alarm.
 
@@ -14,6 +14,7 @@ pub mod alarms;
 pub mod drain;
 mod episodes;
 pub mod forwarding;
+mod full_disk;
 pub mod initial_members;
 pub(crate) mod missing_keys;
 pub mod open_parents;

@@ -9,9 +9,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::full_disk;
 use super::report::Survey;
 use crate::cluster::protocol::OverloadReport;
-use crate::error::Error;
 use crate::node::Node;
 use crate::sharing::{PERIOD, UsageSummary};
 
@@ -33,30 +33,16 @@ const REPORTED_NAMESPACES_MAX: usize = 8;
 
 /// Returns this node's part of the facts. Does not block.
 pub(super) fn collect(node: &Node) -> OverloadReport {
-    let (full_disk_namespace, full_disk_stored_bytes) = largest_user_of_full_disk(node).unwrap_or_default();
     OverloadReport {
         usage_by_namespace: summarize(node.sharing().recent_steps(WINDOW), node.sharing().is_shared()),
         lacks_processor_time: node.fitness().has_lasting_overload(),
-        full_disk_namespace,
-        full_disk_stored_bytes,
+        ..full_disk::collect(node.disk())
     }
 }
 
 /// Returns whether load may delay the responses of the other nodes, as far as this one knows.
 pub fn is_cluster_busy(node: &Node) -> bool {
     node.fitness().is_cluster_overloaded() || collect(node).usage_by_namespace.values().any(is_held_back)
-}
-
-/// Returns the namespace that stores the most and its bytes, if the disk rejects its writes.
-fn largest_user_of_full_disk(node: &Node) -> Option<(String, u64)> {
-    let stored_bytes = node.disk().stored_bytes();
-    let (namespace, bytes) = stored_bytes.largest()?;
-    let is_cause = match node.disk().require_free_space() {
-        // If deleting all its data would not be enough, something else has filled the disk.
-        Err(Error::DiskLow { free_bytes, min_bytes }) => free_bytes + bytes > min_bytes,
-        _ => node.disk().has_used_share(namespace),
-    };
-    is_cause.then(|| (namespace.to_owned(), bytes))
 }
 
 /// Sums the steps of the namespaces that are held back or largest. It leaves out the symptoms that a single stall, or
@@ -104,19 +90,9 @@ fn is_suspect(usage: &UsageSummary) -> bool {
 pub fn alarms(survey: &Survey) -> Vec<String> {
     let reports: Vec<&OverloadReport> =
         survey.values().flatten().filter_map(|report| report.overload.as_ref()).collect();
-    disk_alarm(&reports).into_iter().chain(load_alarm(&reports)).collect()
-}
-
-fn disk_alarm(reports: &[&OverloadReport]) -> Option<String> {
-    let full_disks = reports.iter().filter(|report| report.full_disk_stored_bytes > 0);
-    let fullest = full_disks.max_by_key(|report| report.full_disk_stored_bytes)?;
-    let namespace = &fullest.full_disk_namespace;
-    Some(format!(
-        "{OVERLOAD_ALARM_PREFIX} of a disk by namespace {namespace}: it stores the most, {} MiB on that disk, and its \
-         writes are rejected. `bosingak -n {namespace} bulk drop` deletes its dead letters, and `bulk cancel` its \
-         later work",
-        fullest.full_disk_stored_bytes >> 20
-    ))
+    let disk_alarm =
+        full_disk::describe_cause(&reports).map(|cause| format!("{OVERLOAD_ALARM_PREFIX} of a disk by {cause}"));
+    disk_alarm.into_iter().chain(load_alarm(&reports)).collect()
 }
 
 fn load_alarm(reports: &[&OverloadReport]) -> Option<String> {
@@ -312,6 +288,6 @@ mod tests {
         };
         let alarm = alarms_of([full("shop", 3), full("noisy", 200)]);
         assert!(alarm.starts_with("overload of a disk by namespace noisy: it stores the most, 200 MiB"), "{alarm}");
-        assert!(alarm.contains("`bosingak -n noisy bulk drop`") && alarm.lines().count() == 1, "{alarm}");
+        assert_eq!(alarm.lines().count(), 1, "{alarm}");
     }
 }

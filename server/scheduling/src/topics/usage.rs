@@ -9,7 +9,7 @@ use node::call::CallContext;
 use node::cluster::queries::NodeQuery;
 use node::error::Error;
 use node::partition::Partition;
-use node::replica::disk::DiskSpaceMonitor;
+use node::replica::disk::{DataKind, DiskSpaceMonitor};
 use node::sharing::{OTHER_NAMESPACES, Sharing, UsageSummary};
 use proto::v1;
 use scheduler::record::EVERY_NAMESPACE;
@@ -88,7 +88,7 @@ impl NodeQuery for ResourceUsageQuery {
         let mut usage = NodeUsage { last_minute: sharing.last_minute(), ..NodeUsage::default() };
         for (namespace, bytes) in &disk.stored_bytes().by_namespace {
             usage.stored_bytes.insert(namespace.clone(), bytes.total);
-            usage.dead_letter_bytes.insert(namespace.clone(), bytes.dead_letters);
+            usage.dead_letter_bytes.insert(namespace.clone(), bytes.of_kind(DataKind::DeadLetters));
         }
         Ok(usage)
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use node::Node;
 use node::metrics::gauges::MetricsPage;
+use node::replica::disk::DataKind;
 use node::sharing::{OTHER_LABEL, UsageSummary};
 
 pub(super) fn write_metrics(page: &mut MetricsPage, node: &Node) {
@@ -82,7 +83,7 @@ fn write_gauges(page: &mut MetricsPage, node: &Node, totals: &BTreeMap<String, U
     write_gauge(
         "bosingak_namespace_dead_letter_bytes",
         "Estimated space of dead letters on this node's disk. Labels: namespace.",
-        stored.by_namespace.iter().map(|(name, bytes)| (name, bytes.dead_letters as f64)).collect(),
+        stored.by_namespace.iter().map(|(name, bytes)| (name, bytes.of_kind(DataKind::DeadLetters) as f64)).collect(),
         |sum, bytes| sum + bytes,
     );
     page.begin_gauge("bosingak_unattributed_bytes", "Stored data that belongs to no one namespace, such as the log.");

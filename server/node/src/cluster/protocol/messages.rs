@@ -9,6 +9,7 @@ use prost::Message;
 use scheduler::shares;
 use scheduler::time::Timestamp;
 
+use crate::replica::disk::LargestKind;
 use crate::sharing::UsageSummary;
 
 /// The encoding of a body.
@@ -96,6 +97,12 @@ pub struct OverloadReport {
     pub full_disk_namespace: String,
     #[prost(uint64, tag = "4")]
     pub full_disk_stored_bytes: u64,
+    /// Nodes of 0.7.0 send neither this field nor the next.
+    #[prost(message, optional, tag = "5")]
+    pub full_disk_largest_kind: Option<LargestKind>,
+    /// The time up to which that namespace's triggers were counted as due.
+    #[prost(uint64, tag = "6")]
+    pub full_disk_watermark_ms: u64,
 }
 
 /// An error that an executor got from a *provider*, the outside service that its jobs call.

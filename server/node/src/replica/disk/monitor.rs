@@ -118,7 +118,7 @@ impl DiskSpaceMonitor {
 
     pub(super) fn set_stored_bytes(&self, stored: StoredBytes) {
         let mut holdings = self.holdings.lock();
-        holdings.largest_stored = stored.largest().map_or(0, |(_, bytes)| bytes);
+        holdings.largest_stored = stored.largest().map_or(0, |(_, bytes)| bytes.total);
         holdings.stored = Arc::new(stored);
     }
 
@@ -193,7 +193,7 @@ fn free_bytes(dir: &Path) -> std::io::Result<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::NamespaceBytes;
+    use super::super::DataKind;
     use super::*;
 
     const MIB: u64 = 1 << 20;
@@ -207,9 +207,11 @@ mod tests {
     }
 
     fn set_stored(disk: &DiskSpaceMonitor, noisy_bytes: u64, quiet_bytes: u64) {
-        let bytes = |total| NamespaceBytes { total, dead_letters: 0 };
-        let by_namespace = [("noisy".to_owned(), bytes(noisy_bytes)), ("quiet".to_owned(), bytes(quiet_bytes))].into();
-        disk.set_stored_bytes(StoredBytes { by_namespace, unattributed: 0 });
+        let mut stored = StoredBytes::default();
+        for (namespace, bytes) in [("noisy", noisy_bytes), ("quiet", quiet_bytes)] {
+            stored.by_namespace.entry(namespace.to_owned()).or_default().add(DataKind::Due, "mail", bytes);
+        }
+        disk.set_stored_bytes(stored);
     }
 
     /// Lets the namespace `noisy` write all that is admitted to a fake disk. A command takes `copies` times its size on

@@ -1,0 +1,116 @@
+//! The alarm about a namespace that fills a disk. It says which data takes the space, and which command frees it.
+
+use crate::cluster::protocol::OverloadReport;
+use crate::error::Error;
+use crate::replica::disk::{DataKind, DiskSpaceMonitor, LargestKind};
+
+/// Returns a report of the namespace that stores the most, if the disk rejects its writes. Otherwise it is empty.
+pub(super) fn collect(disk: &DiskSpaceMonitor) -> OverloadReport {
+    let stored = disk.stored_bytes();
+    let Some((namespace, bytes)) = stored.largest() else { return OverloadReport::default() };
+    let is_cause = match disk.require_free_space() {
+        // If deleting all its data would not be enough, something else has filled the disk.
+        Err(Error::DiskLow { free_bytes, min_bytes }) => free_bytes + bytes.total > min_bytes,
+        _ => disk.has_used_share(namespace),
+    };
+    if !is_cause {
+        return OverloadReport::default();
+    }
+    OverloadReport {
+        full_disk_namespace: namespace.to_owned(),
+        full_disk_stored_bytes: bytes.total,
+        full_disk_largest_kind: bytes.largest_kind(),
+        full_disk_watermark_ms: stored.watermark.as_millis(),
+        ..OverloadReport::default()
+    }
+}
+
+/// Describes the rejected namespace that stores the most on one disk. The text begins with the word "namespace".
+pub(super) fn describe_cause(reports: &[&OverloadReport]) -> Option<String> {
+    let full_disks = reports.iter().filter(|report| report.full_disk_stored_bytes > 0);
+    let fullest = full_disks.max_by_key(|report| report.full_disk_stored_bytes)?;
+    let mut cause = format!(
+        "namespace {}: it stores the most, {} MiB on that disk, and its writes are rejected",
+        fullest.full_disk_namespace,
+        fullest.full_disk_stored_bytes >> 20
+    );
+    if let Some(largest) = &fullest.full_disk_largest_kind {
+        cause += &format!(". {} MiB are {}. {}", largest.bytes >> 20, describe_data(largest), remedy(fullest, largest));
+    }
+    Some(cause)
+}
+
+fn describe_data(largest: &LargestKind) -> String {
+    let data = match largest.kind() {
+        DataKind::Scheduled => "triggers that are not due yet",
+        DataKind::Due => "triggers that are due and have not ended",
+        DataKind::Retrying => "triggers that wait for a retry",
+        DataKind::Blocked => "blocked triggers",
+        DataKind::DeadLetters => "dead letters",
+        DataKind::Ended => "outputs and history of ended triggers",
+        DataKind::BusinessRecords => return "records such as series, gifts and orders".to_owned(),
+    };
+    format!("{data}, above all in topic {}", largest.topic)
+}
+
+fn remedy(report: &OverloadReport, largest: &LargestKind) -> String {
+    let program = format!("bosingak -n {}", report.full_disk_namespace);
+    let topic = &largest.topic;
+    match largest.kind() {
+        DataKind::Scheduled => format!("`{program} bulk cancel --topic {topic}` cancels them"),
+        DataKind::Due | DataKind::Retrying => {
+            // Without this bound, the command would also cancel all the later work of the topic.
+            let after_watermark = report.full_disk_watermark_ms.cast_signed() + 1;
+            let due_to = jiff::Timestamp::from_millisecond(after_watermark).unwrap_or_default();
+            format!("`{program} bulk abort --topic {topic} --due-to {due_to}` aborts all its triggers that are due")
+        }
+        DataKind::Blocked => {
+            format!("`{program} bulk abort --topic {topic}` aborts all its triggers, also those that are not blocked")
+        }
+        DataKind::DeadLetters => format!("`{program} bulk drop --topic {topic}` deletes them"),
+        DataKind::Ended => format!(
+            "They stay until their retention has passed. `{program} topic update {topic} --retention DURATION` \
+             shortens it for the triggers that end from now on"
+        ),
+        DataKind::BusinessRecords => "No command deletes them in bulk, so the disk must grow".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn alarm_about(kind: Option<DataKind>) -> String {
+        let largest = kind.map(|kind| LargestKind { kind: kind.into(), bytes: 180 << 20, topic: "doc".into() });
+        let report = OverloadReport {
+            full_disk_namespace: "noisy".into(),
+            full_disk_stored_bytes: 200 << 20,
+            full_disk_largest_kind: largest,
+            full_disk_watermark_ms: 1_800_000_000_000,
+            ..Default::default()
+        };
+        describe_cause(&[&report]).unwrap()
+    }
+
+    #[test]
+    fn each_kind_of_data_is_named_with_what_frees_it() {
+        let abort_due = "`bosingak -n noisy bulk abort --topic doc --due-to 2027-01-15T08:00:00.001Z`";
+        for (kind, data, command) in [
+            (DataKind::Scheduled, "triggers that are not due", "`bosingak -n noisy bulk cancel --topic doc`"),
+            (DataKind::Due, "triggers that are due", abort_due),
+            (DataKind::Retrying, "triggers that wait for a retry", abort_due),
+            (DataKind::Blocked, "blocked triggers", "`bosingak -n noisy bulk abort --topic doc`"),
+            (DataKind::DeadLetters, "dead letters", "`bosingak -n noisy bulk drop --topic doc`"),
+            (DataKind::Ended, "outputs and history", "`bosingak -n noisy topic update doc --retention DURATION`"),
+            (DataKind::BusinessRecords, "records", "the disk must grow"),
+        ] {
+            let alarm = alarm_about(Some(kind));
+            assert!(alarm.contains(&format!("180 MiB are {data}")) && alarm.contains(command), "{alarm}");
+        }
+    }
+
+    #[test]
+    fn a_node_of_the_last_release_reports_only_the_total() {
+        assert!(alarm_about(None).ends_with("200 MiB on that disk, and its writes are rejected"));
+    }
+}
