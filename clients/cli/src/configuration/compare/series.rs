@@ -47,6 +47,7 @@ pub async fn steps(
     let mut steps = Vec::new();
     let mut violations = Vec::new();
     let mut conflicts = Vec::new();
+    let mut unrequested_deletions = Vec::new();
     let mut created = Vec::new();
     while let Some((index, preview)) = previews.next().await {
         progress.advance();
@@ -66,6 +67,11 @@ pub async fn steps(
                 conflicts.push(violation(&path, format!("{} belongs to {owner}", stored.id)));
             }
         }
+        // A mistyped year must not delete a series.
+        if step.action == Action::Delete && !scope.prunes {
+            let conflict = format!("the last date of its rule has passed, but {} still runs", series.id);
+            unrequested_deletions.push(violation(&path, conflict));
+        }
         if let Some(wanted) = wanted.filter(|_| step.action == Action::Create) {
             created.push(NewSeries { path, wanted, normalized: preview.wanted.unwrap_or_default() });
         }
@@ -77,6 +83,11 @@ pub async fn steps(
     if !conflicts.is_empty() && !scope.adopts {
         let hint = "another id, or --adopt once the other owner no longer declares it";
         return Err(file.source.invalid(&conflicts).with_exit_code(EXIT_CONFLICT).with_hint_if_missing(hint));
+    }
+    if !unrequested_deletions.is_empty() {
+        let hint = "correct the date, or end the series with --prune or `bosingak series delete`";
+        let failure = file.source.invalid(&unrequested_deletions);
+        return Err(failure.with_exit_code(EXIT_CONFLICT).with_hint_if_missing(hint));
     }
     check_renames(file, &owned_unlisted, &created, scope)?;
 
@@ -177,7 +188,7 @@ fn series_step(id: &str, wanted: Option<&WantedSeries>, preview: &PreviewSeriesC
 }
 
 /// Returns the step for a rule whose last date has passed. Had the file been applied in time, the series would have
-/// ended. So a stored series that still runs under an earlier rule is deleted.
+/// ended. So a stored series that still runs under an earlier rule is deleted, which needs `--prune`.
 fn expired_rule_step(id: &str, stored: Option<&Series>) -> Step {
     let step = match stored.filter(|stored| !stored_series::has_state(stored, SeriesState::Ended)) {
         Some(running) => deletion_step(running),

@@ -180,14 +180,16 @@ async fn a_file_does_not_break_when_a_rule_has_run_out() {
 }
 
 #[tokio::test]
-async fn a_file_that_ends_a_series_also_ends_it_when_it_is_applied_late() {
+async fn a_rule_that_has_run_out_deletes_a_running_series_only_with_prune() {
     let server = Server::start("").await;
-    let endless = "[[series]]\nid = 'daily'\nrrule = 'FREQ=DAILY'\ntimeZone = 'UTC'\nstart = 2027-01-01T09:00\n\
-                   trigger.topic = 't'";
+    let endless = "owner = 'shop'\n[[series]]\nid = 'daily'\nrrule = 'FREQ=DAILY'\ntimeZone = 'UTC'\n\
+                   start = 2027-01-01T09:00\ntrigger.topic = 't'";
     server.expect(0, APPLY, endless).await;
     let ended = endless.replace("DAILY", "DAILY;UNTIL=20270130");
-    assert_has(&server.expect(5, "apply shop.toml --check", &ended).await, &["delete series daily", "has passed"]);
-    server.expect(0, APPLY, &ended).await;
+    assert_has(&server.expect(4, APPLY, &ended).await, &["has passed, but daily still runs", "--prune"]);
+    server.expect(4, "apply shop.toml --check", &ended).await;
+    server.expect(0, "series get daily", "").await;
+    assert_has(&server.expect(0, "apply shop.toml --prune", &ended).await, &["delete series daily", "has passed"]);
     server.expect(3, "series get daily", "").await;
     server.expect(0, "apply shop.toml --check", &ended).await;
 }
