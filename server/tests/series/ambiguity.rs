@@ -105,6 +105,17 @@ fn a_rare_date_that_can_be_a_day_off_needs_a_policy() {
 }
 
 #[test]
+fn an_interval_of_more_than_a_week_needs_a_policy_for_its_days_off() {
+    let on_business_days = |days: u32, day_off: DayOff| {
+        let interval = starting(&format!("every {}", days * 86_400), SEOUL, "2027-01-25T09:00");
+        rejection(Series { calendars: vec!["kr-holidays".into()], day_off: day_off.into(), ..interval })
+    };
+    assert!(on_business_days(14, DayOff::Unspecified).starts_with("series.day_off: "));
+    assert_eq!(on_business_days(14, DayOff::Skip), "");
+    assert_eq!(on_business_days(7, DayOff::Unspecified), "");
+}
+
+#[test]
 fn an_interval_needs_the_zone_of_its_start_and_ignores_no_zone() {
     let (no_zone, utc, shift) = ("series.time_zone: ", "counts from 00:00 UTC", "\"FREQ=DAILY;INTERVAL=2\"");
     for (seconds, zone, start, weekend, expected) in [

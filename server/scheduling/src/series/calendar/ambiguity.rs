@@ -26,7 +26,9 @@ impl RuleWithDaysOff {
     /// Rejects a rule that leaves open what it means. `rule` is the stored form of `self`. That form has SKIP also if
     /// the caller chose no policy, so `requested_day_off` is the value from the request.
     pub fn check_unambiguous(&self, rule: &Rule, requested_day_off: DayOff, now: u64) -> Result<(), Error> {
-        let Recurrence::Local(local) = &self.recurrence else { return self.check_interval(rule, now) };
+        let Recurrence::Local(local) = &self.recurrence else {
+            return self.check_interval(rule, requested_day_off, now);
+        };
         if !rule.rrule.is_empty()
             && let Some(Gap { first_day, filling_rule, omitting_rule }) = Gap::find(&rule.rrule, local.start)
         {
@@ -47,15 +49,22 @@ impl RuleWithDaysOff {
         Ok(())
     }
 
-    fn check_interval(&self, rule: &Rule, now: u64) -> Result<(), Error> {
+    fn check_interval(&self, rule: &Rule, requested_day_off: DayOff, now: u64) -> Result<(), Error> {
         if rule.zone.is_empty() && !rule.start.is_empty() {
             let expected = "expected the zone of start, such as \"Asia/Seoul\" or \"UTC\"";
             return Err(Error::invalid("series.time_zone", expected));
         }
-        match self.describe_ignored_zone(now) {
-            Some(description) => Err(Error::invalid("series.every", description)),
-            None => Ok(()),
+        if let Some(description) = self.describe_ignored_zone(now) {
+            return Err(Error::invalid("series.every", description));
         }
+        if requested_day_off == DayOff::Unspecified && self.days_off.is_some() && i64::from(rule.every_s) > 7 * DAY_S {
+            let description = "expected a policy, because a day off would cancel a run of a rule that is rarer than \
+                               weekly. To move that run to a business day, use an rrule such as \
+                               \"FREQ=DAILY;INTERVAL=14\", and set day_off (--day-off in the CLI) to PREVIOUS or NEXT. \
+                               To leave it out, set it to SKIP";
+            return Err(Error::invalid("series.day_off", description));
+        }
+        Ok(())
     }
 
     /// Describes how an interval ignores its time zone, and how to correct it. Returns `None` if that changes no date.
