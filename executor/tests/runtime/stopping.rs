@@ -38,7 +38,8 @@ async fn the_drain_timeout_reports_a_job_when_it_has_really_ended() {
             tokio::time::sleep(Duration::from_secs(ends_after)).await;
             drop(delivery);
         });
-        let (begun, stopping) = (Instant::now(), tokio::spawn(running.stop()));
+        let begun = Instant::now();
+        let stopping = tokio::spawn(running.stop());
         let outcomes = session.outcomes().await;
         assert!(is_interruption(&outcomes[0]), "{outcomes:?}");
         assert_eq!(begun.elapsed().as_secs(), reported_after);
@@ -64,7 +65,8 @@ async fn by_default_a_shutdown_waits_for_an_hour_or_for_a_later_time_limit() {
         session.deliver_with("t", "x", proto::v1::Delivery { attempt: 1, max_run_time, ..Default::default() });
         started.recv().await;
 
-        let (begun, stopping) = (Instant::now(), tokio::spawn(running.stop()));
+        let begun = Instant::now();
+        let stopping = tokio::spawn(running.stop());
         let outcomes = session.outcomes_after_extensions().await;
         assert_eq!(is_interruption(&outcomes[0]), is_interrupted, "{outcomes:?}");
         assert!(begun.elapsed().as_secs().abs_diff(expected_s) <= 1, "{:?}", begun.elapsed());

@@ -16,7 +16,8 @@ const SEOUL: &str = "Asia/Seoul";
 
 /// Returns the field and the description of the rejection, or nothing if the rule is accepted.
 fn rejection(series: Series) -> String {
-    let (zones, day_off) = (TimeZones::bundled(), series.day_off());
+    let zones = TimeZones::bundled();
+    let day_off = series.day_off();
     let rule = parse_settings(series, &zones).expect("a series").rule;
     let snapshot = CalendarSnapshot::read(&MemoryStore::default(), "shop", &rule).expect("read");
     let parsed = RuleWithDaysOff::from_rule(&rule, &zones).expect("a rule").with_named_calendars(snapshot);
@@ -117,7 +118,9 @@ fn an_interval_of_more_than_a_week_needs_a_policy_for_its_days_off() {
 
 #[test]
 fn an_interval_needs_the_zone_of_its_start_and_ignores_no_zone() {
-    let (no_zone, utc, shift) = ("series.time_zone: ", "counts from 00:00 UTC", "\"FREQ=DAILY;INTERVAL=2\"");
+    let no_zone = "series.time_zone: ";
+    let utc = "counts from 00:00 UTC";
+    let shift = "\"FREQ=DAILY;INTERVAL=2\"";
     for (seconds, zone, start, weekend, expected) in [
         (86_400, "", "2027-01-01T02:00", "", no_zone),
         (86_400, SEOUL, "", "", utc),

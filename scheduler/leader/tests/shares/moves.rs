@@ -30,7 +30,8 @@ fn a_limit_is_fully_usable_within_a_second_of_planned_moves() {
             let partition = world.random.below(world.partitions() as u64) as usize;
             // A second move can follow so quickly that a leader never receives the handover of its predecessor.
             for _ in 0..=world.random.below(2) {
-                let (handover_after_ms, pause_ms) = (world.random.below(100), world.random.below(50));
+                let handover_after_ms = world.random.below(100);
+                let pause_ms = world.random.below(50);
                 world.move_leader(partition, handover_after_ms);
                 world.run(pause_ms);
             }

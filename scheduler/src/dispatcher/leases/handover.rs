@@ -20,7 +20,8 @@ use crate::time::{Delay, Now, Timestamp, Uptime};
 /// Executors whose names have this prefix run inside the leader, and stop with its term.
 const BUILT_IN_EXECUTOR_PREFIX: &str = "bosingak.";
 
-/// What the leader of an ended term sends to its successor, or one [part](Self::into_parts) of that.
+/// The message that carries the leases of an ended term to the next leader. A large one is sent in
+/// [parts](Self::into_parts).
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Handover {
     /// Sorted by namespace.

@@ -35,7 +35,7 @@ pub struct NamespaceBytes {
     parts: BTreeMap<DataKind, BTreeMap<String, u64>>,
 }
 
-/// What a namespace stores. The kinds differ in what frees them. Nodes send these numbers to each other.
+/// A kind of stored data. Each kind is freed in its own way. Nodes send these numbers to each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 pub enum DataKind {
     /// Triggers that are not due yet.

@@ -76,7 +76,8 @@ fn measure(raft: &RaftNode, stores: &[(u32, Store)]) -> StoredBytes {
 }
 
 async fn compact_if_confirmed(raft: &RaftNode, range: CompactionRange) -> Result<(), String> {
-    let (partition, keys) = (range.partition, range.keys.clone());
+    let partition = range.partition;
+    let keys = range.keys.clone();
     let Some(store) = raft.group(partition).and_then(|group| group.store_if_open()) else { return Ok(()) };
     let confirmed = spawn_blocking(move || range.confirm(&store)).await.map_err(|error| error.to_string())?;
     if confirmed.map_err(|error| error.to_string())? {

@@ -211,7 +211,8 @@ async fn a_check_fails_while_the_owner_has_an_unlisted_series() {
 async fn a_rename_is_rejected_if_it_would_repeat_a_run_or_lose_a_pause_or_an_exclusion() {
     let server = Server::start("").await;
     server.expect(0, APPLY, PAYROLL).await;
-    let (prune, renamed) = ("apply shop.toml --prune", PAYROLL.replace("payroll", "salary"));
+    let prune = "apply shop.toml --prune";
+    let renamed = PAYROLL.replace("payroll", "salary");
     let subject = "shop.toml:3: series[0]: salary has the topic and payload of payroll";
     assert_has(&server.expect(4, APPLY, &renamed).await, &[subject, "would run both"]);
     let moved = renamed.replace("0 9 25", "0 14 25");
