@@ -23,7 +23,8 @@ pub use links::{CloseChildren, Concurrency, Links, ParentOptions};
 pub use outcome::{Complete, CompleteRun, DeliveryRef, Fail, FencingToken, Retry, SkipLate};
 pub use pause::SetPause;
 pub use settings::{
-    DeleteTopic, HistoryLevel, NamespaceSettings, PauseDetails, RetryPolicy, SetNamespace, SetTopic, TopicSettings,
+    DeleteTopic, HistoryLevel, NamespaceSettings, PauseDetails, RetryOrigin, RetryPolicy, SetNamespace, SetTopic,
+    TopicSettings,
 };
 pub use share::{AssignmentId, SetShare, Share, ShareOfLimit};
 pub use trigger::{

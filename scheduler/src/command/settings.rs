@@ -76,6 +76,24 @@ pub struct TopicSettings {
     /// Since feature level 6.
     #[prost(enumeration = "HistoryLevel", tag = "13")]
     pub history: i32,
+    /// The greatest lateness allowed for a trigger that has no such limit of its own; 0 is unlimited. Since feature
+    /// level 8.
+    #[prost(uint64, tag = "14")]
+    pub deadline_ms: u64,
+    /// Absent if `retry` is the default, or was stored below feature level 8.
+    #[prost(message, optional, boxed, tag = "15")]
+    pub retry_origin: Option<Box<RetryOrigin>>,
+}
+
+/// Who has set the retry policy of a topic. Apply only stores it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RetryOrigin {
+    /// The name of the file or the application that declares the policy. Empty if the policy was only set by hand.
+    #[prost(string, tag = "1")]
+    pub source: String,
+    /// The fields that the source has declared. The others are 0.
+    #[prost(message, optional, tag = "2")]
+    pub declared: Option<RetryPolicy>,
 }
 
 /// The content that a trigger keeps after its end.

@@ -71,6 +71,8 @@ fn settings() -> TopicSettings {
         lateness_target_ms: 0,
         max_run_ms: 0,
         history: 0,
+        deadline_ms: 0,
+        retry_origin: None,
         pause_stamp: 0,
     }
 }

@@ -157,6 +157,9 @@ pub(super) fn topic_settings(settings: &TopicSettings) -> Result<(), Refusal> {
     retry_policy(policy, false)?;
     let max_run = settings.max_run_ms;
     require(max_run == 0 || (1_000..=7 * DAY_MS).contains(&max_run), "limits.max_run_time", "0, or 1 s..7 d")?;
+    let deadline = settings.deadline_ms;
+    let is_deadline_valid = deadline == 0 || (1_000..=30 * DAY_MS).contains(&deadline);
+    require(is_deadline_valid, "limits.skip_when_later_than", "0, or 1 s..30 d")?;
     // The unit is a thousandth of a trigger per second.
     require(settings.rate_milli_per_second <= 1_000_000_000, "limits.rate_per_second", "at most 1,000,000")?;
     require((1_000..=400 * DAY_MS).contains(&settings.retention_ms), "limits.retention", "1 s..400 d")

@@ -129,6 +129,8 @@ pub fn default_topic_settings() -> TopicSettings {
         max_run_ms: 0,
         pause_stamp: 0,
         history: HistoryLevel::Labels.into(),
+        deadline_ms: 0,
+        retry_origin: None,
     }
 }
 

@@ -118,5 +118,7 @@ crate::define_apply_rules! {
         /// A topic records when the triggers expire that ended under its former settings, and a gap in its history
         /// lasts until then.
         RememberFormerRetention,
+        /// A topic stores a default deadline, and who has set its retry policy.
+        TopicDeadlineAndRetryOrigin,
     }
 }

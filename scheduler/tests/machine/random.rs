@@ -239,6 +239,8 @@ fn resolve(op: &Op, model: &Model, time: u64) -> CommandKind {
                 max_run_ms: 0,
                 history: *history,
                 pause_stamp: 0,
+                deadline_ms: 0,
+                retry_origin: None,
                 retention_ms: if *long { 100_000 } else { 2_000 },
             };
             let version = (found + version).saturating_sub(1).max(1);

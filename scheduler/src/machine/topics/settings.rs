@@ -39,6 +39,10 @@ pub(crate) fn set_topic(partition: &mut PartitionWriter<'_, '_>, command: SetTop
     if !partition.has(ApplyRule::KeepHistory) {
         settings.history = 0;
     }
+    if !partition.has(ApplyRule::TopicDeadlineAndRetryOrigin) {
+        settings.deadline_ms = 0;
+        settings.retry_origin = None;
+    }
     check::topic_settings(&settings)?;
     if command.version == 0 {
         return Err(invalid("version", "counted from 1"));

@@ -342,6 +342,8 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> CommandKind {
                 lateness_target_ms: 0,
                 max_run_ms: words.number("max-run", 0),
                 history: 0,
+                deadline_ms: 0,
+                retry_origin: None,
                 pause_stamp: 0,
             }),
         }),

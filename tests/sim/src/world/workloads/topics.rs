@@ -150,6 +150,8 @@ impl Topics {
             pause: None,
             lateness_target_ms: 0,
             history: 0,
+            deadline_ms: 0,
+            retry_origin: None,
             pause_stamp: 0,
         }
     }

@@ -177,6 +177,8 @@ impl Caller {
             pause: None,
             lateness_target_ms: 0,
             history: 0,
+            deadline_ms: 0,
+            retry_origin: None,
             pause_stamp: 0,
         };
         let (namespace, topic) = (NAMESPACE.to_owned(), topic.to_owned());
