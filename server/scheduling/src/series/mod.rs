@@ -6,6 +6,7 @@
 //!
 //! - `calendar` calculates the dates of a rule, and `days_off` decides what happens on each day. `upcoming` lists the
 //!   dates of the near future. `calendar::ambiguity` rejects a new rule that would silently leave out or shift dates.
+//!   `calendar::period` tells how often a rule has dates.
 //! - `named_calendars` handles CalendarService. `calendar_sync` copies calendars from partition 0 to the others, and
 //!   `calendar_expiry` warns when a series is about to outlast its calendar.
 //! - [`plan`] builds the leader's commands from a series and its calendar, and `timers` completes the timers.
@@ -40,7 +41,7 @@ mod work;
 
 use node::Node;
 
-pub use calendar::{ClockChange, Occurrence, RuleWithDaysOff};
+pub use calendar::{ClockChange, Occurrence, Period, RuleWithDaysOff};
 pub(crate) use calendar_sync::run as follow_calendars;
 pub use convert::parse_settings;
 pub use days_off::CalendarSnapshot;

@@ -7,20 +7,15 @@
 use domain::series::Rule;
 use input::rrule::Gap;
 use jiff::ToSpan;
-use jiff::civil::Date;
 use node::error::Error;
 use proto::series::v1::DayOff;
 
-use super::{DayRule, LocalRule, Recurrence, RuleWithDaysOff};
+use super::{CYCLE_START, CYCLE_YEARS, DAY_S, DayRule, LocalRule, Recurrence, RuleWithDaysOff};
 use crate::series::days_off::DaysOff;
 use crate::series::times;
 
-const DAY_S: i64 = 86_400;
 /// A weekly rule has at least so many days in a month.
 const WEEKLY_DAYS_MIN: usize = 4;
-/// These years contain every combination of a year's length and its first weekday.
-const CYCLE_START: Date = Date::constant(2001, 1, 1);
-const CYCLE_YEARS: i16 = 28;
 
 impl RuleWithDaysOff {
     /// Rejects a rule that leaves open what it means. `rule` is the stored form of `self`. That form has SKIP also if

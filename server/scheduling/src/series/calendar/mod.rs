@@ -9,6 +9,7 @@
 //! off* is a weekend day or a holiday; the holidays come from the *named calendars* that the rule lists.
 
 mod ambiguity;
+mod period;
 
 use std::collections::BTreeMap;
 
@@ -28,10 +29,16 @@ use super::cron::{Cron, Dialect};
 use super::days_off::{CalendarSnapshot, DayPlan, DaysOff, MOVE_DAYS_MAX};
 use super::times::{self, TimeInput};
 
+pub use period::Period;
+
 /// An upper bound for the size of a clock change.
 const CLOCK_CHANGE_MAX_S: i64 = 2 * 86_400;
 /// The length of a date without a time, such as `2027-02-14`.
 const DAY_CHARS: usize = 10;
+const DAY_S: i64 = 86_400;
+/// These years contain every combination of a year's length and its first weekday.
+const CYCLE_START: civil::Date = civil::Date::constant(2001, 1, 1);
+const CYCLE_YEARS: i16 = 28;
 
 /// A parsed rule with its time zone and its days off.
 #[derive(Debug)]
@@ -70,6 +77,15 @@ struct LocalRule {
 enum DayRule {
     Cron(Box<Cron>),
     Rrule(Rrule),
+}
+
+impl DayRule {
+    fn matches(&self, day: civil::Date) -> bool {
+        match self {
+            DayRule::Cron(cron) => cron.matches(day),
+            DayRule::Rrule(rrule) => rrule.matches(day),
+        }
+    }
 }
 
 /// A date, and the effect of a clock change on it.
@@ -502,12 +518,7 @@ impl<'a> LocalTimeWalk<'a> {
         let earliest = *times.first()?;
         let latest = *times.last()?;
         let matches = |day: civil::Date| {
-            day.to_datetime(latest) >= *start
-                && day.to_datetime(earliest) <= self.last_local_time
-                && match days {
-                    DayRule::Cron(cron) => cron.matches(day),
-                    DayRule::Rrule(rrule) => rrule.matches(day),
-                }
+            day.to_datetime(latest) >= *start && day.to_datetime(earliest) <= self.last_local_time && days.matches(day)
         };
         let is_too_early = |day: civil::Date| {
             let local = day.to_datetime(latest);

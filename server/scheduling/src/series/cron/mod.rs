@@ -85,6 +85,11 @@ impl Cron {
         self.pattern.matches_in_any_year(day)
     }
 
+    /// Returns 1 January of the first year of a Quartz rule, or `None` if the rule matches every year.
+    pub fn first_possible_day(&self) -> Option<Date> {
+        Date::new(*self.pattern.years.as_ref()?.first()?, 1, 1).ok()
+    }
+
     /// Returns the times of a matching day, earliest first.
     pub fn times_of_day(&self) -> Vec<Time> {
         self.pattern.times_of_day().collect()
