@@ -24,7 +24,7 @@ class AsyncCalls(unittest.IsolatedAsyncioTestCase):
             self.assertEqual(found, expected)
 
     async def test_calls_lists_and_errors(self):
-        async with AsyncClient() as client:
+        async with AsyncClient(timeout=PATIENCE) as client:
             made = await asyncio.gather(*[client.schedule("awaited", after="1h") for _ in range(70)])
             listed = [one.id async for one in client.list(topic="awaited", page_size=30)]
             self.assertCountEqual(listed, [one.id for one in made])

@@ -1,14 +1,19 @@
 """Access files and TLS, and calls whose responses are lost."""
 
 import itertools
+import socket
+import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from unittest import mock
 
+from urllib3.connection import HTTPSConnection
 from urllib3.exceptions import ReadTimeoutError
 
 from bosingak import Client, ConfigurationError, NotFoundError, UnavailableError
-from support import ACCESS, OPERATOR, losing, tls
+from bosingak._tls_pool import HANDSHAKES_MAX
+from support import ACCESS, OPERATOR, PATIENCE, losing, tls
 
 
 class Retries(unittest.TestCase):
@@ -50,6 +55,38 @@ class Retries(unittest.TestCase):
             client._transport._pool(node).urlopen = dropped
         self.assertRaises(NotFoundError, client.get, "none")
         dropped.assert_called_once()
+
+
+class Handshakes(unittest.TestCase):
+    def test_a_burst_of_calls_opens_few_connections_at_a_time(self):
+        client = Client(ACCESS["addresses"][0], access=OPERATOR, timeout=PATIENCE)
+        connect, connecting, counts = HTTPSConnection.connect, set(), []
+        together = threading.Barrier(32)
+
+        def counted(connection):
+            # The threads of earlier tests may still open connections.
+            if connection.ssl_context is client._transport._access.tls:
+                connecting.add(connection)
+                counts.append(len(connecting))
+            try:
+                connect(connection)
+            finally:
+                connecting.discard(connection)
+
+        def call(_):
+            together.wait(PATIENCE)
+            self.assertRaises(NotFoundError, client.get, "none")
+
+        with client, mock.patch.object(HTTPSConnection, "connect", counted), ThreadPoolExecutor(32) as threads:
+            list(threads.map(call, range(32)))
+        self.assertLessEqual(max(counts), HANDSHAKES_MAX)
+
+    def test_a_call_whose_handshake_times_out_was_not_sent(self):
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            client = Client(f"127.0.0.1:{silent.getsockname()[1]}", access=OPERATOR, timeout=0.5)
+            with self.assertRaisesRegex(UnavailableError, "handshake") as raised:
+                client.schedule("unsent", after="1h")
+        self.assertFalse(raised.exception.outcome_unknown)
 
 
 class Access(unittest.TestCase):

@@ -6,7 +6,6 @@ import random
 import ssl
 import time
 from collections.abc import Callable, Generator, Iterator
-from typing import Any
 from urllib.parse import urlencode
 
 import urllib3
@@ -17,6 +16,7 @@ from ._errors import BosingakError, ConfigurationError, UnavailableError, invali
 from ._log import log
 from ._models import Json
 from ._requests import json_text, or_random, segment
+from ._tls_pool import TlsPool
 
 # An election takes less than a second, and a retry should follow soon after it ends.
 _BACKOFF_FIRST_S, _BACKOFF_MAX_S = 0.05, 0.5
@@ -207,8 +207,9 @@ class Transport:
         stream: bool,
     ) -> urllib3.BaseHTTPResponse:
         address = self._access.addresses[node]
+        pool = self._pool(node)
         try:
-            response = self._pool(node).urlopen(
+            response = pool.urlopen(
                 method,
                 url,
                 body,
@@ -216,6 +217,7 @@ class Transport:
                 retries=False,
                 redirect=False,
                 timeout=urllib3.Timeout(connect=min(patience, _CONNECT_S), read=patience + wait),
+                pool_timeout=patience,
                 preload_content=not stream,
             )
             kind = response.headers.get("Content-Type", "")
@@ -223,8 +225,9 @@ class Transport:
                 return response
             data = response.data
         except HTTPError as cause:
-            if isinstance(cause, ReadTimeoutError):
-                # A firewall may have dropped the idle connections too, and each would cost another timeout.
+            # A firewall may have dropped the idle connections too, and each would cost another timeout. If many calls
+            # time out together, only the first one replaces them.
+            if isinstance(cause, ReadTimeoutError) and pool is self._pools.get((os.getpid(), node)):
                 self._pools = {}
             raise _not_answered(address, cause) from cause
         if kind.startswith("application/problem+json"):
@@ -241,10 +244,14 @@ class Transport:
         # After a fork, the child must not read from its parent's connections.
         key = (os.getpid(), node)
         if (pool := self._pools.get(key)) is None:
-            options: dict[str, Any] = {"ssl_context": self._access.tls} if self._access.tls else {}
-            made = urllib3.connection_from_url(self._access.addresses[node], maxsize=_IDLE_CONNECTIONS_MAX, **options)
-            pool = self._pools.setdefault(key, made)
+            pool = self._pools.setdefault(key, self._new_pool(self._access.addresses[node]))
         return pool
+
+    def _new_pool(self, address: str) -> urllib3.HTTPConnectionPool:
+        if self._access.tls is None:
+            return urllib3.connection_from_url(address, maxsize=_IDLE_CONNECTIONS_MAX)
+        url = urllib3.util.parse_url(address)
+        return TlsPool(url.host, url.port or 443, maxsize=_IDLE_CONNECTIONS_MAX, ssl_context=self._access.tls)
 
 
 def backoffs() -> Iterator[float]:
