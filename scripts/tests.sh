@@ -172,11 +172,18 @@ provide_typescript_tools() {
     optional unpacked-postgresql "the recipe for node-postgres" databases || export BOSINGAK_DATABASES=skip
 }
 
+# Reduces TAP output to the failed tests and the totals, so that a shortened log still shows the cause.
+without_passed_tests() {
+    awk '/^ *ok [0-9]+/ { passed = 1 } !passed && !/^ *# Subtest: / { print } /^ *\.\.\.$/ { passed = 0 }'
+}
+
 # run_typescript_tests [FILE]...
 run_typescript_tests() (
     cd clients/typescript || return
     export BOSINGAKD=$PROGRAMS/bosingakd
-    if [ $# -eq 0 ]; then npm test --silent; else npm run --silent build && node --test "$@"; fi
+    [ $# -gt 0 ] || set -- test/*.test.mjs
+    set -o pipefail
+    npm run --silent build && node --test --test-reporter=tap "$@" | without_passed_tests
 )
 
 test_typescript() {

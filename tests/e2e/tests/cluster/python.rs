@@ -1,6 +1,7 @@
 //! Installs the Python client's wheel in an empty environment, and runs `clients/python/tests` against a cluster with
 //! TLS and API keys.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use harness::binary;
@@ -28,6 +29,22 @@ fn tools() -> PathBuf {
 async fn succeed(command: &mut Command) {
     let status = command.kill_on_drop(true).status().await.unwrap_or_else(|error| panic!("{command:?}: {error}"));
     assert!(status.success(), "{command:?}: {status}");
+}
+
+/// Runs `unittest`, and fails with the tracebacks of the failed tests. The whole output stays in a file, which also
+/// shows a test that hangs.
+async fn pass_unit_tests(command: &mut Command) {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("python-tests.log");
+    println!("the output of all tests is in {}", path.display());
+    let status = command.stderr(File::create(&path).unwrap()).kill_on_drop(true).status().await.unwrap();
+    let output = String::from_utf8_lossy(&std::fs::read(&path).unwrap()).into_owned();
+    // This line precedes each traceback. It is missing if the interpreter has crashed.
+    let separator = "=".repeat(70);
+    let failures = match output.find(&separator) {
+        Some(start) => output[start..].to_owned(),
+        None => output.lines().filter(|line| !line.ends_with(" ... ok")).collect::<Vec<_>>().join("\n"),
+    };
+    assert!(status.success(), "{status}\n{failures}");
 }
 
 /// Builds the wheel and installs it into a new environment in `dir`. Returns that environment's interpreter.
@@ -74,5 +91,6 @@ async fn the_python_client_passes_its_tests_from_a_wheel() {
     tests.env("PYTHONDONTWRITEBYTECODE", "1").env("PYTHONPATH", project.join("tests"));
     tests.env(WHERE, &tools).env("BOSINGAKD", binary::directory().unwrap().join("bosingakd"));
     tests.env("BOSINGAK_ACCESS", "shop/operator.access");
-    succeed(tests.env("NODE_PIDS", [&a, &b, &c].map(|node| node.id().unwrap().to_string()).join(" "))).await;
+    tests.env("NODE_PIDS", [&a, &b, &c].map(|node| node.id().unwrap().to_string()).join(" "));
+    pass_unit_tests(&mut tests).await;
 }
