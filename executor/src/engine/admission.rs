@@ -19,6 +19,10 @@ impl Engine {
         for work in self.held_work.offers_with_granted_claims() {
             self.start(now, work, actions);
         }
+        // Such work may be past its deadline, so it must not start even if a handler has just become free.
+        if self.has_prefetched_work_waited_too_long(now) {
+            self.release_waiting(now);
+        }
         // The report of an offer occupies its handler until the result arrives. A partition without a leader sends no
         // results, and would block the other partitions, so only connected ones count.
         let connected =
@@ -42,6 +46,11 @@ impl Engine {
         {
             self.start(now, work, actions);
         }
+    }
+
+    fn has_prefetched_work_waited_too_long(&self, now: Duration) -> bool {
+        let oldest = self.held_work.waiting().find(|(_, work)| !work.has_awaited_earlier_handler);
+        oldest.is_some_and(|(_, work)| work.lease.received_at().saturating_add(HANDLER_WAIT_MAX) <= now)
     }
 
     /// Returns the time at which the oldest waiting work is released.

@@ -46,6 +46,8 @@ pub(super) struct HeldWork {
 pub(super) struct Work {
     pub delivery: Arc<Delivery>,
     pub lease: Lease,
+    /// The work has left the queue to wait for an earlier handler of its trigger, so its wait was no prefetch.
+    pub has_awaited_earlier_handler: bool,
     progress: Option<Box<Progress>>,
     next_timer_at: Duration,
 }
@@ -70,7 +72,8 @@ impl HeldWork {
         if delivery.run_alone {
             self.exclusive_work.get_or_insert(id);
         }
-        let work = Work { next_timer_at: lease.next_timer_at(), lease, delivery, progress: None };
+        let next_timer_at = lease.next_timer_at();
+        let work = Work { delivery, lease, has_awaited_earlier_handler: false, progress: None, next_timer_at };
         self.timers.insert((work.next_timer_at, id));
         self.id_by_trigger.insert((work.delivery.id.clone(), work.delivery.generation), id);
         self.by_id.insert(id, work);
@@ -83,9 +86,12 @@ impl HeldWork {
             && self.running_count + self.pending_claims.len() + stopping.len() < concurrency
         {
             let id = self.queue.pop_front()?;
-            match self.by_id.get(&id) {
+            match self.by_id.get_mut(&id) {
                 Some(work) if work.delivery.run_alone => self.exclusive_work = Some(id),
-                Some(work) if stopping.has_trigger(&work.delivery.id) => self.awaiting_earlier_handler.push(id),
+                Some(work) if stopping.has_trigger(&work.delivery.id) => {
+                    work.has_awaited_earlier_handler = true;
+                    self.awaiting_earlier_handler.push(id);
+                }
                 Some(_) => return Some(id),
                 None => {}
             }

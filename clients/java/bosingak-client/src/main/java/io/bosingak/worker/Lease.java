@@ -44,6 +44,8 @@ final class Lease {
     volatile byte[] output = EMPTY;
     /** The newest progress that the handler has reported. */
     volatile Trigger.@Nullable Progress progress;
+    /** The job arrived when no slot was free for it. The monitor of its pool guards this. */
+    boolean isPrefetched;
     /** The job has its outcome. The monitor of {@link Leases} guards this. */
     boolean finished;
 

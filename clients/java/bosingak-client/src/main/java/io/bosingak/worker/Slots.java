@@ -98,6 +98,7 @@ final class Slots {
             bytes += dependency.outputOmitted() ? 0 : dependency.output().length;
         }
         inputBytes += (bytes - inputBytes) / 8;
+        lease.isPrefetched = running.size() + queued.size() >= concurrency;
         queued.add(lease);
     }
 
@@ -108,7 +109,7 @@ final class Slots {
      * only if jobs still wait. It does so before it runs a handler, which might block.
      */
     synchronized boolean wake() {
-        int startable = Math.min(queued.size(), concurrency - running.size());
+        int startable = canTake() ? Math.min(queued.size(), concurrency - running.size()) : 0;
         boolean isFast = ended > 0 && runNanos < FAST_NANOS;
         boolean isNeeded = waking < (isFast ? Math.min(startable, 1) : startable);
         waking += isNeeded ? 1 : 0;
@@ -128,11 +129,22 @@ final class Slots {
 
     /** Gives a free slot to the job that has waited longest, and returns that job. */
     synchronized @Nullable Lease take() {
-        Lease next = running.size() < concurrency ? queued.poll() : null;
-        if (next != null) {
-            running.add(next);
+        if (!canTake()) {
+            return null;
         }
+        Lease next = queued.remove();
+        running.add(next);
         return next;
+    }
+
+    /** A job that has waited too long may be past its deadline. It stays in the queue until it is withdrawn. */
+    private boolean canTake() {
+        Lease next = queued.peek();
+        return next != null && running.size() < concurrency && !hasWaitedTooLong(next);
+    }
+
+    private static boolean hasWaitedTooLong(Lease lease) {
+        return lease.isPrefetched && System.nanoTime() - lease.since >= WAIT_MAX_NANOS;
     }
 
     /** Frees the slot of a job that did not run, or whose handler was abandoned. */
@@ -150,18 +162,16 @@ final class Slots {
     }
 
     /**
-     * Removes and returns the waiting jobs that are unwanted. If a job without a free slot has waited too long, it also
-     * removes that job and all later ones, which would overtake it.
+     * Removes and returns the waiting jobs that are unwanted. If a prefetched job has waited too long, it also removes
+     * that job and all later ones, which would overtake it.
      */
     synchronized List<Lease> withdraw(Predicate<Lease> unwanted) {
-        long now = System.nanoTime();
-        int free = concurrency - running.size();
         boolean isOverdue = false;
         List<Lease> withdrawn = new ArrayList<>();
         for (int left = queued.size(); left > 0; left--) {
             Lease lease = queued.remove();
             boolean isUnwanted = unwanted.test(lease);
-            isOverdue |= !isUnwanted && free-- <= 0 && now - lease.since >= WAIT_MAX_NANOS;
+            isOverdue |= !isUnwanted && hasWaitedTooLong(lease);
             if (isUnwanted || isOverdue) {
                 withdrawn.add(lease);
             } else {

@@ -33,6 +33,8 @@ class SlotsTest {
     private List<Lease> deliver(int count) {
         List<Lease> leases =
                 IntStream.range(0, count).mapToObj(i -> lease("j" + i)).toList();
+        // No job waits too long, however slow the machine is.
+        leases.forEach(lease -> lease.since += HOUR_NANOS);
         pool.addHeld(count);
         leases.forEach(pool::add);
         return leases;
@@ -110,10 +112,20 @@ class SlotsTest {
     void anOverdueJobWithoutAFreeSlotIsReleasedWithAllLaterOnes() {
         List<Lease> leases = deliver(13);
         pool.take();
-        leases.forEach(lease -> lease.since -= HOUR_NANOS);
+        leases.forEach(lease -> lease.since -= 2 * HOUR_NANOS);
         leases.get(12).since += 2 * HOUR_NANOS;
         assertEquals(leases.subList(10, 13), pool.withdraw(lease -> false));
         assertEquals(leases.get(1), pool.take());
+    }
+
+    @Test
+    void aPrefetchedJobThatHasWaitedTooLongDoesNotStartInASlotThatBecomesFree() {
+        List<Lease> leases = deliver(12);
+        leases.forEach(lease -> lease.since -= 2 * HOUR_NANOS);
+        run(10, SLOW);
+        assertEquals(0, wakeUps());
+        assertNull(pool.take());
+        assertEquals(leases.subList(10, 12), pool.withdraw(lease -> false));
     }
 
     @Test
