@@ -47,6 +47,13 @@ fn retry_text(outcome: &proto::v1::DeliveryOutcome) -> &str {
     }
 }
 
+fn snooze_text(outcome: &proto::v1::DeliveryOutcome) -> &str {
+    match &outcome.outcome {
+        Some(delivery_outcome::Outcome::Snooze(snooze)) => &snooze.reason,
+        other => panic!("not a snooze: {other:?}"),
+    }
+}
+
 async fn succeed(_: Delivery) -> Outcome {
     Outcome::Success
 }
@@ -86,7 +93,7 @@ async fn handlers_that_panic_hang_or_are_late_delay_no_others() {
         expired.extend(session.outcomes().await);
     }
     assert_eq!(begun.elapsed().as_millis() / 100, 95, "{:?}", begun.elapsed());
-    expired.iter().for_each(|o| assert_eq!(retry_text(o), "its lease of 10 s could not be extended in time"));
+    expired.iter().for_each(|o| assert_eq!(snooze_text(o), "its lease of 10 s could not be extended in time"));
     session.accept(&expired);
     let summary = running.stop().await;
     assert_eq!((summary.started, summary.accepted, summary.aborted, summary.left), (5, 5, 2, 0));

@@ -19,6 +19,8 @@ pub(crate) enum Incident {
     Interrupted,
     /// The server took the lease away from a running handler.
     LeaseLost,
+    /// The handler was stopped, because the server did not extend its lease in time.
+    LeaseNotExtended,
     /// An aborted handler did not end in time, so the engine has stopped waiting for it.
     Abandoned,
 }

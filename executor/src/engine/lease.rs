@@ -53,6 +53,15 @@ struct Extension {
     claims_offer: bool,
 }
 
+/// The reason why a handler's time is up.
+pub(super) enum Expiry {
+    TimeLimit(TimeLimit),
+    /// The server has not extended the lease, as during an outage.
+    NotExtended {
+        length: Duration,
+    },
+}
+
 /// Returns the length of a delivery's lease.
 pub(super) fn length(delivery: &Delivery) -> Duration {
     delivery.lease.and_then(|lease| lease.try_into().ok()).unwrap_or(LEASE_DEFAULT)
@@ -160,11 +169,11 @@ impl Lease {
         extend_at.min(self.expires_at())
     }
 
-    /// Returns the error text for a handler whose time is up.
-    pub fn expiry_error(&self) -> String {
+    /// Returns why a handler's time is up.
+    pub fn expiry(&self) -> Expiry {
         match self.time_limit {
-            Some(time_limit) if self.needed_until() <= self.granted_until() => time_limit.error(),
-            _ => format!("its lease of {} s could not be extended in time", self.length.as_secs_f64()),
+            Some(time_limit) if self.needed_until() <= self.granted_until() => Expiry::TimeLimit(time_limit),
+            _ => Expiry::NotExtended { length: self.length },
         }
     }
 

@@ -489,9 +489,10 @@ impl Engine {
                 }
                 LeaseTimer::Expired(_) => {
                     let delivery = work.delivery.clone();
-                    let error = work.lease.expiry_error();
+                    let expiry = work.lease.expiry();
                     self.abort_handler(now, id, &delivery, AbortCause::Expired, actions);
-                    self.finish_work(now, id, Outcome::retry(error).into_proto());
+                    let report = self.report_of_expiry(&delivery, expiry);
+                    self.finish_work(now, id, report);
                 }
             }
         }

@@ -10,11 +10,14 @@ use std::time::Duration;
 
 use proto::v1::{Delivery, SnoozeCause, delivery_outcome};
 
+use super::lease::Expiry;
 use super::{AbortCause, Action, Engine, Incident, WorkId};
-use crate::outcome::{INTERRUPTED_REASON, SNOOZE_DELAY_MIN, snooze_report};
+use crate::outcome::{INTERRUPTED_REASON, Outcome, SNOOZE_DELAY_MIN, snooze_report};
 
 /// The longest wait for an aborted handler. It exceeds the time that a command has between SIGTERM and SIGKILL.
 pub(crate) const ABORTED_HANDLER_WAIT_MAX: Duration = Duration::from_secs(10);
+/// The delay of work whose lease could not be extended. It lets the aborted handler end first.
+const UNEXTENDED_LEASE_SNOOZE: Duration = Duration::from_secs(1);
 
 /// The handlers that were aborted and may still be running.
 #[derive(Debug, Default)]
@@ -123,6 +126,19 @@ impl Engine {
         actions.push(Action::Abort { work, cause });
         if self.confirms_aborts {
             self.stopping_handlers.insert(work, delivery.clone(), now.saturating_add(ABORTED_HANDLER_WAIT_MAX));
+        }
+    }
+
+    /// Returns the report of a handler whose time is up. A missing extension is not the job's fault, so it uses no
+    /// attempt.
+    pub(super) fn report_of_expiry(&mut self, delivery: &Arc<Delivery>, expiry: Expiry) -> delivery_outcome::Outcome {
+        match expiry {
+            Expiry::TimeLimit(time_limit) => Outcome::retry(time_limit.error()).into_proto(),
+            Expiry::NotExtended { length } => {
+                self.record_incident(delivery, || Incident::LeaseNotExtended);
+                let reason = format!("its lease of {} s could not be extended in time", length.as_secs_f64());
+                snooze_report(UNEXTENDED_LEASE_SNOOZE, reason, SnoozeCause::Unspecified)
+            }
         }
     }
 

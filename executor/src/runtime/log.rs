@@ -57,6 +57,7 @@ impl JobLog {
             // The server accepts no output until the cluster's upgrade has finished.
             Incident::OutputNotYetAccepted { error } => ("job is done, but its output has to wait", error.as_str()),
             Incident::Interrupted => ("job interrupted", "the executor is shutting down"),
+            Incident::LeaseNotExtended => ("job stopped", "its lease could not be extended in time"),
             Incident::LeaseLost => ("job stopped", "its lease is lost: it was aborted or dispatched again"),
         };
         self.warnings += 1;

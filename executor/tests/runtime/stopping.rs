@@ -132,7 +132,8 @@ async fn panics_in_destructors_lose_no_slot() {
     for (id, error) in [("in-payload", "handler panicked"), ("at-abort", "its lease of 10 s could not")] {
         session.deliver("t", id, 1);
         let outcomes = session.outcomes().await;
-        assert!(retry_text(&outcomes[0]).starts_with(error), "{outcomes:?}");
+        let text = if id == "at-abort" { snooze_text(&outcomes[0]) } else { retry_text(&outcomes[0]) };
+        assert!(text.starts_with(error), "{outcomes:?}");
         session.accept(&outcomes);
         session.deliver("t", "fine", 1);
         let outcomes = session.outcomes().await;

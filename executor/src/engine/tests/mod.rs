@@ -319,8 +319,21 @@ fn a_handler_is_dropped_before_the_end_of_a_lease_that_is_not_extended() {
     script.advance(9_499 * MS);
     assert_eq!(script.logged(), ["send 1 extend x"]);
     script.advance(MS);
-    let error = "its lease of 10 s could not be extended in time";
-    assert_eq!(script.logged(), ["abort", &format!("send 1 outcomes 1:x retry({error}) token 1"), "send 1 credit 1"]);
+    // A snooze uses no attempt.
+    assert_eq!(script.logged(), ["abort", "send 1 outcomes 1:x snooze token 1", "send 1 credit 1"]);
+}
+
+/// The engine may miss its timer, as when its process is paused. It then learns first that a handler is free.
+#[test]
+fn a_prefetched_job_that_has_waited_too_long_is_released_although_a_handler_is_free() {
+    let mut script = Script::connected(Settings { concurrency: 1, ..Settings::default() });
+    script.deliver(1, "x", 1, 1);
+    script.deliver(1, "y", 2, 1);
+    script.logged();
+    script.now += 2 * S;
+    script.finish(script.last_work, Outcome::Success);
+    let logged = script.logged().join("; ");
+    assert!(logged.contains("y release") && !logged.contains("start y"), "{logged}");
 }
 
 #[test]
@@ -335,7 +348,7 @@ fn a_handler_whose_extension_gets_no_response_has_only_its_first_lease() {
     script.advance(9_299 * MS);
     assert_eq!(script.logged(), ["send 1 extend y"]);
     script.advance(MS);
-    assert!(script.logged()[1].contains("y retry(its lease of 10 s could not be extended in time"));
+    assert!(script.logged()[1].contains("y snooze"));
 }
 
 #[test]

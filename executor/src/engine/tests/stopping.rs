@@ -81,7 +81,7 @@ fn a_handler_that_never_ends_is_abandoned_and_its_trigger_loses_no_attempt() {
     let extended = vec![HeldLease { id: "x".into(), generation: 1, token: Some(token), ..HeldLease::default() }];
     script.message(1, work_response::Message::Extended(ExtendResults { extended, lost: Vec::new() }));
     script.advance(4_999 * MS);
-    assert!(matches!(script.incidents()[..], [Incident::Failed { is_permanent: false, .. }]));
+    assert!(matches!(script.incidents()[..], [Incident::LeaseNotExtended, Incident::Postponed { .. }]));
     assert_eq!(script.decisions(), [""; 0]);
     script.advance(MS);
     assert_eq!(script.incidents(), [Incident::Abandoned]);
