@@ -77,8 +77,8 @@ impl Delivery {
         Delivery { job_handle: Some(job_handle), ..self }
     }
 
-    /// Returns an outcome that postpones the work by `after` (1 ms to 24 h) without using an attempt. The handler must
-    /// return that outcome.
+    /// Returns an outcome that postpones the work by `after` (at least 1 ms) without using an attempt. The handler must
+    /// return that outcome. A delay above 30 days makes a dead letter.
     ///
     /// It counts as an ordinary retry with the same delay after 1,000 snoozes of one trigger, and for the triggers of
     /// gifts, orders and payments.

@@ -13,8 +13,6 @@ use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_platform_verifier::BuilderVerifierExt;
 
-use crate::outcome::RETRY_AFTER_MAX;
-
 /// The root certificates to trust.
 #[derive(Clone, Debug)]
 pub(crate) enum RootCertificates {
@@ -59,12 +57,12 @@ pub(crate) fn client_builder(roots: RootCertificates, url: &Url) -> Result<Clien
         .user_agent(concat!("bosingak-executor/", env!("CARGO_PKG_VERSION"))))
 }
 
-/// Parses the header Retry-After, which has seconds or a date. Returns at most 24 hours, and `None` if it asks for no
-/// delay, as zero or a date in the past does.
+/// Parses the header Retry-After, which has seconds or a date. Returns `None` if it asks for no delay, as zero or a
+/// date in the past does.
 pub(crate) fn parse_retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
     let text = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
     let wait = parse_seconds(text).or_else(|| httpdate::parse_http_date(text).ok()?.duration_since(now).ok())?;
-    (!wait.is_zero()).then(|| wait.min(RETRY_AFTER_MAX))
+    (!wait.is_zero()).then_some(wait)
 }
 
 /// Parses a number of seconds, which may have a fraction. A number outside the range of a `Duration` is clamped.
@@ -127,7 +125,7 @@ mod tests {
         assert_eq!(read("NaN"), None);
         assert_eq!(read("-5"), None);
         for distant in ["99999999999", "1e300", "Fri, 31 Dec 9999 23:59:59 GMT"] {
-            assert_eq!(read(distant), Some(RETRY_AFTER_MAX), "{distant}");
+            assert!(read(distant) > Some(Duration::from_hours(1_000 * 365 * 24)), "{distant}");
         }
     }
 

@@ -15,8 +15,9 @@ use proto::v1::{Failure, Snooze, SnoozeCause, Success, delivery_outcome};
 
 /// The number of characters of an error text that are kept.
 const ERROR_CHARS_MAX: usize = 1_024;
-/// The longest retry delay that the server accepts.
-pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3_600);
+/// The longest delay in a report, because the protocol cannot carry every `Duration`. The server rejects far shorter
+/// delays, so this limit changes no outcome.
+const RETRY_AFTER_MAX: Duration = Duration::from_hours(36_500 * 24);
 /// The shortest snooze that the server accepts.
 pub(crate) const SNOOZE_DELAY_MIN: Duration = Duration::from_millis(1);
 /// The reason in the report of work that a shutdown has interrupted.
@@ -44,8 +45,7 @@ pub enum Outcome {
     Retry {
         /// A description for operators. The first 1,024 characters are kept.
         error: String,
-        /// A delay that replaces the backoff of the retry policy. A delay above 24 hours is cut to 24 hours, and a
-        /// warning is logged.
+        /// A delay that replaces the backoff of the retry policy. A delay above 30 days makes a dead letter.
         after: Option<Duration>,
     },
     /// The work failed permanently. The trigger becomes a dead letter at once.
@@ -64,14 +64,6 @@ impl Outcome {
     /// Returns a permanent failure.
     pub fn fail(error: impl Display) -> Self {
         Outcome::Fail { error: error.to_string() }
-    }
-
-    /// Returns the requested retry delay if it is longer than the server accepts.
-    pub(crate) fn retry_delay_if_above_max(&self) -> Option<Duration> {
-        match self {
-            Outcome::Retry { after, .. } => after.filter(|after| *after > RETRY_AFTER_MAX),
-            Outcome::Success | Outcome::Result(_) | Outcome::Fail { .. } => None,
-        }
     }
 
     /// Returns the report of an outcome that has no extras.
@@ -179,7 +171,7 @@ pub(crate) fn snooze_report(after: Duration, reason: String, cause: SnoozeCause)
     }))
 }
 
-/// Cuts a report's texts and delays to the server's limits, and turns an oversized success into a failure. The server
+/// Cuts a report's texts and delays to the protocol's limits, and turns an oversized success into a failure. The server
 /// could otherwise reject the whole message, which also carries other reports.
 pub(crate) fn clamp_to_server_limits(report: delivery_outcome::Outcome) -> delivery_outcome::Outcome {
     use delivery_outcome::Outcome as Report;
@@ -247,14 +239,12 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_is_no_longer_than_the_server_takes() {
+    fn a_delay_is_passed_on_if_the_protocol_can_carry_it() {
         let day = 24 * 3_600;
-        for (asked, expected) in [(Some(5), Some(5)), (Some(day), Some(day)), (Some(2 * day), Some(day)), (None, None)]
-            .into_iter()
-            .chain([(Some(u64::MAX), Some(day))])
-        {
+        let cases =
+            [(None, None), (Some(5), Some(5)), (Some(45 * day), Some(45 * day)), (Some(u64::MAX), Some(36_500 * day))];
+        for (asked, expected) in cases {
             let outcome = Outcome::Retry { error: "later".into(), after: asked.map(Duration::from_secs) };
-            assert_eq!(outcome.retry_delay_if_above_max().is_some(), asked != expected);
             let delivery_outcome::Outcome::Retry(failure) = outcome.into_proto() else { panic!("a retry") };
             assert_eq!(failure.retry_after.map(|after| after.seconds as u64), expected);
         }
@@ -283,7 +273,7 @@ mod tests {
             (delivery.snooze(second, "not ready"), "snooze Some(1000) Unspecified"),
             (delivery.snooze(Duration::ZERO, "now"), "snooze Some(1) Unspecified"),
             (delivery.throttled(None, "429"), "snooze Some(1000) Throttled"),
-            (delivery.throttled(Some(Duration::MAX), "429"), "snooze Some(86400000) Throttled"),
+            (delivery.throttled(Some(Duration::MAX), "429"), "snooze Some(3153600000000) Throttled"),
             (delivery.retry_at_least(second, "503"), "retry Some(1000) at_least=true"),
             (retry("mail: 503", Some(second)), "retry Some(1000) at_least=true"),
             (retry("another error", Some(second)), "retry Some(1000) at_least=false"),

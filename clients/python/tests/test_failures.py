@@ -17,7 +17,7 @@ from bosingak import GiveUp, Retry, Snooze, Worker
 from fake import Node, delivery, outcomes
 from support import until
 
-DAY = "86400.000000s"
+CENTURY = "3153600000.000000s"
 
 
 @dataclass
@@ -222,7 +222,8 @@ class Delays(Case):
         # The delay, and what a retry and a snooze send. A retry without a delay waits for the backoff.
         cases = [
             *[(low, None, "0.001000s") for low in (0, -5, -math.inf, timedelta(days=-1))],
-            *[(high, DAY, DAY) for high in (math.inf, 10**400, "900w", timedelta.max)],
+            *[(high, CENTURY, CENTURY) for high in (math.inf, 10**400, "9000w", timedelta.max)],
+            ("45d", "3888000.000000s", "3888000.000000s"),
             *[(unreadable, None, "1.000000s") for unreadable in (math.nan, None, "soon", [1])],
             *[(seconds, "120.000000s", "120.000000s") for seconds in ("120", Decimal(120), "2m")],
             (1e-9, "0.001000s", "0.001000s"),
@@ -231,18 +232,17 @@ class Delays(Case):
             retries = [(Retry("x", after=given), retry("x", sent)) for given, sent, _ in cases]
             snoozes = [(Snooze("x", after=given), snooze("x", sent)) for given, _, sent in cases]
         self.assertIn("'soon'", "".join(logs.output))
-        self.assertEqual("".join(logs.output).count("is cut"), 8)
         self.check(*retries, *snoozes)
 
     def test_a_delay_that_is_assigned_later_is_clamped(self):
         late = Retry("x")
         late.after = math.inf
-        self.check((late, retry("x", DAY)))
+        self.check((late, retry("x", CENTURY)))
 
     def test_at_least(self):
         self.check(
             (pickle.loads(pickle.dumps(Retry("x", at_least="30"))), retry("x", "30.000000s", atLeast=True)),
-            (Retry("x", at_least="2d"), retry("x", DAY, atLeast=True)),
+            (Retry("x", at_least="2d"), retry("x", "172800.000000s", atLeast=True)),
             (Retry("x", at_least=0), retry("x")),
             (Retry("x", after=5, at_least=30), retry("x", "30.000000s")),
             (Retry("x", after=50, at_least=30), retry("x", "50.000000s")),

@@ -64,13 +64,13 @@ test('a failure of any shape is a retry with a readable text, and frees its plac
   assert.match(log.find((line) => line.includes('other realm')), /\n +at /);
 });
 
-test('the strongest signal decides, and its delay is never rejected', async (t) => {
+test('the strongest signal decides, and its delay is always valid', async (t) => {
   const [snooze, retry] = [Snooze, Retry].map((type) => (after) => new type('busy', { after }));
   const retried = (retryAfter, atLeast, error = 'busy') => ({ retry: { error, retryAfter, atLeast } });
   const snoozed = (after, reason = 'busy') => ({ snooze: { reason, after } });
   const cases = [
     [retry('1m30s'), retried('90.000s', false)],
-    [retry('9w'), retried('86400.000s', false)],
+    [retry('9w'), retried('5443200.000s', false)],
     [retry('-5s'), retried('0.000s', true)],
     [retry(5000), retried('0.000s', true)],
     [new Retry('busy', { atLeast: ' 120' }), retried('120.000s', true)],
@@ -84,7 +84,7 @@ test('the strongest signal decides, and its delay is never rejected', async (t) 
     [group(snooze('2s'), snooze('3s')), snoozed('3.000s', 'busy; also busy')],
     [group(snooze('2s'), new Error('broken')), retried('2.000s', true, 'busy; also Error: broken')],
     [group(snooze('9s'), retry('1s'), wrapped(retry('2s'))), retried('2.000s', false, 'busy; also busy; also busy')],
-    [new Retry('busy', { atLeast: 'Fri, 31 Dec 9999 23:59:59 GMT' }), retried('86400.000s', true)],
+    [new Retry('busy', { atLeast: 'Fri, 31 Dec 9999 23:59:59 GMT' }), retried('3153600000.000s', true)],
     [group(retry('1s'), new GiveUp('no')), { fail: { error: 'no; also busy' } }],
   ];
   const { outcomes, log } = await outcomesOf(t, cases.map(([error]) => error));
@@ -155,14 +155,6 @@ test('a handler can catch an unreadable payload as a GiveUp, and give up itself'
   for (const id of ['own', 'wrapped']) node.give(id);
   assert.ok((await node.outcome('own')).fail);
   assert.ok((await node.outcome('wrapped')).retry);
-});
-
-test('a delay that is cut is logged', async (t) => {
-  const { node, log } = await working(t, ({ id }) => throwing(new Snooze('', { after: id })));
-  for (const id of ['1d', '2d']) node.give(id);
-  await Promise.all(['1d', '2d'].map(node.outcome));
-  const cuts = log.filter((line) => line.includes('is cut'));
-  assert.deepEqual(cuts, ['bosingak: attempt 1 of 2d has a delay that is cut to the limit of 24 hours']);
 });
 
 test('a schema checks and converts the payload before the handler', async (t) => {

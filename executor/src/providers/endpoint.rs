@@ -6,7 +6,6 @@ use std::time::{Duration, SystemTime};
 use reqwest::{Client, RequestBuilder, Response, Url};
 
 use crate::outbound::{self, RootCertificates, innermost_cause, parse_retry_after};
-use crate::outcome::RETRY_AFTER_MAX;
 use crate::providers::Error;
 
 /// The size limit of a response body. The largest is a page of the message list of the provider SOLAPI.
@@ -16,6 +15,8 @@ const RESPONSE_BYTES_MAX: usize = 8 << 20;
 const IDLE_CONNECTIONS_MAX: usize = 256;
 /// The longest time for connecting. A customer who waits for a payment learns soon that the provider is unreachable.
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(5);
+/// The longest wait that a provider can ask for. A longer one could make a dead letter of a gift or a refund.
+const RETRY_AFTER_MAX: Duration = Duration::from_hours(24);
 const TIMEOUT_MIN: Duration = Duration::from_millis(100);
 const TIMEOUT_MAX: Duration = Duration::from_secs(120);
 
@@ -111,6 +112,7 @@ impl Endpoint {
     async fn read_response(&self, mut response: Response) -> Result<HttpResponse, NoResponse> {
         let status = response.status().as_u16();
         let retry_after = parse_retry_after(response.headers(), SystemTime::now()).or_else(|| x_retry_after(&response));
+        let retry_after = retry_after.map(|wait| wait.min(RETRY_AFTER_MAX));
         let mut body = Vec::new();
         loop {
             match response.chunk().await {
@@ -157,7 +159,7 @@ fn connect_timeout(timeout: Duration) -> Duration {
 /// Parses the header X-Retry-After, in which SOLAPI gives the seconds to wait.
 fn x_retry_after(response: &Response) -> Option<Duration> {
     let seconds = response.headers().get("x-retry-after")?.to_str().ok()?.trim().parse().ok()?;
-    Duration::try_from_secs_f64(seconds).ok().filter(|wait| !wait.is_zero()).map(|wait| wait.min(RETRY_AFTER_MAX))
+    Duration::try_from_secs_f64(seconds).ok().filter(|wait| !wait.is_zero())
 }
 
 fn parse_base_url(text: &str) -> Result<Url, Error> {

@@ -17,7 +17,7 @@ use super::PoolId;
 use crate::delivery::{Delivery, JobHandle};
 use crate::engine::{AbortCause, WorkId};
 use crate::handler::Handler;
-use crate::outcome::{Outcome, RETRY_AFTER_MAX};
+use crate::outcome::Outcome;
 
 /// The handlers of all pools. Their tasks end when this is dropped.
 pub(super) struct Jobs {
@@ -190,14 +190,8 @@ async fn run_handler(handler: Arc<dyn Handler>, delivery: &Delivery) -> delivery
     // This also catches a panic in the part of a handler that runs before it returns its future.
     let work = async { handler.handle(delivery.clone()).await };
     match AssertUnwindSafe(work).catch_unwind().await {
-        Ok(outcome) => {
-            if let Some(after) = outcome.retry_delay_if_above_max() {
-                let id = delivery.id();
-                tracing::warn!(%id, ?after, longest = ?RETRY_AFTER_MAX, "a handler's delay was cut to the maximum");
-            }
-            // This only builds the report, and does not send it.
-            delivery.report(outcome)
-        }
+        // This only builds the report, and does not send it.
+        Ok(outcome) => delivery.report(outcome),
         Err(panic) => {
             let outcome = Outcome::retry(format!("handler panicked: {}", panic_text(panic.as_ref())));
             drop_panic_payload(panic);

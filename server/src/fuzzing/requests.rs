@@ -160,8 +160,8 @@ fn fuzz_complete(request: v1::CompleteRequest) -> bool {
     let mut accepted = false;
     for (index, outcome) in request.outcomes.into_iter().take(16).enumerate() {
         // The index serves as the outcome's sequence number.
-        accepted |=
-            accepted_value(convert::parse_outcome(&commerce::CommerceExtension, outcome, index as u64)).is_some();
+        let parsed = convert::parse_outcome(&commerce::CommerceExtension, outcome, index as u64, FEATURE_LEVEL);
+        accepted |= accepted_value(parsed).is_some();
     }
     accepted
 }

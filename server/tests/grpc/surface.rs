@@ -489,10 +489,10 @@ async fn one_bad_item_on_a_work_stream_has_its_own_answer() {
     while deliveries.len() < 2 {
         deliveries.extend(work.deliveries().await);
     }
-    let two_days = seconds(2 * 86_400);
+    let negative = prost_types::Duration { seconds: -1, nanos: 0 };
     let retry = |retry_after| v1::delivery_outcome::Outcome::Retry(v1::Failure { retry_after, ..Default::default() });
     let outcomes = deliveries.iter().map(|delivery| match delivery.id.as_str() {
-        "{same}-late" => outcome(delivery, retry(Some(two_days))),
+        "{same}-late" => outcome(delivery, retry(Some(negative))),
         _ => success(delivery),
     });
     let outcomes: Vec<_> = outcomes.collect();
@@ -511,7 +511,7 @@ async fn one_bad_item_on_a_work_stream_has_its_own_answer() {
         assert_eq!(result.verdict(), v1::OutcomeVerdict::Error);
         let error = result.error.as_ref().expect("why");
         assert_eq!(node::wire::status::reason_of_status_proto(error).as_deref(), Some("INVALID_FIELD"));
-        assert!(error.message.contains("retry.retry_after: expected 0s to 1d, got"), "{}", error.message);
+        assert!(error.message.contains("retry.retry_after: expected 0s to 30d, got"), "{}", error.message);
         // The executor still holds the lease, and may report another outcome.
         let lease = held_lease(delivery);
         let extend = v1::Extend { leases: vec![unreadable.clone(), lease.clone()], not_started: false };

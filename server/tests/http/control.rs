@@ -88,7 +88,7 @@ async fn only_failures_use_attempts_and_the_key_never_changes() {
 
     let snoozed = poll(&http).await;
     expect(&snoozed, 1);
-    assert_eq!(report(&http, &snoozed, "snooze", json!({"after": "25h"})).await["verdict"], "OUTCOME_VERDICT_ERROR");
+    assert_eq!(report(&http, &snoozed, "snooze", json!({"after": "0s"})).await["verdict"], "OUTCOME_VERDICT_ERROR");
     assert_eq!(report(&http, &snoozed, "snooze", json!({"after": "1h"})).await["verdict"], "OUTCOME_VERDICT_ACCEPTED");
     assert_eq!(act(&http, "a", "retry-now").await.status, 200);
 

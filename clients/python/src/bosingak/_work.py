@@ -16,7 +16,9 @@ from ._log import log
 from ._models import Duration, FencingToken, Json, Work, moment, seconds
 from ._requests import as_bytes, in_seconds
 
-_DELAY_MIN_S, _DELAY_MAX_S = 0.001, 86_400.0
+_DELAY_MIN_S = 0.001
+# The protocol cannot carry every number. The server rejects far shorter delays, so this limit changes no outcome.
+_DELAY_MAX_S = 36_500 * 86_400.0
 _SNOOZE_DEFAULT_S = 1.0
 _OUTPUT_BYTES_MAX = 64 << 10
 _UNSET: Any = object()
@@ -25,7 +27,7 @@ _UNSET: Any = object()
 class Retry(Exception):
     """Raise it in a handler to try again. It counts as a failed attempt.
 
-    A delay above 24 hours is 24 hours. One that is not positive, or is no duration, leaves the backoff as it is.
+    A delay above 30 days makes a dead letter. One that is not positive, or is no duration, leaves the backoff as it is.
 
     Args:
         after: Replaces the backoff.
@@ -44,7 +46,7 @@ class Retry(Exception):
 class Snooze(Exception):
     """Raise it in a handler to run again `after` a delay, without using an attempt.
 
-    The delay is clamped to between 1 ms and 24 hours. One that is no duration is one second.
+    The delay is at least 1 ms, and one above 30 days makes a dead letter. One that is no duration is one second.
     It counts as a failed attempt after 1,000 snoozes of the trigger.
     """
 
@@ -176,8 +178,6 @@ def _clamped(given: Any) -> float | None:
             given = in_seconds("after", given) if given[-1].isalpha() else float(given)
         # Compare first, because a huge integer does not fit into a float.
         if not math.isnan(delay := float(min(max(given, 0), _DELAY_MAX_S))):
-            if given > _DELAY_MAX_S:
-                log.warning("a delay is cut to the limit of 24 hours")
             return delay
     log.warning('ignoring a delay: expected a timedelta, seconds, or text such as "5m", got %s', reprlib.repr(given))
     return None

@@ -6,7 +6,8 @@ import { deciding, describe, isSignal } from './causes.js';
 import type { Lease, Outcome } from './lease.js';
 import { GiveUp, LeaseLost, Retry, Snooze, UnreadablePayload } from './signals.js';
 
-const DELAY_MAX_MS = 86_400_000;
+/** The protocol cannot carry every number. The server rejects far shorter delays, so this limit changes no outcome. */
+const DELAY_MAX_MS = 36_500 * 86_400_000;
 const SNOOZE_DEFAULT_MS = 1000;
 /** An earlier kind prevails over a later one. */
 const KINDS = [GiveUp, Retry, Snooze];
@@ -56,7 +57,6 @@ function requestOf(signal: unknown, warn: (effect: string) => void) {
     const untilDate = text.endsWith(' GMT') ? `${Math.max(Date.parse(text) - Date.now(), 0)}ms` : undefined;
     const ms = parseDuration(untilDate ?? text) ?? parseDuration(`${text}s`);
     if (ms === undefined && given !== undefined) warn('ignored: expected text with a unit, such as "5m"');
-    if (ms && !sign && ms > DELAY_MAX_MS) warn('cut to the limit of 24 hours');
     return ms && (sign ? 0 : Math.min(Math.max(ms, 1), DELAY_MAX_MS));
   });
   const snoozeMs = signal instanceof Snooze ? Math.max(after ?? atLeast ?? SNOOZE_DEFAULT_MS, 1) : 0;

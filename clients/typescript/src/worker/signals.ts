@@ -4,7 +4,7 @@ import { fields } from '../checks.js';
 import { brand } from '../errors.js';
 import type { Duration } from '../models.js';
 
-/** A duration, or the text of a `Retry-After`. Above 24 hours it is cut, and an invalid one is ignored. */
+/** A duration, or the text of a `Retry-After`. One above 30 days makes a dead letter. An invalid one is ignored. */
 type Delay = Duration | null | undefined;
 const asItIs = (_field: string, value: unknown) => value;
 

@@ -185,7 +185,7 @@ async fn exit_code_75_with_a_delay_snoozes() {
         ("retry-after: 0", 75, "snoozed for 1s: "),
         ("retry-after: -1", 75, "snoozed for 1s: "),
         ("retry-after: 0.00001", 75, "snoozed for 1ms: "),
-        ("retry-after: 99999999999999999999999", 75, "snoozed for 86400s: "),
+        ("retry-after: 99999999999999999999999", 75, "snoozed for 3153600000s: "),
         ("retry-after: soon", 75, "again: "),
         ("retry-after: 30", 1, "again: "),
         ("retry-after: 30\\nbusy", 75, "again: "),

@@ -20,8 +20,9 @@ use scheduler::record::Trigger;
 use scheduler::time::{Delay, Timestamp};
 
 use super::prefix_invalid_field_paths;
+use super::requested_delays::{DELAY_MAX, fail_if_delay_too_long};
 
-const DAY_MS: u64 = 86_400_000;
+const DELAY_MAX_MS: u64 = DELAY_MAX.as_secs() * 1_000;
 /// The message of a progress report is cut to this many characters.
 const PROGRESS_CHARS_MAX: usize = 200;
 
@@ -131,10 +132,12 @@ pub fn lease_to_proto_without_progress(lease: ExecutorLeaseRef) -> v1::HeldLease
 /// error names the executor's own number.
 pub fn parse_outcome(
     extension: &dyn Extension,
-    outcome: v1::DeliveryOutcome,
+    mut outcome: v1::DeliveryOutcome,
     sequence: u64,
+    feature_level: u32,
 ) -> Result<ReportedOutcome, Error> {
     let reported_sequence = outcome.sequence;
+    outcome.outcome = outcome.outcome.map(|given| fail_if_delay_too_long(given, feature_level));
     check_outcome(extension, outcome, sequence)
         .map_err(|error| prefix_invalid_field_paths(&format!("outcomes[{reported_sequence}]."), error))
 }
@@ -178,9 +181,9 @@ fn check_outcome(
             })
         }
         Some(ProtoOutcome::Retry(failure)) => {
-            let after = failure
-                .retry_after
-                .map(|duration| delay_from_proto(&mut v, "retry.retry_after", &duration, DurationBoundsMs(0, DAY_MS)));
+            let after = failure.retry_after.map(|duration| {
+                delay_from_proto(&mut v, "retry.retry_after", &duration, DurationBoundsMs(0, DELAY_MAX_MS))
+            });
             let hints = RetryHints {
                 only_lengthens_backoff: failure.at_least,
                 needs_no_delay: false,
@@ -200,7 +203,7 @@ fn check_outcome(
                 &mut v,
                 "snooze.after",
                 &snooze.after.unwrap_or_default(),
-                DurationBoundsMs(1, DAY_MS),
+                DurationBoundsMs(1, DELAY_MAX_MS),
             );
             let cause = snooze.cause();
             let hints = RetryHints {

@@ -12,6 +12,7 @@ pub(crate) mod deliveries;
 mod fingerprint;
 mod links;
 mod occupancy;
+mod requested_delays;
 mod requests;
 pub(crate) mod rounded_payloads;
 mod topics;

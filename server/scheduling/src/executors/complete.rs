@@ -111,10 +111,11 @@ impl ExecutorHandler {
         }
         let mut results = Vec::new();
         let mut valid_outcomes = Vec::new();
+        let feature_level = partition.feature_level_for_writes();
         for (index, outcome) in outcomes {
             let sequence = outcome.sequence;
             // Use the index as the sequence number, because a caller may send the same number twice.
-            match convert::parse_outcome(self.node.extension(), outcome, index as u64) {
+            match convert::parse_outcome(self.node.extension(), outcome, index as u64, feature_level) {
                 Ok(outcome) => valid_outcomes.push(outcome),
                 Err(error) => results.push((index, convert::outcome_error_result(sequence, error))),
             }

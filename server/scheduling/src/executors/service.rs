@@ -383,10 +383,11 @@ async fn parse_request(
         }
         Some(Message::Drain(_)) => DispatchEvent::Drain(session),
         Some(Message::Outcomes(report)) => {
+            let feature_level = handler.node.partition(partition)?.feature_level_for_writes();
             #[expect(clippy::result_large_err, reason = "the error is a response, which is sent next")]
             let (mut outcomes, mut results) = convert_each(report.outcomes, |outcome| {
                 let sequence = outcome.sequence;
-                convert::parse_outcome(handler.node.extension(), outcome, sequence)
+                convert::parse_outcome(handler.node.extension(), outcome, sequence, feature_level)
                     .map_err(|error| convert::outcome_error_result(sequence, error))
             });
             // Prepares the jobs' output data for the log, and removes the outcomes whose output is rejected.

@@ -18,7 +18,8 @@ record Outcome(String kind, Map<String, Object> fields) {
 
     // The shortest delay of the protocol.
     private static final Duration AT_ONCE = Duration.ofMillis(1);
-    private static final Duration DELAY_MAX = Duration.ofDays(1);
+    // The protocol cannot carry every duration. The server rejects far shorter ones, so this limit changes no outcome.
+    private static final Duration DELAY_MAX = Duration.ofDays(36_500);
     private static final Duration OUTAGE_PAUSE_MIN = Duration.ofSeconds(10);
     private static final Duration OUTAGE_PAUSE_MAX = Duration.ofMinutes(5);
     private static final int ERROR_CHARS_MAX = 1024;

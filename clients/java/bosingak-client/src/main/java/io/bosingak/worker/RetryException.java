@@ -11,8 +11,8 @@ public class RetryException extends RuntimeException {
     final boolean atLeast;
 
     /**
-     * Asks for a retry after exactly this delay, instead of the backoff. A delay above 24 hours means 24 hours, and
-     * zero or less means the backoff.
+     * Asks for a retry after exactly this delay, instead of the backoff. A delay above 30 days makes a dead letter,
+     * and zero or less means the backoff.
      */
     public RetryException(String message, Duration after) {
         this(message, after, false);

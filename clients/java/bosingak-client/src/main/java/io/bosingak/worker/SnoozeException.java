@@ -9,7 +9,7 @@ public class SnoozeException extends RuntimeException {
 
     final Duration after;
 
-    /** Postpones the job by 1 ms to 24 hours. A delay outside that range means the nearest limit. */
+    /** Postpones the job by at least 1 ms. A delay above 30 days makes a dead letter. */
     public SnoozeException(String message, Duration after) {
         super(message);
         Checks.require(after != null, "after", "a duration", after);
