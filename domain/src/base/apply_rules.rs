@@ -37,4 +37,11 @@ scheduler::define_apply_rules! {
         /// A series can be created only if it is new, and deleted only if it has a given version.
         ConditionalSeriesChanges,
     }
+
+    LEVEL_0_8 {
+        /// The leader decides which dates and exclusions a series keeps when its rule changes.
+        EditsKeepPeriods,
+        /// A series can be created in the paused state.
+        CreateSeriesPaused,
+    }
 }

@@ -78,6 +78,47 @@ pub struct PutSeries {
     /// Rejects the command if the series exists with other settings. Since feature level 7.
     #[prost(bool, tag = "7")]
     pub only_if_new: bool,
+    /// Counts only if the rule is new or changed. Since feature level 8.
+    #[prost(message, optional, tag = "8")]
+    pub rule_change: Option<RuleChange>,
+    /// Creates the series in the paused state. Since feature level 8.
+    #[prost(bool, tag = "9")]
+    pub paused_if_new: bool,
+}
+
+/// The leader's decision on how a new rule begins.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RuleChange {
+    /// The revision that the leader read; 0 if there was no series.
+    #[prost(uint64, tag = "1")]
+    pub dates_revision: u64,
+    /// The new [`Series::first_day_of_rule`].
+    #[prost(string, tag = "2")]
+    pub first_day: String,
+    /// Absent if there is no old rule, or if that can have two dates in a day. The new rule then applies at once.
+    #[prost(message, optional, tag = "3")]
+    pub handover: Option<Handover>,
+}
+
+/// What a series keeps of a rule that has at most one date in a day.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Handover {
+    /// The [`Series::handled_until`] that the leader read. This and the next field show whether the series has handled
+    /// a date since then.
+    #[prost(uint64, tag = "1")]
+    pub read_handled_until: u64,
+    /// The number of [`Series::dates_of_previous_rules`] that the leader read.
+    #[prost(uint64, tag = "2")]
+    pub read_previous_date_count: u64,
+    /// The new [`Series::dates_of_previous_rules`].
+    #[prost(message, repeated, tag = "3")]
+    pub dates: Vec<Date>,
+    /// The new [`Series::last_date_name_of_previous_rules`].
+    #[prost(string, tag = "4")]
+    pub last_date_name: String,
+    /// The new [`Series::excluded_dates`].
+    #[prost(message, repeated, tag = "5")]
+    pub excluded_dates: Vec<Date>,
 }
 
 /// The dates that the leader calculated when a timer fired. In time order: those in `newest_not_run_dates`, then
@@ -128,6 +169,9 @@ pub struct Exclude {
     /// Includes the date again. Only its local time is used then.
     #[prost(bool, tag = "2")]
     pub undo: bool,
+    /// The version of the series in which the leader found the date; 0 matches any. Since feature level 8.
+    #[prost(uint64, tag = "3")]
+    pub series_version: u64,
 }
 
 /// Moves the next date after new time zone data or a calendar changed it. Does nothing if the series or a calendar has
@@ -152,6 +196,7 @@ pub struct MoveNextDate {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Answer {
     /// The series after the command. Absent after [`AdvanceSeries`], [`MoveNextDate`], [`RunNow`] and a deletion.
+    /// After [`PutSeries`] or [`Exclude`], it is absent if the command was outdated and must be calculated again.
     #[prost(message, optional, tag = "1")]
     pub series: Option<Series>,
     /// The result of [`RunNow`].

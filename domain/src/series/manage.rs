@@ -6,8 +6,8 @@
 use scheduler::domain::DomainError;
 
 use super::command::{Answer, Exclude, MoveNextDate, PutSeries, Resume};
-use super::record::{Date, NotRunReason, Rule, Series, State};
-use super::{consecutive_skips, get, have_calendars_changed, occurrence, save, timer};
+use super::record::{NotRunReason, Series, State};
+use super::{consecutive_skips, get, have_calendars_changed, occurrence, previous_rules, save, timer};
 use crate::base::apply_rules::ApplyRule;
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
@@ -24,7 +24,7 @@ pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
     if tag_id::is_valid(id) { Ok(()) } else { Err(Refusal::invalid(field, tag_id::EXPECTED_FORMAT)) }
 }
 
-pub(super) fn put(cx: &mut Context, id: &str, put: PutSeries) -> CommandResult {
+pub(super) fn put(cx: &mut Context, id: &str, mut put: PutSeries) -> CommandResult {
     if !cx.has(ApplyRule::PrintableTagIds) && !tag_id::is_valid_before_level_3(id) {
         return Err(Refusal::invalid("series.id", "1 to 64 characters of [A-Za-z0-9._-]").into());
     }
@@ -40,16 +40,17 @@ pub(super) fn put(cx: &mut Context, id: &str, put: PutSeries) -> CommandResult {
     if has_other_version || (must_be_new && !is_new) {
         return Err(Refusal::version_mismatch(series.version).into());
     }
+    if is_new && put.paused_if_new && cx.has(ApplyRule::CreateSeriesPaused) {
+        series.set_state(State::Paused);
+    }
+    if !cx.has(ApplyRule::EditsKeepPeriods) {
+        put.rule_change = None;
+    }
     if is_new || series.settings.rule != put.settings.rule {
-        let field = format!("series.{}", put.settings.rule.schedule_field_name());
-        let next = put.first_date.ok_or_else(|| Refusal::invalid(field, "a rule with a date in the next ten years"))?;
-        let keeps_dates = cx.has(ApplyRule::NewDaysOffKeepDates)
-            && differ_only_in_days_off(&series.settings.rule, &put.settings.rule);
-        // If only the days off have changed, `next` may be a date that was already handled: the leader calculated it
-        // without knowing the progress of the series.
-        let is_next_usable =
-            !keeps_dates && !have_calendars_changed(cx, &put.settings.rule, put.calendar_change_count)?;
-        switch_to_new_rule(cx, &mut series, put.effective_since, is_next_usable.then_some(next), keeps_dates)?;
+        if put.rule_change.as_ref().is_some_and(|change| previous_rules::is_outdated(change, &series)) {
+            return answer_outdated();
+        }
+        switch_to_new_rule(cx, &mut series, &put)?;
     }
     series.settings = put.settings;
     series.traceparent = put.traceparent;
@@ -57,35 +58,21 @@ pub(super) fn put(cx: &mut Context, id: &str, put: PutSeries) -> CommandResult {
     save_and_answer(cx, series)
 }
 
-/// Returns whether two rules differ at most in their days off.
-pub fn differ_only_in_days_off(old: &Rule, new: &Rule) -> bool {
-    *new == Rule { days_off: new.days_off.clone(), ..old.clone() }
-}
-
-/// Switches to a new rule. `next` is its first date after `since`; without it, the leader calculates that at once.
-/// With `keeps_dates`, a handled date stays handled, even if the new days off move it into the future.
-fn switch_to_new_rule(
-    cx: &mut Context,
-    series: &mut Series,
-    since: u64,
-    next: Option<Date>,
-    keeps_dates: bool,
-) -> Result<(), DomainError> {
-    let now = cx.now().as_millis();
-    if series.state() == State::Active && series.due_date_of_previous_rule.is_none() {
-        // A date of the old rule that is already due is carried over, so that the change does not lose it.
-        series.due_date_of_previous_rule = series.next_date.take().filter(|date| date.due_ms <= now);
+/// Switches the dates and the timer to the rule in `put`.
+fn switch_to_new_rule(cx: &mut Context, series: &mut Series, put: &PutSeries) -> Result<(), DomainError> {
+    let rule = &put.settings.rule;
+    if put.first_date.is_none() {
+        let field = format!("series.{}", rule.schedule_field_name());
+        return Err(Refusal::invalid(field, "a rule with a date in the next ten years").into());
     }
-    // The old rule may have advanced since the leader calculated the dates. What it has run must not run again.
-    series.handled_until =
-        series.handled_until.max(since).max(series.due_date_of_previous_rule.as_ref().map_or(0, |date| date.due_ms));
-    series.next_date = next.filter(|next| next.due_ms > series.handled_until);
-    if !keeps_dates {
-        series.last_handled_date_name.clear();
-    } else if let Some(carried) = &series.due_date_of_previous_rule {
-        series.last_handled_date_name.clone_from(&carried.local_time);
+    let keeps_dates =
+        cx.has(ApplyRule::NewDaysOffKeepDates) && previous_rules::differ_only_in_days_off(&series.settings.rule, rule);
+    previous_rules::switch_dates(series, put, keeps_dates, cx.now().as_millis());
+    // If only the days off have changed, the first date may be one that was already handled: the leader calculated it
+    // without knowing the progress of the series. Without a next date, the leader calculates it at once.
+    if keeps_dates || have_calendars_changed(cx, rule, put.calendar_change_count)? {
+        series.next_date = None;
     }
-    series.catch_up_runs_in_a_row = 0;
     if series.state() == State::Paused {
         return Ok(());
     }
@@ -113,13 +100,15 @@ pub(super) fn resume(cx: &mut Context, id: &str, resume: Resume) -> CommandResul
     if !resume.catch_up {
         // Without `catch_up`, the dates during the pause are ignored. Also drop the earlier dates that still wait to
         // run.
-        for (date, reason) in [
-            (series.date_awaiting_previous_work.take(), NotRunReason::Overlap),
-            (series.due_date_of_previous_rule.take(), NotRunReason::Missed),
-        ] {
-            date.map_or(Ok(()), |date| occurrence::record_not_run(cx, &mut series, date, reason))?;
+        if let Some(date) = series.date_awaiting_previous_work.take() {
+            occurrence::record_not_run(cx, &mut series, date, NotRunReason::Overlap)?;
         }
-        series.handled_until = series.handled_until.max(cx.now().as_millis());
+        if !cx.has(ApplyRule::EditsKeepPeriods)
+            && let Some(date) = series.dates_of_previous_rules.pop()
+        {
+            occurrence::record_not_run(cx, &mut series, date, NotRunReason::Missed)?;
+        }
+        previous_rules::ignore_dates_until(&mut series, cx.now().as_millis());
     }
     series.set_state(State::Active);
     // The timer is due at once, and the leader calculates the next date.
@@ -130,8 +119,12 @@ pub(super) fn resume(cx: &mut Context, id: &str, resume: Resume) -> CommandResul
     save_and_answer(cx, series)
 }
 
-pub(super) fn exclude(cx: &mut Context, id: &str, Exclude { date, undo }: Exclude) -> CommandResult {
+pub(super) fn exclude(cx: &mut Context, id: &str, Exclude { date, undo, series_version }: Exclude) -> CommandResult {
     let mut series = require_series(cx, id)?;
+    // A new rule may no longer have this date.
+    if cx.has(ApplyRule::EditsKeepPeriods) && series_version != 0 && series_version != series.version {
+        return answer_outdated();
+    }
     let now = cx.now().as_millis();
     match (series.excluded_dates.iter().position(|excluded| excluded.local_time == date.local_time), undo) {
         (Some(_), false) | (None, true) => return answer_unchanged(series),
@@ -211,4 +204,9 @@ fn save_and_answer(cx: &mut Context, mut series: Series) -> CommandResult {
 
 fn answer_unchanged(series: Series) -> CommandResult {
     Ok(CommandOutcome::replayed(Answer { series: Some(series), manual_run: None }))
+}
+
+/// Makes the leader calculate its command again.
+fn answer_outdated() -> CommandResult {
+    Ok(CommandOutcome::replayed(Answer::default()))
 }

@@ -24,6 +24,7 @@ mod command;
 mod consecutive_skips;
 mod manage;
 mod occurrence;
+mod previous_rules;
 mod read;
 mod record;
 mod run_now;
@@ -31,9 +32,12 @@ mod timer;
 mod verify;
 mod work;
 
-pub use command::{AdvanceSeries, Answer, Command, CommandKind, Exclude, MoveNextDate, PutSeries, Resume, RunNow};
+pub use command::{
+    AdvanceSeries, Answer, Command, CommandKind, Exclude, Handover, MoveNextDate, PutSeries, Resume, RuleChange, RunNow,
+};
 pub use consecutive_skips::{SKIPS_BEFORE_WARNING, for_each_series_that_keeps_skipping, unfinished_run_start};
-pub use manage::{check_id, differ_only_in_days_off};
+pub use manage::check_id;
+pub use previous_rules::{differ_only_in_days_off, ignore_dates_until, switch_dates};
 pub use read::{for_each, get, list, not_run_count};
 pub use record::{
     Date, DateCountsByResult, DaysOff, ManualRun, ManualRunResult, MissedDatePolicy, NotRunDate, NotRunReason,

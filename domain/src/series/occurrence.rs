@@ -8,7 +8,10 @@ use scheduler::domain::DomainError;
 
 use super::command::AdvanceSeries;
 use super::record::{Date, NotRunDate, NotRunReason, OverlapPolicy, Series, State};
-use super::{NOT_RUN_LIST_MAX, consecutive_skips, get, have_calendars_changed, save, timer, work_schedule_command};
+use super::{
+    NOT_RUN_LIST_MAX, consecutive_skips, get, have_calendars_changed, previous_rules, save, timer,
+    work_schedule_command,
+};
 use crate::base::context::Context;
 use crate::base::keys;
 
@@ -81,7 +84,8 @@ fn handle_dates(cx: &mut Context, series: &mut Series, mut dates: AdvanceSeries)
 /// Cleans up after the dates are handled, and returns when the next timer is due.
 fn clean_up_after_dates(series: &mut Series, now: u64) -> u64 {
     let next = series.next_date.as_ref().map(|next| next.due_ms);
-    let done_until = series.handled_until;
+    let oldest_previous_due_ms = series.dates_of_previous_rules.first().map_or(u64::MAX, |date| date.due_ms);
+    let done_until = series.handled_until.min(oldest_previous_due_ms);
     // Keep an exclusion until its date can no longer come. Days off, which exist from feature level 3 on, can postpone
     // a date far beyond its timestamp.
     let has_days_off = series.settings.rule.days_off.is_some();
@@ -123,9 +127,9 @@ fn next_overlap_check_at(series: &mut Series, now: u64) -> u64 {
 
 /// Records that a date is handled and must not be considered again.
 fn mark_handled(series: &mut Series, date: &Date) {
-    series.handled_until = series.handled_until.max(date.due_ms);
-    // A date that was carried over from the previous rule is no progress under the current one.
-    if series.due_date_of_previous_rule.take().as_ref() != Some(date) {
+    // A date of a previous rule is no progress under the current one.
+    if !previous_rules::remove_handled(series, date) {
+        series.handled_until = series.handled_until.max(date.due_ms);
         series.last_handled_date_name.clone_from(&date.local_time);
     }
 }

@@ -31,9 +31,18 @@ pub struct Series {
     /// The first date after `handled_until`. Absent if there is none, or until a pending timer calculates it.
     #[prost(message, optional, tag = "8")]
     pub next_date: Option<Date>,
-    /// A date of the previous rule that was due when the rule changed. It comes before all others.
-    #[prost(message, optional, tag = "9")]
-    pub due_date_of_previous_rule: Option<Date>,
+    /// The unhandled dates that previous rules have left behind, sorted by timestamp. Before feature level 8, this is
+    /// at most one date, which was due when the rule changed.
+    #[prost(message, repeated, tag = "9")]
+    pub dates_of_previous_rules: Vec<Date>,
+    /// The rule's dates with names before this day, such as `2027-02-14`, do not count. Empty if the rule can have two
+    /// dates in a day. Since feature level 8.
+    #[prost(string, tag = "28")]
+    pub first_day_of_rule: String,
+    /// The name of the newest date of previous rules that has passed, whether it ran or not; may be empty. Since
+    /// feature level 8.
+    #[prost(string, tag = "29")]
+    pub last_date_name_of_previous_rules: String,
     /// The id of its timer; empty during a pause.
     #[prost(string, tag = "10")]
     pub timer_id: String,

@@ -39,8 +39,7 @@ pub(super) fn schedule(cx: &mut Context, series: &mut Series, due: u64) -> Resul
 /// series' rule changed.
 pub(super) fn replace_for_next_date(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
     cancel(cx, series)?;
-    let has_no_pending_date =
-        series.due_date_of_previous_rule.is_none() && series.date_awaiting_previous_work.is_none();
+    let has_no_pending_date = series.dates_of_previous_rules.is_empty() && series.date_awaiting_previous_work.is_none();
     let due = series.next_date.as_ref().filter(|_| has_no_pending_date).map_or(0, |next| next.due_ms);
     schedule(cx, series, due)
 }

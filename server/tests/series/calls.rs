@@ -127,6 +127,26 @@ async fn a_series_is_managed_over_http() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_date_that_an_edit_keeps_is_shown_and_can_be_excluded() {
+    let (one, client, http) = start().await;
+    client.send(put(job("0 9 25 * *", "Asia/Seoul"))).await.expect("put");
+    let edited = client.send(put(job("0 9 10 * *", "Asia/Seoul"))).await.expect("put");
+    let status = edited.series.and_then(|series| series.status).expect("a status");
+    assert_eq!(status.next.expect("a next run").local_time, "2027-02-25T09:00");
+    assert!(status.warnings[0].starts_with("2027-02-25T09:00 of the previous rule stays"), "{:?}", status.warnings);
+    let preview = client.send(PreviewSeriesRequest { id: "job".into(), count: 2, ..Default::default() }).await;
+    let names: Vec<_> = preview.expect("a preview").occurrences.into_iter().map(|date| date.local_time).collect();
+    assert_eq!(names, ["2027-02-25T09:00", "2027-03-10T09:00"]);
+
+    for (text, undo) in [("2027-02-25", false), ("2027-02-25T09:00", true), ("2027-02-25T09:00", false)] {
+        let response = http.post(&format!("{SERIES}/job/exclude"), json!({ "localTime": text, "undo": undo })).await;
+        let next = if undo { "2027-02-25T09:00" } else { "2027-03-10T09:00" };
+        assert_eq!(response.json["series"]["status"]["next"]["localTime"], next, "{response:?}");
+    }
+    one.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_backfill_schedules_missing_occurrences_and_rejects_bad_input() {
     let (one, client, http) = start().await;
     client.send(put(job("0 0 * * *", "Asia/Seoul"))).await.expect("put");

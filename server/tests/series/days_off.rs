@@ -149,7 +149,7 @@ fn a_date_that_is_due_during_a_change_of_the_days_off_runs_once() {
 fn an_excluded_day_stays_excluded_when_it_moves_past_several_holidays() {
     let mut world = World::with(with("0 9,18 6 * *", DayOff::Next), "01T00:00");
     let date = Date { local_time: "2027-02-06".into(), due_ms: at("07T00:00") - 1, ..Date::default() };
-    world.ask(CommandKind::Exclude(Exclude { date, undo: false })).expect("excluded");
+    world.ask(CommandKind::Exclude(Exclude { date, ..Exclude::default() })).expect("excluded");
     world.until("28T00:00");
     assert_eq!((world.ran().len(), world.series().counts.excluded), (0, 2));
 }
@@ -208,7 +208,7 @@ fn an_excluded_day_is_a_day_in_the_zone_of_the_series() {
     for rule in ["0 3,15 * * *", "every 43200"] {
         let mut world = World::with(Series { start: "2027-02-01T03:00".into(), ..job(rule, "Asia/Seoul") }, "14T12:00");
         let date = Date { local_time: "2027-02-15".into(), due_ms: at("16T00:00") - 1, ..Date::default() };
-        world.ask(CommandKind::Exclude(Exclude { date, undo: false })).expect("excluded");
+        world.ask(CommandKind::Exclude(Exclude { date, ..Exclude::default() })).expect("excluded");
         world.until("16T12:00");
         assert_eq!((world.starts(), world.series().counts.excluded), (vec![at("14T15:00"), at("16T03:00")], 2));
     }

@@ -2,9 +2,9 @@
 
 use domain::calendar::{self, Calendar, CalendarBusiness};
 use domain::series::{
-    AdvanceSeries, Answer, Command, CommandKind, Date, DateCountsByResult, DaysOff, Exclude, ManualRun,
+    AdvanceSeries, Answer, Command, CommandKind, Date, DateCountsByResult, DaysOff, Exclude, Handover, ManualRun,
     ManualRunResult, MissedDatePolicy, MoveNextDate, NotRunDate, NotRunReason, OverlapPolicy, PutSeries, Resume, Rule,
-    RunNow, Series, SeriesBusiness, Settings, State, WorkTemplate,
+    RuleChange, RunNow, Series, SeriesBusiness, Settings, State, WorkTemplate,
 };
 use domain::{BusinessCommand, keys, stored};
 use golden::Golden;
@@ -59,7 +59,7 @@ fn golden_bytes_of_series() {
         handled_until: date(14).due_ms,
         last_handled_date_name: date(14).local_time,
         next_date: Some(date(16)),
-        due_date_of_previous_rule: Some(date(15)),
+        dates_of_previous_rules: vec![date(15)],
         timer_id: timer.clone(),
         latest_work_trigger_id: "bosingak.series.{nightly}.2027-02-12T00:00".into(),
         date_awaiting_previous_work: Some(date(14)),
@@ -115,7 +115,7 @@ fn golden_bytes_of_series() {
         ("occur", CommandKind::Advance(Box::new(occur))),
         ("pause", CommandKind::Pause(())),
         ("resume", CommandKind::Resume(Resume { catch_up: true })),
-        ("exclude", CommandKind::Exclude(Exclude { date: date(20), undo: true })),
+        ("exclude", CommandKind::Exclude(Exclude { date: date(20), undo: true, series_version: 0 })),
         ("delete", CommandKind::Delete(())),
         ("delete-version", CommandKind::DeleteVersion(3)),
         ("put-if-new", CommandKind::Put(Box::new(PutSeries { only_if_new: true, ..PutSeries::default() }))),
@@ -137,9 +137,32 @@ fn golden_bytes_of_series() {
             |bytes| Command::decode(BusinessCommand::decode(bytes).expect("of a business").command).expect("a command"),
         );
     }
+    edits(&mut golden);
     days_off(&mut golden);
     calendars(&mut golden);
     golden.assert_all_files_used();
+}
+
+fn edits(golden: &mut Golden) {
+    let edited = Series {
+        dates_of_previous_rules: vec![date(15), date(16)],
+        first_day_of_rule: "2027-02-17".into(),
+        last_date_name_of_previous_rules: date(14).local_time,
+        ..Series::default()
+    };
+    golden.value("series-edited", edited, stored::encode, |bytes| stored::decode("series", &bytes).expect("a row"));
+    let handover = Handover {
+        read_handled_until: date(14).due_ms,
+        read_previous_date_count: 1,
+        dates: vec![date(15)],
+        last_date_name: date(14).local_time,
+        excluded_dates: vec![date(20)],
+    };
+    let rule_change = Some(RuleChange { dates_revision: 3, first_day: "2027-02-17".into(), handover: Some(handover) });
+    let put = PutSeries { rule_change, paused_if_new: true, ..PutSeries::default() };
+    golden.assert_matches_and_read("put-with-rule-change", &put.encode_to_vec());
+    let exclude = Exclude { series_version: 2, ..Exclude::default() };
+    golden.assert_matches_and_read("exclude-with-version", &exclude.encode_to_vec());
 }
 
 fn days_off(golden: &mut Golden) {

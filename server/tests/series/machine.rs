@@ -48,9 +48,9 @@ fn an_occurrence_is_decided_once() {
 }
 
 #[test]
-fn an_edit_keeps_only_due_occurrences() {
+fn an_edit_of_a_frequent_rule_keeps_only_due_occurrences() {
     for (time, expected) in [("15T08:59:59", &["15T10:00"][..]), ("15T09:00:01", &["15T09:00", "15T10:00"])] {
-        let mut world = World::with(seoul("0 9 * * *"), "15T00:00");
+        let mut world = World::with(seoul("0 9,18 * * *"), "15T00:00");
         world.away_until(time);
         world.put(seoul("0 10 * * *"));
         world.until("16T09:30");
@@ -62,7 +62,7 @@ fn an_edit_keeps_only_due_occurrences() {
 #[test]
 fn an_edit_that_crosses_an_occurrence_does_not_run_it_twice() {
     for is_put_first in [true, false] {
-        let mut world = World::with(seoul("0 9 * * *"), "15T00:00");
+        let mut world = World::with(seoul("0 9,18 * * *"), "15T00:00");
         world.away_until("15T08:59:59.999");
         let put = world.putting(seoul("0 9,10 * * *"), 0);
         world.away_until("15T09:00");
@@ -266,9 +266,9 @@ fn work_that_has_ended_blocks_nothing() {
 
 #[test]
 fn a_local_time_recurs_in_another_zone() {
-    let mut world = World::with(seoul("0 9 * * *"), "15T00:00");
+    let mut world = World::with(seoul("0 9,18 * * *"), "15T00:00");
     world.until("15T10:00");
-    world.put(job("0 9 * * *", "America/New_York"));
+    world.put(job("0 9,18 * * *", "America/New_York"));
     world.until("16T00:00");
     assert_eq!(world.starts(), [at("15T09:00"), ms("2027-02-15T14:00Z")]);
     assert!(world.ran()[1].strip_prefix("15T09:00~").is_some_and(|number| number.parse::<u64>().is_ok()));

@@ -6,6 +6,7 @@ mod calls;
 mod clocks;
 mod dates;
 mod days_off;
+mod edits;
 mod golden;
 mod machine;
 mod world;

@@ -4,8 +4,9 @@ use commerce_rules::AllBusinesses;
 use domain::Refusal;
 use domain::calendar::{self, CalendarBusiness};
 use domain::series::{
-    self, AdvanceSeries, Command, CommandKind, Date, Exclude, NotRunReason, Rule, Series, SeriesBusiness,
+    self, AdvanceSeries, Command, CommandKind, Date, Exclude, NotRunReason, PutSeries, Rule, Series, SeriesBusiness,
 };
+use node::error::Error;
 use node::time::zones::TimeZones;
 use prost::Message;
 use proto::series::v1;
@@ -14,7 +15,7 @@ use scheduler::machine::{FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal as Refused, Reply};
-use scheduling::series::{CalendarSnapshot, RuleWithDaysOff, parse_settings, plan};
+use scheduling::series::{CalendarSnapshot, RuleWithDaysOff, edit, parse_settings, plan};
 
 use super::ms;
 
@@ -22,6 +23,7 @@ pub const NAMESPACE: &str = "shop";
 
 pub struct World {
     machine: Machine<AllBusinesses>,
+    feature_level: u32,
     pub store: MemoryStore,
     pub now: u64,
     /// The duration of each job, in seconds.
@@ -54,9 +56,15 @@ fn body(kind: CommandKind) -> bytes::Bytes {
 impl World {
     /// Creates a partition, and puts the series at `time`.
     pub fn with(series: v1::Series, time: &str) -> World {
+        World::at_level(FEATURE_LEVEL, series, time)
+    }
+
+    /// Works like [`World::with`], in a partition with this feature level.
+    pub fn at_level(feature_level: u32, series: v1::Series, time: &str) -> World {
         let (machine, store, now) = (Machine::new(AllBusinesses), MemoryStore::default(), at(time));
         let (runs, running) = (Vec::new(), Vec::new());
-        let mut world = World { machine, store, now, work_s: 10, runs, running, timers: 0, leader_calendars: None };
+        let mut world =
+            World { machine, feature_level, store, now, work_s: 10, runs, running, timers: 0, leader_calendars: None };
         world.put(series);
         world
     }
@@ -64,7 +72,7 @@ impl World {
     /// Applies one entry, and verifies that the series has exactly one timer afterwards.
     pub fn apply(&mut self, kind: Option<Proposed>) -> Option<Reply> {
         let commands = kind.into_iter().map(|kind| command::Command { kind: Some(kind) }).collect();
-        let entry = Entry { time: self.now, commands, feature_level: FEATURE_LEVEL }.encode_to_vec().into();
+        let entry = Entry { time: self.now, commands, feature_level: self.feature_level }.encode_to_vec().into();
         let index = self.machine.applied_index() + 1;
         let mut applied = self.store.apply(&mut self.machine, index, entry).expect("no halt");
         series::verify(&self.store, &mut |problem| panic!("{problem:?}")).expect("read");
@@ -116,9 +124,19 @@ impl World {
 
     /// Returns the put command that a leader would propose for this series now.
     pub fn putting(&self, series: v1::Series, expected_version: u64) -> CommandKind {
+        let (put, _) = self.plan_put(series, expected_version).expect("a valid edit");
+        CommandKind::Put(Box::new(put))
+    }
+
+    /// Works like [`World::putting`], and also returns the warnings.
+    pub fn plan_put(&self, series: v1::Series, expected_version: u64) -> Result<(PutSeries, Vec<String>), Error> {
         let settings = parse_settings(series, &TimeZones::bundled()).expect("a series");
-        let calendar = self.calendar(&settings.rule);
-        CommandKind::Put(Box::new(plan::put_command(settings, expected_version, &calendar, self.now)))
+        let new_rule = self.calendar(&settings.rule);
+        let stored = self.find();
+        let old_rule = stored.as_ref().map(|stored| self.calendar(&stored.settings.rule));
+        let mut put = plan::put_command(settings, expected_version, &new_rule, self.now);
+        let warnings = edit::add_rule_change(&mut put, &new_rule, stored.as_ref(), old_rule.as_ref())?;
+        Ok((put, warnings))
     }
 
     pub fn put(&mut self, series: v1::Series) -> bool {
@@ -127,7 +145,14 @@ impl World {
 
     pub fn exclude(&mut self, time: &str, undo: bool) -> Result<bool, Refusal> {
         let date = Date { local_time: format!("2027-02-{time}"), due_ms: at(time), ..Date::default() };
-        self.ask(CommandKind::Exclude(Exclude { date, undo }))
+        self.ask(CommandKind::Exclude(Exclude { date, undo, ..Exclude::default() }))
+    }
+
+    /// Returns the dates up to `end` that the series has not handled.
+    pub fn unhandled_dates_until(&self, end: u64) -> Vec<Date> {
+        let series = self.series();
+        let calendar = self.calendar(&series.settings.rule);
+        plan::all_unhandled_dates(&series, &calendar, self.now).take_while(|date| date.due_ms <= end).collect()
     }
 
     pub fn find(&self) -> Option<Series> {
@@ -179,10 +204,14 @@ impl World {
 
     /// Advances to `time`. Completes timers and jobs when they are due, or immediately if they are overdue.
     pub fn until(&mut self, time: &str) {
+        self.until_ms(at(time));
+    }
+
+    pub fn until_ms(&mut self, end: u64) {
         loop {
             let timer = self.timer().map(|timer| timer.due.as_millis());
             let work = self.running.first().map(|(ends, _)| *ends);
-            let Some(next) = timer.into_iter().chain(work).min().filter(|next| *next <= at(time)) else { break };
+            let Some(next) = timer.into_iter().chain(work).min().filter(|next| *next <= end) else { break };
             self.now = self.now.max(next);
             if work == Some(next) {
                 let report = report(&self.running.remove(0).1);
@@ -191,7 +220,7 @@ impl World {
                 self.complete(self.completion());
             }
         }
-        self.now = at(time);
+        self.now = end;
     }
 
     /// Advances to `time` without applying any entry, as during an outage.

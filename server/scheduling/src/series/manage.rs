@@ -1,18 +1,21 @@
 //! The calls that put (create or replace), read, pause, resume and delete a series.
 
-use domain::series::{self, Command, CommandKind, Resume, Rule, Series, SeriesBusiness};
+use domain::series::{self, Command, CommandKind, PutSeries, Resume, Rule, Series, SeriesBusiness};
 use node::admission::NamespaceAdmission;
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::partition::Replica;
+use node::partition::commands::require_feature_level;
+use node::time::deadline;
 use proto::series::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
+use scheduler::upgrade::{LEVEL_0_8, PREVIOUS_RELEASE_LEVEL};
 
 use super::calendar::RuleWithDaysOff;
 use super::days_off::CalendarSnapshot;
-use super::{SeriesHandler, convert, plan, work};
+use super::{SeriesHandler, convert, edit, plan, work};
 
 impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
     async fn handle_on_leader(
@@ -20,6 +23,9 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         leader: LeaderContext<'_>,
         mut message: v1::PutSeriesRequest,
     ) -> Result<v1::PutSeriesResponse, Error> {
+        if message.paused_if_new {
+            require_feature_level(leader.replica, LEVEL_0_8)?;
+        }
         leader.call.fill_traceparent(&mut message.traceparent);
         let traceparent = node::wire::trace::parse_traceparent(&message.traceparent)?;
         let requested = message.series.unwrap_or_default();
@@ -54,19 +60,28 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         let is_new = |stored: Option<Series>| stored.is_none_or(|series| series.state() == series::State::Ended);
         let _quota_reservation =
             admission.reserve_quota(|rows| Ok(is_new(series::get(rows, leader.namespace, &id)?).into())).await?;
-        // The first date is calculated from the partition's time. If that is stopped after a clock jump, the series
-        // would run dates from before its creation.
-        leader.replica.proposer().check_clock_not_held()?;
-        let mut put = plan::put_command(
-            settings,
-            message.expected_version,
-            &rule_with_days_off,
-            leader.replica.current_time().as_millis(),
-        );
-        put.traceparent = traceparent;
-        put.only_if_new = message.only_if_new;
-        let (series, replayed) = self.change_series(leader, id, CommandKind::Put(Box::new(put))).await?;
-        Ok(v1::PutSeriesResponse { series, replayed })
+        // Apply returns no series if that has changed, or has handled a date, after it was read. Calculate again then.
+        loop {
+            // The first date is calculated from the partition's time. If that is stopped after a clock jump, the series
+            // would run dates from before its creation.
+            leader.replica.proposer().check_clock_not_held()?;
+            let stored = leader.replica.read_few_rows_local(|rows| series::get(rows, leader.namespace, &id))?;
+            let now = leader.replica.current_time().as_millis();
+            let mut put = plan::put_command(settings.clone(), message.expected_version, &rule_with_days_off, now);
+            put.traceparent.clone_from(&traceparent);
+            put.only_if_new = message.only_if_new;
+            put.paused_if_new = message.paused_if_new;
+            let warnings = self.add_rule_change(leader, &mut put, &rule_with_days_off, stored.as_ref())?;
+            let (series, replayed) = self.change_series(leader, id.clone(), CommandKind::Put(Box::new(put))).await?;
+            if let Some(mut series) = series {
+                series.status.get_or_insert_default().warnings.extend(warnings);
+                return Ok(v1::PutSeriesResponse { series: Some(series), replayed });
+            }
+        }
+    }
+
+    fn feature_level_needed(message: &v1::PutSeriesRequest) -> u32 {
+        if message.paused_if_new { LEVEL_0_8 } else { PREVIOUS_RELEASE_LEVEL }
     }
 }
 
@@ -189,6 +204,30 @@ impl SeriesHandler {
             .commit_business_command::<SeriesBusiness>(leader.namespace, Command { series: id, kind: Some(kind) })
             .await?;
         Ok((outcome.answer.series.map(|series| self.to_proto(leader, series)).transpose()?, outcome.replayed))
+    }
+
+    /// Calls [`edit::add_rule_change`], unless apply would ignore the result because an upgrade is unfinished.
+    pub(super) fn add_rule_change(
+        &self,
+        leader: LeaderContext<'_>,
+        put: &mut PutSeries,
+        new_rule: &RuleWithDaysOff,
+        stored: Option<&Series>,
+    ) -> Result<Vec<String>, Error> {
+        if leader.replica.feature_level_for_writes() < LEVEL_0_8 {
+            return Ok(Vec::new());
+        }
+        let Some(edited) = stored.filter(|series| series.settings.rule != put.settings.rule) else {
+            return edit::add_rule_change(put, new_rule, stored, None);
+        };
+        // A series whose zone this node lacks must remain editable.
+        let snapshot = leader
+            .replica
+            .read_few_rows_local(|rows| CalendarSnapshot::read(rows, leader.namespace, &edited.settings.rule))?;
+        let old_rule = RuleWithDaysOff::from_rule(&edited.settings.rule, self.node.time_zones())
+            .ok()
+            .map(|rule| rule.with_named_calendars(snapshot));
+        deadline::run_blocking(|| edit::add_rule_change(put, new_rule, stored, old_rule.as_ref()))
     }
 
     /// Parses a rule, and reads its calendars from this node's replica of a partition.

@@ -10,8 +10,9 @@
 //! - `named_calendars` handles CalendarService. `calendar_sync` copies calendars from partition 0 to the others, and
 //!   `calendar_expiry` warns when a series is about to outlast its calendar.
 //! - [`plan`] builds the leader's commands from a series and its calendar, and `timers` completes the timers.
-//! - `manage` creates, updates, reads, pauses and deletes a series. `backfill` schedules its past dates, `exclude`
-//!   skips a date or a day, and `work` runs it manually and aborts its pending triggers.
+//! - `manage` creates, updates, reads, pauses and deletes a series. `backfill` schedules its past dates, and `work`
+//!   runs it manually and aborts its pending triggers.
+//! - [`edit`] decides which dates and exclusions survive a change of the rule, and excludes a date or a day.
 //! - `configuration` compares wanted settings and series with the stored ones.
 //! - `health` counts the series that keep skipping dates, because an earlier trigger has not ended.
 //! - `times` formats the names of dates, and parses the times that callers give.
@@ -24,9 +25,9 @@ mod configuration;
 mod convert;
 mod cron;
 mod days_off;
+pub mod edit;
 // Korean public election days, not Raft elections.
 mod elections;
-mod exclude;
 mod health;
 mod holidays;
 mod manage;

@@ -28,6 +28,7 @@ pub(super) fn date_search_horizon(now: u64) -> u64 {
 }
 
 /// Returns the command that creates or changes a series with these settings. `calendar` must be that of their rule.
+/// [`add_rule_change`](super::edit::add_rule_change) completes it for a stored series.
 pub fn put_command(settings: Settings, expected_version: u64, calendar: &RuleWithDaysOff, now: u64) -> PutSeries {
     // `true`: the series starts now, so a day off cannot move a date to an earlier time than that.
     let next = calendar.walk_dates(now, date_search_horizon(now), true).next().map(|occurrence| occurrence.date);
@@ -36,9 +37,8 @@ pub fn put_command(settings: Settings, expected_version: u64, calendar: &RuleWit
         expected_version,
         effective_since: now,
         first_date: next,
-        traceparent: String::new(),
         calendar_change_count: calendar.calendar_change_count(),
-        only_if_new: false,
+        ..PutSeries::default()
     }
 }
 
@@ -85,11 +85,9 @@ pub fn advance_command(series: &Series, calendar: &RuleWithDaysOff, now: u64) ->
 
 /// Returns the command that moves the timer of a series, if this calendar's next date differs from the stored one.
 pub fn move_next_date_command(series: &Series, calendar: &RuleWithDaysOff, now: u64) -> Option<MoveNextDate> {
-    // Without a next date, or with one left from the previous rule, the timer will soon recalculate the dates anyway.
-    let stored = series
-        .next_date
-        .as_ref()
-        .filter(|_| series.state() == State::Active && series.due_date_of_previous_rule.is_none())?;
+    // Without a next date, or with a due one of a previous rule, the timer will soon recalculate the dates anyway.
+    let has_due_date = series.dates_of_previous_rules.first().is_some_and(|date| date.due_ms <= now);
+    let stored = series.next_date.as_ref().filter(|_| series.state() == State::Active && !has_due_date)?;
     let next = all_unhandled_dates(series, calendar, now).next().filter(|next| next != stored)?;
     Some(MoveNextDate {
         timer_id: series.timer_id.clone(),
@@ -100,23 +98,23 @@ pub fn move_next_date_command(series: &Series, calendar: &RuleWithDaysOff, now: 
 }
 
 /// Returns the dates that a series has not handled yet, in order.
-pub(super) fn all_unhandled_dates(
+pub fn all_unhandled_dates(
     series: &Series,
     calendar: &RuleWithDaysOff,
     now: u64,
 ) -> impl Iterator<Item = Date> + Clone {
-    series
-        .due_date_of_previous_rule
-        .clone()
-        .into_iter()
-        .chain(unhandled_rule_dates(series, calendar, series.handled_until, now).map(|occurrence| occurrence.date))
+    let mut previous_dates = series.dates_of_previous_rules.iter().peekable();
+    let mut rule_dates =
+        unhandled_rule_dates(series, calendar, series.handled_until, now).map(|occurrence| occurrence.date).peekable();
+    std::iter::from_fn(move || {
+        let rule_due_ms = rule_dates.peek().map_or(u64::MAX, |date| date.due_ms);
+        previous_dates.next_if(|date| date.due_ms <= rule_due_ms).cloned().or_else(|| rule_dates.next())
+    })
 }
 
 /// Returns the next `count` occurrences that will run.
 pub(super) fn next_runs(series: &Series, calendar: &RuleWithDaysOff, now: u64, count: usize) -> Vec<Occurrence> {
-    let previous_rule_date = series.due_date_of_previous_rule.clone().filter(|date| will_run(series, calendar, date));
-    let mut occurrences: Vec<_> =
-        previous_rule_date.into_iter().map(|date| Occurrence { date, clock_change: None }).collect();
+    let mut occurrences = Vec::new();
     let mut dates = unhandled_rule_dates(series, calendar, series.handled_until, now);
     while occurrences.len() < count
         && let Some(next) = dates.next()
@@ -129,6 +127,11 @@ pub(super) fn next_runs(series: &Series, calendar: &RuleWithDaysOff, now: u64, c
             occurrences.push(next);
         }
     }
+
+    let previous_dates = series.dates_of_previous_rules.iter().filter(|date| will_run(series, calendar, date));
+    occurrences.extend(previous_dates.map(|date| Occurrence { date: date.clone(), clock_change: None }));
+    occurrences.sort_by_key(|occurrence| occurrence.date.due_ms);
+    occurrences.truncate(count);
     occurrences
 }
 
@@ -148,8 +151,11 @@ fn unhandled_rule_dates(
     };
     // `true`: the series can run nothing up to `after`, so a day off cannot move a date there.
     let dates = calendar.walk_dates(after, date_search_horizon(now), true);
-    dates.filter(move |occurrence| {
-        occurrence.date.local_time != series.last_handled_date_name && !was_handled_before_move(&occurrence.date)
+    let first_day = calendar.day_named_by(&series.first_day_of_rule);
+    dates.filter(move |Occurrence { date, .. }| {
+        let is_before_first_day =
+            !series.first_day_of_rule.is_empty() && calendar.day_named_by(&date.local_time) < first_day;
+        !is_before_first_day && date.local_time != series.last_handled_date_name && !was_handled_before_move(date)
     })
 }
 

@@ -65,15 +65,19 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
         // A rule may move a date from a day off to an earlier day, but a new series runs nothing in the past. The
         // preview of a new rule from now must match that, so it shows such a date as a day off.
         let is_series_start = !is_stored && message.from_time.is_empty();
-        // New days off can move a date that has already run into the future, where it does not run again.
-        let next_run = stored_status.next.as_ref().and_then(|next| next.due).filter(|_| message.from_time.is_empty());
-        let has_run = |date: &Date| {
-            let is_before_next_run = next_run.is_some_and(|next| (date.due_ms / 1_000).cast_signed() < next.seconds);
-            is_before_next_run && plan::skip_reason(stored_status.excluded.iter(), &calendar, date).is_none()
+        // The next runs can differ from the rule's dates. New days off can move a date that has already run into the
+        // future, and an edit can leave a date out or keep one of the previous rule. So they come from the status.
+        let due_s = |occurrence: &v1::Occurrence| occurrence.due.unwrap_or_default().seconds;
+        let mut next_runs = if message.from_time.is_empty() { stored_status.upcoming.clone() } else { Vec::new() };
+        next_runs.retain(|run| due_s(run) > (after / 1_000).cast_signed());
+        let next_runs_until_s = next_runs.last().map_or(0, due_s);
+        let is_covered_by_next_runs = |date: &Date| {
+            (date.due_ms / 1_000).cast_signed() <= next_runs_until_s
+                && plan::skip_reason(stored_status.excluded.iter(), &calendar, date).is_none()
         };
         let walk = || {
             let dates = calendar.walk_dates(after, plan::date_search_horizon(after), is_series_start);
-            let dates = dates.filter(|occurrence| !has_run(&occurrence.date)).take(count);
+            let dates = dates.filter(|occurrence| !is_covered_by_next_runs(&occurrence.date)).take(count);
             let dates = dates.inspect(|_| turns::wait_if_due());
             let explained = dates.take_while(|_| !deadline::is_caller_gone()).map(|occurrence| {
                 let reason = plan::skip_reason(stored_status.excluded.iter(), &calendar, &occurrence.date);
@@ -81,7 +85,10 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
             });
             explained.collect()
         };
-        let occurrences: Vec<_> = deadline::run_blocking(|| turns::as_read(walk));
+        let mut occurrences: Vec<_> = deadline::run_blocking(|| turns::as_read(walk));
+        occurrences.extend(next_runs);
+        occurrences.sort_by_key(due_s);
+        occurrences.truncate(count);
         if occurrences.is_empty() && !is_stored {
             let field = format!("series.{}", rule.schedule_field_name());
             return Err(Error::invalid(field, "expected a rule with a date in the next ten years"));

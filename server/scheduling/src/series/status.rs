@@ -46,8 +46,8 @@ pub(super) fn series_status(series: &Series, rule: Option<&RuleWithDaysOff>, now
 }
 
 fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, rule: Option<&RuleWithDaysOff>, now: u64) {
-    // After a change of the rule, a date of the previous rule may still come first.
-    let stored = series.due_date_of_previous_rule.as_ref().or(series.next_date.as_ref());
+    // After a change of the rule, a due date of a previous rule may still come first.
+    let stored = series.dates_of_previous_rules.first().filter(|date| date.due_ms <= now).or(series.next_date.as_ref());
     let Some(rule) = rule else {
         let runs = |date: &&Date| {
             !date.is_rejected_for_clock_change && !date.is_day_off && !status.excluded.contains(&date.local_time)

@@ -14,7 +14,8 @@ use super::plan;
 /// Active series of one namespace that are equal in the fields that `series` keeps.
 #[derive(Clone, prost::Message)]
 pub(crate) struct SeriesGroup {
-    /// Only the rule, the overlap policy, the topic, the priority and the exclusions are set.
+    /// Only the rule, the overlap policy, the topic, the priority, the exclusions and the future dates of previous
+    /// rules are set.
     #[prost(message, required, tag = "1")]
     pub series: Series,
     #[prost(uint64, tag = "2")]
@@ -41,13 +42,15 @@ pub(crate) fn read_series_groups(
         let next_due_ms = series.next_date.as_ref().map_or(0, |next| next.due_ms);
         // `next_due_ms` is 0 if no next date is stored.
         let is_overdue = series.date_awaiting_previous_work.is_some()
-            || series.due_date_of_previous_rule.is_some()
+            || series.dates_of_previous_rules.first().is_some_and(|date| date.due_ms <= now)
             || (1..=now).contains(&next_due_ms);
         if is_overdue || next_due_ms <= until {
             let Settings { rule, overlap, template: WorkTemplate { topic, priority, .. }, .. } = series.settings;
             let template = WorkTemplate { topic, priority, ..WorkTemplate::default() };
             let settings = Settings { rule, overlap, template, ..Settings::default() };
-            let series = Series { settings, excluded_dates: series.excluded_dates, ..Series::default() };
+            let Series { excluded_dates, mut dates_of_previous_rules, .. } = series;
+            dates_of_previous_rules.retain(|date| date.due_ms > now);
+            let series = Series { settings, excluded_dates, dates_of_previous_rules, ..Series::default() };
             let key = (namespace.to_owned(), series.encode_to_vec());
             let group = groups.entry(key).or_insert(SeriesGroup { series, series_count: 0, overdue_series_count: 0 });
             group.series_count += 1;
@@ -95,6 +98,11 @@ pub(crate) fn occurrence_timestamps(
             }
         }
         after = day_end_ms;
+    }
+    for date in &series.dates_of_previous_rules {
+        if date.due_ms > now && date.due_ms <= until && plan::will_run(series, &calendar, date) {
+            timestamps.insert(timestamps.partition_point(|at| *at < date.due_ms), date.due_ms);
+        }
     }
     Some(timestamps)
 }

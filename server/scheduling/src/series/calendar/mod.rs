@@ -319,6 +319,17 @@ impl RuleWithDaysOff {
         self.zone.to_datetime(times::timestamp_from_seconds((at / 1_000).cast_signed())).date()
     }
 
+    /// Returns the day that the name of a date gives, before a day off moves it. Also accepts the name of a whole day.
+    pub(super) fn day_named_by(&self, name: &str) -> civil::Date {
+        // The dates of an interval are named in UTC.
+        if name.ends_with('Z')
+            && let Ok(timestamp) = name.parse()
+        {
+            return self.zone.to_datetime(timestamp).date();
+        }
+        name.get(..DAY_CHARS).and_then(|day| day.parse().ok()).unwrap_or(civil::Date::MIN)
+    }
+
     /// Returns a timestamp as a local time in the zone of the rule.
     pub(super) fn local_time_of(&self, at: u64) -> String {
         let local = self.zone.to_datetime(times::timestamp_from_seconds((at / 1_000).cast_signed()));

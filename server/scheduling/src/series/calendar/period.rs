@@ -32,6 +32,11 @@ impl Period {
         }
     }
 
+    /// Returns the first day of the period to which a date of this rule belongs.
+    pub fn of(self, rule: &RuleWithDaysOff, date: &domain::series::Date) -> Date {
+        self.first_day(rule.day_named_by(&date.local_time))
+    }
+
     fn days_max(self) -> i64 {
         match self {
             Period::Day => 1,
@@ -102,7 +107,8 @@ impl LocalRule {
         if let DayRule::Rrule(rrule) = &self.days {
             end = rrule.last_allowed_time(end).min(rrule.until_utc().unwrap_or(end));
         }
-        first_day.series(1.day()).take_while(move |day| *day <= end.date()).filter(|day| self.days.matches(*day))
+        let days = std::iter::successors(Some(first_day), |day| day.tomorrow().ok());
+        days.take_while(move |day| *day <= end.date()).filter(|day| self.days.matches(*day))
     }
 }
 

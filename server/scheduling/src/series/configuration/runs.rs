@@ -1,15 +1,15 @@
-//! Compares the next runs of a series before and after a change. An occurrence keeps its name when a day off moves it, so
-//! the names show which runs are the same.
+//! Compares the next runs of a series before and after a change. Two runs are the same if they are in the same
+//! [`Period`]. Without a period, they must have the same name, which an occurrence keeps when a day off moves it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::series::{Date, Series};
+use domain::series::{self, Date, MissedDatePolicy, Series, State};
 use node::sharing::turns;
 use node::time::deadline;
 use proto::series::v1;
 
 use crate::convert::timestamp_field_from_ms;
-use crate::series::{RuleWithDaysOff, plan};
+use crate::series::{Period, RuleWithDaysOff, plan};
 
 pub(super) const LISTED_CHANGES_MAX: usize = 5;
 const DATES_MAX: usize = 1_000;
@@ -23,10 +23,21 @@ pub(super) struct Schedule {
     pub rule: RuleWithDaysOff,
 }
 
-/// Returns the changes in the order of their times. `before` is `None` for a new series.
-pub(super) fn changes(before: Option<&Schedule>, after: &Schedule, now: u64) -> Vec<v1::RunChange> {
-    let dates_before = before.map(|before| NextDates::of(before, now)).unwrap_or_default();
-    let dates_after = NextDates::of(after, now);
+/// Returns the runs that a change moves into the past, and that therefore start at once.
+pub(super) fn starting_at_once(before: &Schedule, after: &Schedule, now: u64) -> Vec<Date> {
+    let due_before = before.due_runs(now);
+    let mut starting = after.due_runs(now);
+    starting.retain(|date| !due_before.contains(date) && !after.series.dates_of_previous_rules.contains(date));
+    starting
+}
+
+/// Returns the changes in the order of their times. `before` is `None` for a new series. `starting` has the runs that
+/// start at once.
+pub(super) fn changes(before: Option<&Schedule>, after: &Schedule, starting: &[Date], now: u64) -> Vec<v1::RunChange> {
+    let edited = before.filter(|before| before.series.settings.rule != after.series.settings.rule);
+    let period = edited.and_then(|before| before.rule.period_shared_with(&after.rule));
+    let dates_before = before.map(|before| NextDates::of(before, period, &[], now)).unwrap_or_default();
+    let dates_after = NextDates::of(after, period, starting, now);
     let compared_until_ms = dates_before.complete_until_ms.min(dates_after.complete_until_ms);
     let mut changes = dates_before.changes_to(&dates_after, compared_until_ms);
     if let Some(before) = before.filter(|_| changes.len() < LISTED_CHANGES_MAX) {
@@ -58,15 +69,34 @@ fn changes_of_first_daily_runs(before: &Schedule, after: &Schedule, mut from_ms:
 }
 
 impl Schedule {
+    /// A paused series is compared as if it were resumed now.
+    pub fn new(mut series: Series, rule: RuleWithDaysOff, now: u64) -> Schedule {
+        if series.state() == State::Paused {
+            series::ignore_dates_until(&mut series, now);
+        }
+        Schedule { series, rule }
+    }
+
+    /// Returns the due dates that the policy for missed dates runs.
+    fn due_runs(&self, now: u64) -> Vec<Date> {
+        let Schedule { series, rule } = self;
+        if series.settings.missed() != MissedDatePolicy::All {
+            return plan::advance_command(series, rule, now).date_to_run.into_iter().collect();
+        }
+        let due_dates = plan::all_unhandled_dates(series, rule, now).take_while(|date| date.due_ms <= now);
+        due_dates.take(DATES_MAX).filter(|date| plan::will_run(series, rule, date)).collect()
+    }
+
     /// Returns `None` if there is none within a year from now.
     fn first_run_after(&self, from_ms: u64, now: u64) -> Option<Date> {
-        let series = Series { handled_until: from_ms, due_date_of_previous_rule: None, ..self.series.clone() };
+        let series = Series { handled_until: from_ms, dates_of_previous_rules: Vec::new(), ..self.series.clone() };
         Some(plan::next_runs(&series, &self.rule, now, 1).pop()?.date).filter(|date| date.due_ms <= now + YEAR_MS)
     }
 }
 
-/// The next dates of a series, by name.
+/// The next dates of a series.
 struct NextDates {
+    /// By the name of their period, which is its first day, or else by their own.
     by_name: BTreeMap<String, NextDate>,
     /// The list has all dates up to this time.
     complete_until_ms: u64,
@@ -87,7 +117,7 @@ impl Default for NextDates {
 }
 
 impl NextDates {
-    fn of(Schedule { series, rule }: &Schedule, now: u64) -> NextDates {
+    fn of(Schedule { series, rule }: &Schedule, period: Option<Period>, starting: &[Date], now: u64) -> NextDates {
         let mut next = NextDates { complete_until_ms: now + YEAR_MS, ..NextDates::default() };
         for date in plan::all_unhandled_dates(series, rule, now) {
             turns::wait_if_due();
@@ -98,9 +128,12 @@ impl NextDates {
                 next.complete_until_ms = next.complete_until_ms.min(date.due_ms - 1);
                 break;
             }
-            if date.due_ms > now {
+            if date.due_ms > now || starting.contains(&date) {
                 let run = plan::will_run(series, rule, &date).then(|| to_proto(series, rule, &date));
-                let Date { local_time: name, due_ms, day_off_note, .. } = date;
+                let period_name = period.map(|period| period.of(rule, &date).to_string());
+                // A date of a previous rule can share its period with another date.
+                let name = period_name.filter(|name| !next.by_name.contains_key(name)).unwrap_or(date.local_time);
+                let Date { due_ms, day_off_note, .. } = date;
                 next.by_name.insert(name, NextDate { due_ms, run, day_off_note });
             }
         }

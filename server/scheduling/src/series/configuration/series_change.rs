@@ -77,13 +77,28 @@ impl LeaderHandler<v1::PreviewSeriesChangeRequest> for SeriesHandler {
         } else if new_calendars.is_empty() {
             return Ok(response);
         }
+
+        let mut series = stored.clone().unwrap_or_default();
+        if is_rule_new {
+            // A new calendar is created before the put, and the others are changed after it.
+            let created_calendars = calendars_to_create(leader, &new_calendars)?;
+            let rule_during_put = load_rule(&settings.rule, &created_calendars)?;
+            let mut put = plan::put_command(settings.clone(), 0, &rule_during_put, now);
+            response.warnings = self.add_rule_change(leader, &mut put, &rule_during_put, stored.as_ref())?;
+            let keeps_dates = series::differ_only_in_days_off(&series.settings.rule, &settings.rule);
+            series::switch_dates(&mut series, &put, keeps_dates, now);
+        } else if series.state() == State::Ended {
+            return Ok(response);
+        }
+        let after = Schedule::new(Series { settings, ..series }, new_rule, now);
         let before = match stored {
-            Some(series) => Some(Schedule { rule: load_rule(&series.settings.rule, &[])?, series }),
+            Some(series) => {
+                let rule = load_rule(&series.settings.rule, &[])?;
+                Some(Schedule::new(series, rule, now))
+            }
             None => None,
         };
-        deadline::run_blocking(|| {
-            turns::as_read(|| add_effects_on_runs(&mut response, before, settings, new_rule, now))
-        });
+        deadline::run_blocking(|| turns::as_read(|| add_effects_on_runs(&mut response, before.as_ref(), &after, now)));
         Ok(response)
     }
 }
@@ -126,43 +141,27 @@ fn parse_calendars(leader: LeaderContext<'_>, wanted: &[v1::CalendarSettings]) -
     Violations::run_checks(|v| calendars::normalize_all(v, "calendars", wanted, &stored))
 }
 
-fn add_effects_on_runs(
-    response: &mut Response,
-    mut before: Option<Schedule>,
-    settings: Settings,
-    rule: RuleWithDaysOff,
-    now: u64,
-) {
-    // A paused series is compared as if it were resumed now.
-    if let Some(Schedule { series, .. }) = before.as_mut().filter(|before| before.series.state() == State::Paused) {
-        series.handled_until = series.handled_until.max(now);
-    }
-    let mut series = before.as_ref().map_or_else(Series::default, |before| before.series.clone());
-    match &before {
-        Some(before) if series.settings.rule == settings.rule => {
-            if series.state() == State::Ended {
-                return;
-            }
-            let date_due_now = |rule| plan::advance_command(&before.series, rule, now).date_to_run;
-            if let Some(date) = date_due_now(&rule).filter(|date| date_due_now(&before.rule).as_ref() != Some(date)) {
-                response.starts_at_once = Some(runs::to_proto(&series, &rule, &date));
-                series.last_handled_date_name = date.local_time;
-            }
-        }
-        _ => {
-            series.handled_until = series.handled_until.max(now);
-            if !series::differ_only_in_days_off(&series.settings.rule, &settings.rule) {
-                series.last_handled_date_name.clear();
-            }
+/// Returns those of the wanted calendars that do not exist yet.
+fn calendars_to_create(leader: LeaderContext<'_>, wanted: &[Calendar]) -> Result<Vec<Calendar>, Error> {
+    let mut missing = Vec::new();
+    for calendar in wanted {
+        let stored =
+            leader.replica.read_few_rows_local(|rows| calendar::get_or_empty(rows, leader.namespace, &calendar.id))?;
+        if stored.is_deleted {
+            missing.push(calendar.clone());
         }
     }
-    let after = Schedule { series: Series { settings, ..series }, rule };
-    let changes = runs::changes(before.as_ref(), &after, now);
+    Ok(missing)
+}
+
+fn add_effects_on_runs(response: &mut Response, before: Option<&Schedule>, after: &Schedule, now: u64) {
+    let starting = before.map(|before| runs::starting_at_once(before, after, now)).unwrap_or_default();
+    response.starts_at_once = starting.first().map(|date| runs::to_proto(&after.series, &after.rule, date));
+    let changes = runs::changes(before, after, &starting, now);
     response.run_change_count = changes.len() as u32;
     response.run_changes = changes.into_iter().take(runs::LISTED_CHANGES_MAX).collect();
-    response.warnings = after.rule.warnings(now);
-    response.warnings.extend(run_lost_in_the_past(&after, now));
-    response.warnings.extend(before.iter().flat_map(|before| lost_exclusions(before, &after, now)));
+    response.warnings.extend(after.rule.warnings(now));
+    response.warnings.extend(run_lost_in_the_past(after, now));
 }
 
 /// A new rule begins now, so it has no run that a day off would move to an earlier time.
@@ -170,21 +169,4 @@ fn run_lost_in_the_past(Schedule { series, rule }: &Schedule, now: u64) -> Optio
     let first = plan::all_unhandled_dates(series, rule, now).next()?;
     (first.is_day_off && rule.moves_dates())
         .then(|| format!("{} does not run: {}", first.local_time, first.day_off_note))
-}
-
-/// An exclusion names a local time, so it misses a run that a new rule has at another time.
-fn lost_exclusions(before: &Schedule, after: &Schedule, now: u64) -> Vec<String> {
-    const DAY_MS: u64 = 86_400_000;
-    let has_occurrence = |rule: &RuleWithDaysOff, excluded: &series::Date| {
-        let mut nearby = rule.occurrences_after(excluded.due_ms - 1, excluded.due_ms + DAY_MS);
-        nearby.next().is_some_and(|occurrence| occurrence.date.local_time == excluded.local_time)
-    };
-    if series::differ_only_in_days_off(&before.series.settings.rule, &after.series.settings.rule) {
-        return Vec::new();
-    }
-    let excluded = before.series.excluded_dates.iter().filter(|date| date.due_ms > now);
-    excluded
-        .filter(|date| has_occurrence(&before.rule, date) && !has_occurrence(&after.rule, date))
-        .map(|date| format!("{} is excluded, but a run at another time of that day is not", date.local_time))
-        .collect()
 }

@@ -3,6 +3,7 @@ package io.bosingak.spring;
 import io.bosingak.Bosingak;
 import io.bosingak.SeriesBuilder;
 import io.bosingak.error.BosingakException;
+import io.bosingak.error.InvalidException;
 import io.bosingak.internal.Request;
 import io.bosingak.model.Series;
 import java.util.List;
@@ -21,6 +22,7 @@ final class ClusterSettings {
 
     private static final Logger LOG = LoggerFactory.getLogger(ClusterSettings.class);
     private static final long PAUSE_MS = 1000;
+    private static final String EXCLUSIONS_FIELD = "status.excluded";
 
     record Definition(String id, HandlerBeans.Found method, SeriesBuilder builder) {
         /** A hidden method cannot fail the start, and its put reports the error. */
@@ -128,7 +130,17 @@ final class ClusterSettings {
     }
 
     private void put(Definition definition) {
-        Series series = definition.builder().put();
+        Series series;
+        try {
+            series = definition.builder().put();
+        } catch (InvalidException e) {
+            if (e.fields().keySet().stream().noneMatch(field -> field.endsWith(EXCLUSIONS_FIELD))) {
+                throw e;
+            }
+            // An operator's exclusion must not keep the application from starting.
+            LOG.error("{}: the stored series stays as it is: {}", definition.subject(), e.getMessage());
+            return;
+        }
         series.status().warnings().forEach(text -> LOG.warn("{}: {}", definition.subject(), text));
         DisabledSeries.abortStaleJob(client, series);
     }

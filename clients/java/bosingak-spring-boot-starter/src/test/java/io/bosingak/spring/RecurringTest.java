@@ -171,6 +171,17 @@ class RecurringTest {
     }
 
     @Test
+    @ExtendWith(OutputCaptureExtension.class)
+    void theStoredRuleStaysIfANewOneWouldLoseAnExclusion(CapturedOutput output) {
+        start(Job.class, "cron=0 0 * * * *", "zone=UTC").close();
+        String next = bosingak.getSeries("shop.job").status().next().localTime();
+        bosingak.call("POST", "series/shop.job/exclude", Map.of("localTime", next));
+        start(Job.class, "cron=0 30 * * * *", "zone=UTC");
+        assertThat(output).contains("the stored series stays as it is", next + " --undo");
+        assertThat(bosingak.getSeries("shop.job").cron()).isEqualTo("0 0 * * * *");
+    }
+
+    @Test
     void aPausedSeriesStaysPausedAfterARestart() {
         start(Job.class, "every=1h").close();
         bosingak.call("POST", "series/shop.job/pause", null);
