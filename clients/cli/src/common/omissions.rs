@@ -7,6 +7,7 @@
 use std::fmt;
 
 use prost::Name;
+use proto::series::v1::{DayOff, Series};
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Kind, ReflectMessage};
 use serde_json::Value;
 
@@ -184,6 +185,14 @@ impl fmt::Display for Omission {
             Some(id) => write!(f, "{}{value} of {id:?}", self.path),
             None => write!(f, "{}{value}", self.path),
         }
+    }
+}
+
+/// Omits the weekend of a series if it is the default for its `day_off`.
+pub fn clear_default_weekend(series: &mut Series) {
+    let default_weekend = if series.day_off() == DayOff::Skip { "NONE" } else { "SAT,SUN" };
+    if series.weekend == default_weekend {
+        series.weekend.clear();
     }
 }
 

@@ -5,9 +5,9 @@ use serde_json::json;
 
 use super::fields::{self, Field, format_text, format_value};
 use super::{ownership, stored_series};
-use crate::common::Context;
 use crate::common::failure::Failure;
 use crate::common::output::print_note;
+use crate::common::{Context, omissions};
 
 #[derive(clap::Args)]
 pub struct ExportOptions {
@@ -53,6 +53,8 @@ pub async fn run(context: &mut Context, options: ExportOptions) -> Result<(), Fa
         if common_owner.is_some() {
             series.trigger.get_or_insert_default().labels.remove(ownership::OWNER_LABEL);
         }
+        // A default that is written out would stay in force after a change of `dayOff`.
+        omissions::clear_default_weekend(&mut series);
         sections.push(series_section(&series, options.with_payloads)?);
     }
     let text = sections.join("\n");

@@ -1,8 +1,7 @@
 //! The plan of `apply`: a step for each object, with its differences and its calls.
 
 use proto::series::v1::{
-    DeleteSeriesRequest, PauseSeriesRequest, PutCalendarRequest, PutSeriesRequest, Run, RunChange,
-    UpdateCalendarRequest,
+    DeleteSeriesRequest, PutCalendarRequest, PutSeriesRequest, Run, RunChange, UpdateCalendarRequest,
 };
 use proto::v1::{SetTopicTargetRequest, UpdateNamespaceRequest, UpdateTopicRequest};
 
@@ -125,6 +124,5 @@ pub enum Call {
     PutCalendar(PutCalendarRequest),
     UpdateCalendar(UpdateCalendarRequest),
     PutSeries { request: Box<PutSeriesRequest>, keeps_payload: bool },
-    PauseSeries(PauseSeriesRequest),
     DeleteSeries(DeleteSeriesRequest),
 }

@@ -41,13 +41,17 @@ fn step_to_json(step: &Step) -> Result<Value, Failure> {
 fn step_lines(step: &Step) -> Vec<String> {
     let mut details: Vec<String> = step.differences.iter().map(describe_difference).collect();
     let condition = if step.runs.is_paused { ", once the series is resumed" } else { "" };
-    details.extend(step.runs.first_changes.iter().map(|change| describe_run_change(change) + condition));
+    for change in &step.runs.first_changes {
+        let description = describe_run_change(change);
+        if change.after.is_some() && change.after == step.runs.starts_at_once {
+            details.push(format!("warning: {description}; that time has passed, so the run starts at once"));
+        } else {
+            details.push(description + condition);
+        }
+    }
     let unlisted_count = (step.runs.change_count as usize).saturating_sub(step.runs.first_changes.len());
     if unlisted_count > 0 {
         details.push(format!("and at least {unlisted_count} more"));
-    }
-    if let Some(run) = &step.runs.starts_at_once {
-        details.push(format!("warning: a run moves into the past, to {}, and starts at once", run.local_time));
     }
     details.extend(step.warnings.iter().map(|warning| format!("warning: {warning}")));
     let heading = format!("{} {}", step.action.name(), step.subject());

@@ -67,7 +67,6 @@ async fn carry_out(client: &Client, step: &Step) -> Result<(), client::Error> {
             Call::UpdateCalendar(request) => client.send(request).await.map(drop),
             Call::PutSeries { request, keeps_payload: false } => client.send(*request).await.map(drop),
             Call::PutSeries { request, keeps_payload: true } => put_with_stored_payload(client, *request).await,
-            Call::PauseSeries(request) => client.send(request).await.map(drop),
             Call::DeleteSeries(request) => client.send(request).await.map(drop),
         }?;
     }

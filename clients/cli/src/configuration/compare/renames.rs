@@ -47,6 +47,14 @@ pub fn describe_harm(old: &Series, new: &NewSeries<'_>, scope: Scope) -> Option<
     Some(format!("{} has the topic and payload of {}, and renaming that {harm}", new.normalized.id, old.id))
 }
 
+/// Works like [`describe_harm`] for an old series without an owner, which `apply` cannot prune. Nothing shows that it
+/// was ever in this file, so it counts as renamed only if its rule is the same too.
+pub fn describe_harm_without_owner(old: &Series, new: &NewSeries<'_>) -> Option<String> {
+    let new = &new.normalized;
+    has_same_rule(old, new)
+        .then(|| format!("{} has the topic, payload and rule of {}, which has no owner and would stay", new.id, old.id))
+}
+
 fn has_same_rule(old: &Series, new: &Series) -> bool {
     let rule_of = |series: &Series| Series {
         id: String::new(),

@@ -5,8 +5,8 @@ use std::pin::pin;
 
 use futures::{StreamExt, stream};
 use proto::series::v1::{
-    CalendarSettings, DeleteSeriesRequest, PauseSeriesRequest, PreviewSeriesChangeRequest, PreviewSeriesChangeResponse,
-    PutSeriesRequest, Series, SeriesState,
+    CalendarSettings, DeleteSeriesRequest, PreviewSeriesChangeRequest, PreviewSeriesChangeResponse, PutSeriesRequest,
+    Series, SeriesState,
 };
 
 use super::renames::{self, NewSeries};
@@ -26,13 +26,13 @@ pub async fn steps(
     scope: Scope,
     changed_calendars: &[CalendarSettings],
 ) -> Result<Vec<Step>, Failure> {
-    let needs_unlisted = file.owner.is_some() || !changed_calendars.is_empty();
+    let needs_unlisted = file.owner.is_some() || !file.series.is_empty() || !changed_calendars.is_empty();
     let stored = if needs_unlisted { stored_series::list_by_id(context).await? } else { BTreeMap::new() };
     let listed_ids: BTreeSet<&String> = file.series.iter().map(|wanted| &wanted.series.id).collect();
     let unlisted: Vec<&Series> = stored.values().filter(|series| !listed_ids.contains(&series.id)).collect();
     let is_owned = |series: &Series| file.owner.is_some() && ownership::owner(series) == file.owner.as_ref();
     let owned_unlisted: Vec<&Series> = unlisted.iter().copied().filter(|series| is_owned(series)).collect();
-    let kept = unlisted.into_iter().filter(|series| !(scope.prunes && is_owned(series)));
+    let kept = unlisted.iter().copied().filter(|series| !(scope.prunes && is_owned(series)));
     let uses_changed_calendar =
         |series: &&Series| changed_calendars.iter().any(|calendar| series.calendars.contains(&calendar.id));
 
@@ -89,7 +89,7 @@ pub async fn steps(
         let failure = file.source.invalid(&unrequested_deletions);
         return Err(failure.with_exit_code(EXIT_CONFLICT).with_hint_if_missing(hint));
     }
-    check_renames(file, &owned_unlisted, &created, scope)?;
+    check_renames(file, &unlisted, &created, scope)?;
 
     steps.retain(|step| step.action != Action::Keep || !step.runs.is_empty() || !step.warnings.is_empty());
     for series in owned_unlisted {
@@ -106,18 +106,19 @@ pub async fn steps(
 
 fn check_renames(
     file: &ConfigurationFile,
-    owned_unlisted: &[&Series],
+    unlisted: &[&Series],
     created: &[NewSeries<'_>],
     scope: Scope,
 ) -> Result<(), Failure> {
     let mut conflicts = Vec::new();
-    for old in owned_unlisted {
-        if !stored_series::has_state(old, SeriesState::Ended)
-            && let Some(new) = renames::find_successor(old, created)
-            && let Some(harm) = renames::describe_harm(old, new, scope)
-        {
-            conflicts.push(violation(&new.path, harm));
-        }
+    for old in unlisted.iter().filter(|series| !stored_series::has_state(series, SeriesState::Ended)) {
+        let Some(new) = renames::find_successor(old, created) else { continue };
+        let harm = match ownership::owner(old) {
+            None => renames::describe_harm_without_owner(old, new),
+            owner if owner == file.owner.as_ref() => renames::describe_harm(old, new, scope),
+            Some(_) => None,
+        };
+        conflicts.extend(harm.map(|harm| violation(&new.path, harm)));
     }
     if conflicts.is_empty() {
         return Ok(());
@@ -177,12 +178,12 @@ fn series_step(id: &str, wanted: Option<&WantedSeries>, preview: &PreviewSeriesC
         series: Some(wanted.series.clone()),
         expected_version: stored.map_or(0, stored_series::version),
         only_if_new: stored.is_none(),
+        paused_if_new: stored.is_none() && starts_paused,
         ..Default::default()
     };
     step.calls.push(Call::PutSeries { request: Box::new(request), keeps_payload: wanted.keeps_payload });
     if stored.is_none() && starts_paused {
         step.differences.push(Difference { field: "paused".to_owned(), before: None, after: Some(true.into()) });
-        step.calls.push(Call::PauseSeries(PauseSeriesRequest { id: id.to_owned(), ..Default::default() }));
     }
     step
 }

@@ -1,7 +1,7 @@
 //! Finds the settings that `series put` would remove or reset.
 
 use client::Client;
-use proto::series::v1::{DayOff, GetSeriesRequest, Series};
+use proto::series::v1::{GetSeriesRequest, Series};
 
 use crate::common::failure::Failure;
 use crate::common::omissions::{self, Omission, OmissionRules};
@@ -36,10 +36,7 @@ pub(super) async fn find_with_stored_version(
 
 fn omitted_from_request(mut stored: Series, request: &Series) -> Result<Vec<Omission>, Failure> {
     // Omitting a default value loses nothing. This default depends on `day_off`, so `OMISSION_RULES` cannot list it.
-    let default_weekend = if stored.day_off() == DayOff::Skip { "NONE" } else { "SAT,SUN" };
-    if stored.weekend == default_weekend {
-        stored.weekend.clear();
-    }
+    omissions::clear_default_weekend(&mut stored);
     omissions::find_omissions(&stored, request, &OMISSION_RULES)
 }
 

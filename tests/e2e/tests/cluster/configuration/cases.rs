@@ -48,11 +48,12 @@ async fn a_plan_warns_of_a_run_that_starts_at_once_and_a_check_changes_nothing()
     assert!(!server.expect(0, APPLY, PAYROLL).await.contains("secret"));
     server.json("clock advance 23d12h").await;
     let holiday = PAYROLL.replace("days = []", "days = [2027-02-25]");
-    let warning = "a run moves into the past, to 2027-02-24T09:00, and starts at once";
+    let warning = "keep series payroll\n  warning: 2027-02-25T09:00 moves to 2027-02-24T09:00 (2027-02-25 is in office, \
+                   runs on 2027-02-24); that time has passed, so the run starts at once\n0 to create";
     assert_has(&server.expect(5, "apply shop.toml --check", &holiday).await, &[warning, "differs from shop.toml"]);
     assert_has(&server.expect(0, "apply shop.toml --dry-run", &holiday).await, &[warning]);
     let plan = server.expect(0, "apply shop.toml --dry-run", &holiday.replace("0 9 25", "0 8 25")).await;
-    assert_has(&plan, &["warning: 2027-02-25T08:00 does not run: "]);
+    assert_has(&plan, &["warning: 2027-02-25T09:00 moves to 2027-02-24T08:00 (", "the run starts at once"]);
     assert_has(&server.expect(0, "apply shop.toml --check", PAYROLL).await, &["no changes"]);
 }
 
@@ -125,7 +126,7 @@ async fn pauses_exclusions_and_a_kept_payload_survive_changes() {
     let plan = server.expect(0, APPLY, &changed).await;
     assert_has(
         &plan,
-        &["it stays paused", "2027-02-25T10:00 will run, once the series is resumed", "+ pendingMax: 50"],
+        &["it stays paused", "09:00 moves to 2027-02-25T10:00, once the series is resumed", "+ pendingMax: 50"],
     );
     assert!(!plan.contains("2027-03-25"), "{plan}");
 
@@ -232,6 +233,45 @@ async fn a_rename_is_rejected_if_it_would_repeat_a_run_or_lose_a_pause_or_an_exc
 }
 
 #[tokio::test]
+async fn a_rename_is_rejected_if_the_old_series_has_no_owner() {
+    let server = Server::start("").await;
+    let without_owner = PAYROLL.replace("owner = \"billing\"", "");
+    server.expect(0, APPLY, &without_owner).await;
+    let conflict = "salary has the topic, payload and rule of payroll, which has no owner";
+    for file in [without_owner.as_str(), PAYROLL] {
+        for line in [APPLY, "apply shop.toml --check"] {
+            assert_has(&server.expect(4, line, &file.replace("payroll", "salary")).await, &[conflict]);
+        }
+    }
+    server.expect(0, APPLY, &without_owner.replace("payroll", "bonus").replace("0 9 25", "0 9 10")).await;
+}
+
+#[tokio::test]
+async fn a_plan_names_the_dates_that_an_edit_moves_keeps_or_leaves_out() {
+    let server = Server::start("").await;
+    server.expect(0, APPLY, PAYROLL).await;
+    let plan = async |rule| server.expect(0, "apply shop.toml --dry-run", &PAYROLL.replace("0 9 25", rule)).await;
+    let march = "\n  2027-03-25T09:00 moves to 2027-03-10T09:00\n";
+    server.json("clock advance 14d").await;
+    assert_has(&plan("0 9 10").await, &[march, "warning: 2027-02-25T09:00 of the previous rule stays once"]);
+    server.json("clock advance 10d12h").await;
+    assert_has(&plan("0 9 26").await, &["warning: 2027-02-26T09:00 does not run, because the series has already"]);
+    for rule in ["0 9 10", "0 9 26"] {
+        let plan = plan(rule).await;
+        assert!(!plan.contains("no longer runs") && !plan.contains("will run"), "{plan}");
+    }
+}
+
+#[tokio::test]
+async fn an_exported_series_gets_the_default_weekend_of_a_new_policy_for_days_off() {
+    let server = Server::start("").await;
+    server.expect(0, APPLY, &PAYROLL.replace("previous", "skip")).await;
+    let export = server.expect(0, "namespace export", "").await;
+    server.expect(0, APPLY, &export.replace("\"skip\"", "\"previous\"")).await;
+    assert_eq!(server.json("series get payroll").await["weekend"], "SAT,SUN");
+}
+
+#[tokio::test]
 async fn an_exported_pause_counts_only_when_the_series_is_created() {
     let server = Server::start("").await;
     server.expect(0, APPLY, PAYROLL).await;
@@ -318,7 +358,7 @@ async fn a_series_that_another_owner_takes_after_the_plan_is_not_replaced_or_pru
 }
 
 #[tokio::test]
-async fn a_plan_shows_distant_days_of_a_frequent_series_zones_and_missed_exclusions() {
+async fn a_plan_shows_distant_days_of_a_frequent_series_zones_and_moved_exclusions() {
     let server = Server::start("").await;
     let frequent = PAYROLL.replace("0 9 25 * *", "*/5 * * * *").replace("previous", "skip");
     server.expect(0, APPLY, &frequent).await;
@@ -331,7 +371,7 @@ async fn a_plan_shows_distant_days_of_a_frequent_series_zones_and_missed_exclusi
     server.expect(0, APPLY, PAYROLL).await;
     server.json("series exclude payroll 2027-03-25T09:00").await;
     let plan = server.expect(0, "apply shop.toml --dry-run", &PAYROLL.replace("0 9 25", "0 10 25")).await;
-    assert_has(&plan, &["warning: 2027-03-25T09:00 is excluded, but"]);
+    assert_has(&plan, &["warning: the exclusion of 2027-03-25T09:00 moves to 2027-03-25T10:00"]);
     let plan = server.expect(0, "apply shop.toml --dry-run", &PAYROLL.replace("Asia/Seoul", "Europe/Rome")).await;
     assert_has(&plan, &["2027-02-25T09:00 Asia/Seoul moves to 2027-02-25T09:00 Europe/Rome"]);
     assert!(!plan.contains("warning"), "{plan}");

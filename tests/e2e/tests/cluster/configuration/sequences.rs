@@ -138,15 +138,13 @@ fn add_plan(predicted: &mut RunsBySeries, plan: &Value, now: Timestamp, coverage
         let changes: Vec<_> =
             items(&step["runChanges"]).map(|change| [due(&change["before"]), due(&change["after"])]).collect();
         runs.retain(|run| !changes.iter().any(|[before, _]| *before == Some(*run)));
-        runs.extend(changes.iter().filter_map(|[_, after]| *after));
+        // A run that moves into the past starts now.
+        runs.extend(changes.iter().filter_map(|[_, after]| *after).map(|due| due.max(now)));
         coverage.moved_runs += changes.iter().filter(|change| !change.contains(&None)).count() as u32;
         if step["runChangeCount"] != changes.len() {
             until = until.min(changes.last().unwrap().iter().flatten().copied().min().unwrap());
         }
-        if step["startsAtOnce"].is_object() {
-            runs.insert(now);
-            coverage.immediate_runs += 1;
-        }
+        coverage.immediate_runs += u32::from(step["startsAtOnce"].is_object());
     }
     until
 }
