@@ -9,6 +9,7 @@ mod days_off;
 mod edits;
 mod golden;
 mod machine;
+mod random_edits;
 mod world;
 
 use proto::series::v1::series::Rule;
