@@ -41,7 +41,7 @@ impl Source {
                 expired_leases: 0,
                 snoozes: 0,
                 firing_entry: FIRED,
-                skip_when_later: Default::default(),
+                deadline_terms: Default::default(),
                 delay_by_links: Default::default(),
                 has_links: false,
                 has_concurrency_key: false,

@@ -120,10 +120,12 @@ pub enum Bug {
     ForgetsSuccessor,
     /// A lease that an earlier leader has handed over uses an attempt, although its delivery never arrived.
     HandoverUsesAttempt,
+    /// The dispatcher checks a deadline only before the first attempt.
+    RetriesIgnoreDeadline,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 54] = [
+    pub const ALL: [Bug; 55] = [
         Bug::AcknowledgesBeforeSync,
         Bug::CommitsAlone,
         Bug::SnapshotForgetsIds,
@@ -178,6 +180,7 @@ impl Bug {
         Bug::KeepsLaterHolder,
         Bug::ForgetsSuccessor,
         Bug::HandoverUsesAttempt,
+        Bug::RetriesIgnoreDeadline,
     ];
 }
 

@@ -68,6 +68,8 @@ pub const UNFINISHED_CAMPAIGN_TRIGGERS_COUNT: u8 = 0x24;
 pub const HISTORY_BLOCK: u8 = 0x25;
 /// (visible until, key of a history block) → nothing, for the sweep. Since feature level 6.
 pub const HISTORY_BLOCK_EXPIRY: u8 = 0x26;
+/// Lane → counter of the triggers that were aborted at their deadlines. Since feature level 8.
+pub const EXPIRED_COUNT: u8 = 0x27;
 /// Tags from here on belong to the business domains.
 pub const FIRST_DOMAIN_TABLE_TAG: u8 = 0x80;
 
@@ -166,6 +168,11 @@ pub fn lane_marks(lane: LaneId) -> [u8; 5] {
 /// Returns the key of a lane's counter of rows that have not ended.
 pub fn unfinished_counter(lane: LaneId) -> [u8; 5] {
     u32_key(UNFINISHED_COUNT, lane.number())
+}
+
+/// Returns the key of a lane's counter of triggers that were aborted at their deadlines.
+pub fn expired_counter(lane: LaneId) -> [u8; 5] {
+    u32_key(EXPIRED_COUNT, lane.number())
 }
 
 /// Returns the key of a lane's counter of completions.

@@ -284,7 +284,7 @@ async fn blocked_work_and_progress_on_a_standing_clock() {
     assert_eq!(delivery.child_counts, Some(v1::ChildCounts { closed: true, ..Default::default() }));
     close("too-late").await;
     let skipped = within(wait(&one.channel, "too-late", 60)).await.unwrap().trigger.unwrap();
-    assert_eq!((skipped.state(), skipped.last_error.as_str()), (TriggerState::DeadLettered, "too late"));
+    assert_eq!((skipped.state(), skipped.last_error.as_str()), (TriggerState::Aborted, "too late"));
 
     let extend = v1::Extend { leases: vec![with_progress(&delivery, 9, "copying")], ..Default::default() };
     work.requests.send(request(v1::work_request::Message::Extend(extend))).await.unwrap();

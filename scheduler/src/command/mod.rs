@@ -87,7 +87,7 @@ pub enum CommandKind {
     /// Lets a rate-limited lane fire up to a position.
     #[prost(message, tag = "9")]
     Release(Release),
-    /// Dead-letters a trigger whose first delivery would be later than [`Schedule::dead_letter_lateness_ms`] allows.
+    /// Ends a trigger that is past its deadline.
     #[prost(message, tag = "10")]
     SkipLate(SkipLate),
     /// Creates or replaces the settings of a topic.

@@ -126,7 +126,7 @@ pub struct Fail {
     pub error: String,
 }
 
-/// Dead-letters a fired trigger that is more overdue than its option `skip_when_later` allows.
+/// Ends a fired trigger that is past its deadline.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SkipLate {
     #[prost(string, tag = "1")]
@@ -135,4 +135,7 @@ pub struct SkipLate {
     pub id: String,
     #[prost(uint64, tag = "3")]
     pub generation: u64,
+    /// No leader has delivered this generation. Ignored below feature level 8.
+    #[prost(bool, tag = "4")]
+    pub was_never_delivered: bool,
 }

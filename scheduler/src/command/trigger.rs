@@ -31,7 +31,7 @@ pub struct Schedule {
     /// If absent, the topic's policy applies.
     #[prost(message, optional, tag = "8")]
     pub retry: Option<RetryPolicy>,
-    /// If the first delivery would be more than this late, the trigger is dead-lettered instead. 0 means no limit.
+    /// The lateness that gives it its [deadline](crate::record::DeadlineTerms). 0 means the topic's default.
     #[prost(uint64, tag = "9")]
     pub dead_letter_lateness_ms: u64,
     /// Hash of the request as it was sent. It distinguishes a retry from a different request with the same id.
@@ -52,6 +52,12 @@ pub struct Schedule {
     /// Ignored below feature level 4.
     #[prost(message, optional, boxed, tag = "15")]
     pub links: Option<Box<Links>>,
+    /// Its deadline makes it a dead letter even if it only waited. Ignored below feature level 8.
+    #[prost(bool, tag = "22")]
+    pub is_dead_letter_when_late: bool,
+    /// Its topic's default deadline does not bind it. Ignored below feature level 8.
+    #[prost(bool, tag = "23")]
+    pub ignores_default_deadline: bool,
 }
 
 /// A due time as requested, before apply resolves it.
@@ -241,6 +247,10 @@ pub struct Requeue {
     /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
     pub request_id: Bytes,
+    /// Set by a bulk requeue: the deadline stays, and a trigger that is past it is rejected. Otherwise the deadline
+    /// counts from now. Ignored below feature level 8.
+    #[prost(bool, tag = "5")]
+    pub keeps_deadline: bool,
 }
 
 /// Discards a dead letter. It leaves the list of dead letters, and its outcome stays dead-lettered.

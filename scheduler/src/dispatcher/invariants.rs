@@ -187,7 +187,7 @@ mod tests {
                 expired_leases: 0,
                 snoozes: 0,
                 firing_entry: FiringEntry { time: Timestamp::MIN, index: 1 },
-                skip_when_later: Delay::ZERO,
+                deadline_terms: Default::default(),
                 delay_by_links: Delay::ZERO,
                 has_links: false,
                 has_concurrency_key: false,

@@ -69,7 +69,7 @@ pub struct LateTrigger {
     pub topic: Arc<Topic>,
     pub id: Arc<str>,
     pub due: Timestamp,
-    /// When it was dispatched, or dead-lettered for lateness. If it was dispatched on time, when it was completed.
+    /// When it was dispatched, or skipped for lateness. If it was dispatched on time, when it was completed.
     pub lateness_ended_at: Timestamp,
     pub cause: LateCause,
     /// One or two words that refine the cause.
@@ -227,7 +227,7 @@ impl LatenessRecorder {
         self.slow_commits.push_back((index, now));
     }
 
-    /// Records a late row as it is dispatched, or dead-lettered for lateness. Returns the cause.
+    /// Records a late row as it is dispatched, or skipped for lateness. Returns the cause.
     pub fn record_late_delivery(
         &mut self,
         topic: &Arc<Topic>,

@@ -10,10 +10,11 @@ use bytes::Bytes;
 use super::late::LateCause;
 use crate::command::{CommandKind, FencingToken, TopicSettings};
 use crate::lane::{Generation, LaneId, Position, TopicId};
-use crate::record::{AttemptHistory, Meta};
+use crate::record::{AttemptHistory, DeadlineTerms, Meta};
 use crate::reply::{FiringEntry, Receipt, Refusal, Reply};
 use crate::store::StoreError;
 use crate::time::{Delay, Timestamp};
+use crate::upgrade::ApplyRule;
 
 /// Limits and delays of a dispatcher. They affect speed and memory, never outcomes.
 #[derive(Clone, Debug)]
@@ -159,9 +160,8 @@ pub struct FiredRow {
     pub snoozes: u32,
     /// The entry that fired it.
     pub firing_entry: FiringEntry,
-    /// If the first delivery would be more than this late, the trigger is dead-lettered instead. Zero means no limit.
-    pub skip_when_later: Delay,
-    /// How far its links have moved it past its own due time. Only `skip_when_later` counts this as lateness.
+    pub deadline_terms: DeadlineTerms,
+    /// How far its links have moved it past its own due time. Only a deadline counts this as lateness.
     pub delay_by_links: Delay,
     /// Whether `encoded_trigger` has links, which may hold the outputs of dependencies.
     pub has_links: bool,
@@ -193,11 +193,14 @@ impl FiredRow {
         self.attempt.saturating_add(self.snoozes)
     }
 
-    /// Returns whether `skip_when_later` forbids a first delivery this long after its position's time. Apply checks the
-    /// same condition for SkipLate.
-    pub(super) fn is_too_late_to_deliver(&self, overdue: Delay) -> bool {
-        let allowed_ms = self.skip_when_later.as_millis();
-        allowed_ms > 0 && overdue.as_millis().saturating_add(self.delay_by_links.as_millis()) > allowed_ms
+    /// Returns the last time at which it may be delivered. Apply makes the same calculation for SkipLate.
+    pub(super) fn deadline(&self, topic: &Topic, feature_level: u32) -> Option<Timestamp> {
+        if ApplyRule::Deadlines.applies_at(feature_level) {
+            return self.deadline_terms.deadline(&topic.settings);
+        }
+        let is_first_delivery = self.attempt == 1 && self.snoozes == 0;
+        let terms = self.deadline_terms.below_level_8(self.position.due, self.delay_by_links);
+        terms.deadline(&topic.settings).filter(|_| is_first_delivery)
     }
 }
 

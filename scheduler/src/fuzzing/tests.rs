@@ -121,7 +121,12 @@ fn log(rate_milli_per_second: u64, paused: bool) -> Vec<u8> {
                 }),
                 CommandKind::Fail(Fail { delivery: report("a4", generation(4), 1), error: "no".into() }),
                 CommandKind::Fail(Fail { delivery: report("a5", generation(5), 1), error: "no".into() }),
-                CommandKind::SkipLate(SkipLate { namespace: namespace(), id: "a6".into(), generation: generation(6) }),
+                CommandKind::SkipLate(SkipLate {
+                    namespace: namespace(),
+                    id: "a6".into(),
+                    generation: generation(6),
+                    was_never_delivered: true,
+                }),
                 CommandKind::Cancel(Cancel {
                     namespace: namespace(),
                     id: "a8".into(),

@@ -98,7 +98,12 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
         ("release", CommandKind::Release(Release { lane: 58, due: 5_000, generation: 4_097 })),
         (
             "skip-late",
-            CommandKind::SkipLate(SkipLate { namespace: namespace.clone(), id: id.clone(), generation: 4_097 }),
+            CommandKind::SkipLate(SkipLate {
+                namespace: namespace.clone(),
+                id: id.clone(),
+                generation: 4_097,
+                ..SkipLate::default()
+            }),
         ),
         (
             "set-topic",
@@ -116,6 +121,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
                 id: id.clone(),
                 expected_generation,
                 request_id: request.clone(),
+                ..Requeue::default()
             }),
         ),
         (

@@ -5,6 +5,7 @@
 
 mod campaigns;
 mod commands;
+mod deadlines;
 mod kept_rows;
 mod linked;
 
@@ -564,7 +565,7 @@ fn deletions(golden: &mut Golden) {
         id,
         namespace,
         name,
-        settings: default_topic_settings(),
+        settings: default_topic_settings_at(crate::upgrade::LEVEL_0_7),
         settings_version: 5,
         empty_at_last_sweep: false,
         deleted: true,
@@ -608,6 +609,7 @@ fn golden_bytes_survive_a_round_trip() {
     linked::new_tables(&mut golden);
     linked::old_tables(&mut golden);
     campaigns::rows(&mut golden);
+    deadlines::rows_and_entries(&mut golden);
     kept_rows::rows(&mut golden);
     kept_rows::attempt_times(&mut golden);
     golden.assert_all_files_used();

@@ -177,8 +177,12 @@ pub(super) fn executor_name(name: &str) -> Result<(), Refusal> {
     require(has_at_most_chars(name, 128), "executor", "at most 128 characters")
 }
 
-pub(super) fn retry_after(retry_after_ms: u64) -> Result<(), Refusal> {
-    require(retry_after_ms <= DAY_MS, "retry_after", "at most 24 h")
+pub(super) fn retry_after(retry_after_ms: u64, feature_level: u32) -> Result<(), Refusal> {
+    if ApplyRule::LongHandlerDelays.applies_at(feature_level) {
+        require(retry_after_ms <= 30 * DAY_MS, "retry_after", "at most 30 days")
+    } else {
+        require(retry_after_ms <= DAY_MS, "retry_after", "at most 24 h")
+    }
 }
 
 /// Truncates an error text to the stored length.

@@ -45,7 +45,7 @@ use context::ApplyContext;
 use domain::{Domain, DomainContext, DomainError, NoDomain};
 use lanes::{advance_released_mark, clear_completed_above_floor, raise_floor};
 use topics::delete::delete_topic;
-use topics::settings::{set_namespace, set_pause, set_topic};
+use topics::settings::{set_namespace, set_pause, set_topic, update_default_retry_policies};
 use topics::share::set_share;
 use triggers::fast_path::SimpleSchedule;
 use writer::PartitionWriter;
@@ -242,6 +242,9 @@ impl<D: Domain> Machine<D> {
         if partition.has(ApplyRule::KeepHistory) && !ApplyRule::KeepHistory.applies_at(old_level) {
             let mut ids = (0..partition.topics.len_including_deleted() as u32).map(TopicId);
             ids.try_for_each(|id| history::record_gap(&mut partition, id)).map_err(halt_reason)?;
+        }
+        if partition.has(ApplyRule::RetryForADay) && !ApplyRule::RetryForADay.applies_at(old_level) {
+            update_default_retry_policies(&mut partition);
         }
         sweep::continue_sweep(&mut partition, &mut self.meta, old_watermark, commands.len()).map_err(halt_reason)?;
         let mut context = ApplyContext::new(&mut partition);
@@ -481,7 +484,7 @@ fn apply_command(
         }
         CommandKind::CompleteRun(command) => context.complete_run(domain, &command),
         CommandKind::Release(command) => advance_released_mark(context.partition, command),
-        // Dead-letters a trigger that is later than its policy allows.
+        // Ends a trigger that is past its deadline.
         CommandKind::SkipLate(command) => {
             let namespace_and_id = Some((command.namespace.clone(), command.id.clone()));
             let reply = context.skip_late(command)?;

@@ -10,6 +10,14 @@ use crate::upgrade::ApplyRule;
 /// their delays must not grow without limit.
 const THROTTLE_STEPS_MAX: u32 = 6;
 
+/// A trigger whose lease has expired this often probably crashes its executors.
+const EXPIRED_LEASES_MAX: u32 = 5;
+
+/// Returns whether a trigger must not crash a further executor. One with its own limit of attempts may use them all.
+pub(super) fn has_too_many_expired_leases(own_policy: Option<&RetryPolicy>, expired_leases: u32) -> bool {
+    expired_leases >= EXPIRED_LEASES_MAX && own_policy.is_none_or(|policy| policy.max_attempts == 0)
+}
+
 /// Returns a trigger's retry policy, with unset fields taken from its topic. The topic's maximum never shortens the
 /// trigger's own initial backoff.
 pub fn effective_policy(trigger: Option<&RetryPolicy>, topic: &RetryPolicy, feature_level: u32) -> RetryPolicy {

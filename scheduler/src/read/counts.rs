@@ -158,6 +158,11 @@ pub fn unfinished_and_completed_counts(store: &dyn Read, lane: LaneId) -> Result
     Ok((unfinished_in_lane(store, lane)?, read_count(store, &keys::completions_counter(lane))?))
 }
 
+/// Returns how many triggers of a lane were aborted at their deadlines since the partition was created.
+pub fn expired_count(store: &dyn Read, lane: LaneId) -> Result<u64, StoreError> {
+    read_count(store, &keys::expired_counter(lane))
+}
+
 /// Counts a topic's triggers by state. It scans the triggers that have fired and not ended.
 pub fn topic_counts(store: &dyn Read, topic: TopicId) -> Result<TopicCounts, StoreError> {
     let watermark = meta(store)?.watermark();

@@ -99,6 +99,7 @@ fn decode_dispatcher_row(position: Position, value: &[u8]) -> Result<(FiredRow, 
     let trigger = TriggerRef::parse(value).ok_or_else(|| corrupt_row_error("trigger"))?;
     // The state of earlier attempts, which only a retry has.
     let history = trigger.attempt_history.as_deref();
+    let first_due = history.map_or(position.due, |history| Timestamp::from_millis(history.first_due_ms));
     let row = FiredRow {
         position,
         id: id.into(),
@@ -109,8 +110,7 @@ fn decode_dispatcher_row(position: Position, value: &[u8]) -> Result<(FiredRow, 
         expired_leases: history.map_or(0, |progress| progress.expired_leases),
         snoozes: history.map_or(0, |progress| progress.snoozes),
         firing_entry: history.map_or(FiringEntry { time: Timestamp::MIN, index: 0 }, trigger_state::first_firing_entry),
-        // The lateness beyond which the trigger is dead-lettered instead of delivered. 0 means no limit.
-        skip_when_later: Delay::from_millis(trigger.dead_letter_lateness_ms),
+        deadline_terms: trigger.deadline_terms(id, first_due),
         // How far its links have moved it past its own due time.
         delay_by_links: Delay::from_millis(trigger.blocked_ms),
         has_links: trigger.has_links,

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::command::HistoryLevel;
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
-use crate::record::history::{FailedAttempt, reduce_row};
+use crate::record::history::{FailedAttempt, reduce_row, restore_repeated_errors};
 use crate::record::{HistoryBlock, Topic, Trigger, corrupt_row_error, decode_ended_details, decode_id_and_trigger};
 use crate::reply::TriggerStatus;
 use crate::state::topics::Topics;
@@ -47,7 +47,7 @@ impl HistoryReader {
         let (topic, level) = self.topic_and_level(store, view.topic_id)?;
         let history_gap = topic.history_gap;
         let level = level.for_trigger(&view.id);
-        let history = if let Some(trigger) = &view.content {
+        let mut history = if let Some(trigger) = &view.content {
             let failures = failures_before_end(trigger, view.state, level);
             TriggerHistory { level: HistoryLevel::Full, failures, kept_content: None }
         } else if let Some(row) = self.row_of_ended_trigger(store, view.lane, view.position)?
@@ -63,6 +63,7 @@ impl HistoryReader {
                 if level == HistoryLevel::None || is_in_gap { HistoryLevel::None } else { HistoryLevel::Labels };
             TriggerHistory { level, failures: Vec::new(), kept_content: None }
         };
+        restore_repeated_errors(&mut history.failures);
         Ok(TriggerView { history: Some(Box::new(history)), ..view })
     }
 

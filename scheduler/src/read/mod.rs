@@ -46,8 +46,8 @@ pub use by_time::{TimePage, list_by_time, list_running};
 pub use campaigns::{CampaignQuery, campaigns};
 pub use counts::{
     MinuteCount, TopicCounts, count_by_due_time, count_due_in_minute, count_future_by_due_time, dead_letter_count,
-    minute_counts, minute_counts_between, retrying_trigger_count, topic_counts, unfinished_and_completed_counts,
-    unfinished_count,
+    expired_count, minute_counts, minute_counts_between, retrying_trigger_count, topic_counts,
+    unfinished_and_completed_counts, unfinished_count,
 };
 pub(crate) use dispatch::visit_completed_in_runs;
 pub use dispatch::{

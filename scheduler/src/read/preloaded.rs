@@ -1,4 +1,4 @@
-//! Speeds up reports on many topics. Each topic has 16 counters, most of which have no row, so one scan of all counters
+//! Speeds up reports on many topics. Each topic has 19 counters, most of which have no row, so one scan of all counters
 //! is much cheaper than a lookup of each.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use crate::keys;
 use crate::lane::LaneId;
 use crate::store::{Read, StoreError};
 
-const COUNTER_TABLES: [u8; 2] = [keys::UNFINISHED_COUNT, keys::COMPLETION_COUNT];
+const COUNTER_TABLES: [u8; 3] = [keys::UNFINISHED_COUNT, keys::COMPLETION_COUNT, keys::EXPIRED_COUNT];
 /// The number of topics from which the scan is worth its cost.
 const TOPICS_MIN: usize = 64;
 

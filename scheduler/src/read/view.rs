@@ -36,6 +36,8 @@ pub struct TriggerView {
     pub due: Timestamp,
     /// The requested due time, if that was before the watermark, or if links have delayed the trigger.
     pub requested_due: Option<Timestamp>,
+    /// The last time at which it may be delivered. `None` if it has no deadline, or has ended.
+    pub deadline: Option<Timestamp>,
     pub generation: Generation,
     /// For a completed trigger, one less than the number of the successful attempt.
     pub failed_attempts: u32,
@@ -44,7 +46,7 @@ pub struct TriggerView {
     pub first_scheduled_at: Timestamp,
     /// When the next retry is due.
     pub retry_at: Option<Timestamp>,
-    /// The error of the last failed attempt. After the end, it is set only if a dependency has cancelled the trigger.
+    /// The error of the last failed attempt. After the end, it is set only if a dependency or a deadline ended it.
     pub last_error: String,
     /// The payload, labels and other content. `None` once the trigger has ended.
     pub content: Option<Trigger>,
@@ -247,6 +249,9 @@ pub(super) fn assemble_view(
         position,
         due: receipt.due,
         requested_due: requested,
+        deadline: content
+            .as_ref()
+            .and_then(|trigger| trigger.deadline_terms(id, receipt.due).deadline(&topic.settings)),
         generation: position.generation,
         failed_attempts,
         first_scheduled_at: created,

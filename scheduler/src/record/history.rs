@@ -8,7 +8,7 @@ use crate::store::StoreError;
 use crate::upgrade::ApplyRule;
 
 use super::trigger_ref::{FieldValue, next_field};
-use super::{AttemptHistory, Trigger, corrupt_row_error, decode_trigger_id, encode_format_and_id};
+use super::{AttemptHistory, Trigger, corrupt_row_error, decode_trigger_id, encode_format_and_id, is_business_trigger};
 
 const FAILURES_MAX: usize = 10;
 /// The part of an error that feature level 6 keeps.
@@ -43,6 +43,9 @@ pub struct FailedAttempt {
     /// When the dead letter that it left was requeued. Since feature level 7.
     #[prost(uint64, optional, tag = "8")]
     pub requeued_ms: Option<u64>,
+    /// The number of an earlier failure in the list that stores this one's error, or 0. Since feature level 8.
+    #[prost(uint32, tag = "9")]
+    pub same_error_as: u32,
 }
 
 /// The triggers of a topic that ended before it began to keep history.
@@ -67,6 +70,7 @@ impl FailedAttempt {
             is_dead_lettered,
             delivered_ms: attempts.delivered_ms,
             requeued_ms: None,
+            same_error_as: 0,
         }
     }
 
@@ -82,23 +86,50 @@ impl FailedAttempt {
             self.error.truncate(self.error.floor_char_boundary(LEVEL_6_ERROR_BYTES_MAX));
         }
         self.number = self.number.max(failures.last().map_or(0, |last| last.number.saturating_add(1)));
+        // The failure that is removed may store the error of later ones.
+        restore_repeated_errors(failures);
         if failures.len() == FAILURES_MAX {
             failures.remove(1);
         }
         failures.push(self);
+        if ApplyRule::StoreRepeatedErrorsOnce.applies_at(feature_level) {
+            remove_repeated_errors(failures);
+        }
+    }
+}
+
+/// Replaces each error that an earlier failure has by a reference to that failure.
+fn remove_repeated_errors(failures: &mut [FailedAttempt]) {
+    for index in 1..failures.len() {
+        let (earlier, later) = failures.split_at_mut(index);
+        let failure = &mut later[0];
+        if !failure.error.is_empty()
+            && let Some(first) = earlier.iter().find(|first| first.error == failure.error)
+        {
+            failure.same_error_as = first.number;
+            failure.error.clear();
+        }
+    }
+}
+
+/// Gives each failure of a stored list its own error.
+pub(crate) fn restore_repeated_errors(failures: &mut [FailedAttempt]) {
+    for index in 1..failures.len() {
+        let (earlier, later) = failures.split_at_mut(index);
+        let failure = &mut later[0];
+        if let Some(first) = earlier.iter().find(|first| first.number == failure.same_error_as) {
+            failure.error.clone_from(&first.error);
+            failure.same_error_as = 0;
+        }
     }
 }
 
 impl HistoryLevel {
     /// Returns the level of a trigger whose topic has this level.
     ///
-    /// The triggers of businesses keep nothing, because an erasure of personal data does not reach kept rows. The work
-    /// of series and of debounced calls has such ids too, but its content is the caller's.
+    /// The triggers of businesses keep nothing, because an erasure of personal data does not reach kept rows.
     pub(crate) fn for_trigger(self, id: &str) -> HistoryLevel {
-        match id.strip_prefix("bosingak.") {
-            Some(rest) if !rest.starts_with("series.") && !rest.starts_with("debounce.") => HistoryLevel::None,
-            _ => self,
-        }
+        if is_business_trigger(id) { HistoryLevel::None } else { self }
     }
 }
 

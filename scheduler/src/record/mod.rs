@@ -11,6 +11,7 @@
 //! run that one entry fired.
 
 pub mod campaign;
+mod deadline;
 mod error_group;
 mod former_leases;
 pub mod history;
@@ -26,6 +27,7 @@ mod topic;
 mod trigger;
 mod trigger_ref;
 
+pub use deadline::DeadlineTerms;
 pub use error_group::error_group;
 pub use former_leases::LeaseDurationHistory;
 pub(crate) use history_block::{HistoryBlock, encode_history_block};
@@ -39,14 +41,15 @@ pub use namespace::{ALERT_TOPIC, EVERY_NAMESPACE, Namespace, SERIES_TIMER_TOPIC,
 pub use receipt::StoredReceipt;
 pub(crate) use run::run_visible_until;
 pub use run::{Run, RunGroup};
-pub use topic::{LaneMarks, Topic, default_topic_settings, is_built_in_topic};
+pub use topic::{LaneMarks, Topic, default_retry_policy, default_topic_settings, is_built_in_topic};
 pub(crate) use topic::{
-    decode_highest_deleted_topic_version, decode_topic_id, encode_highest_deleted_topic_version, encode_topic_id,
+    decode_highest_deleted_topic_version, decode_topic_id, default_topic_settings_at,
+    encode_highest_deleted_topic_version, encode_topic_id,
 };
 pub use trigger::{AttemptHistory, EndedTriggerDetails, Trigger};
 pub(crate) use trigger::{
     decode_ended_details, decode_id_and_trigger, decode_links, decode_trigger_id, encode_ended_details,
-    encode_format_and_id, encode_trigger,
+    encode_format_and_id, encode_trigger, is_business_trigger,
 };
 pub(crate) use trigger_ref::{TriggerRef, decode_campaign_name};
 

@@ -5,6 +5,7 @@ use crate::injected_bugs;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::store::StoreError;
 use crate::time::Timestamp;
+use crate::upgrade::{ApplyRule, FEATURE_LEVEL};
 
 use super::former_leases::{FormerLeaseDuration, LeaseDurationHistory};
 use super::history::HistoryGap;
@@ -106,17 +107,32 @@ pub fn is_built_in_topic(topic: &str) -> bool {
 
 /// Returns the settings of a topic that has not been configured.
 pub fn default_topic_settings() -> TopicSettings {
+    default_topic_settings_at(FEATURE_LEVEL)
+}
+
+/// Returns the retry policy of a topic that has not been configured.
+pub fn default_retry_policy(feature_level: u32) -> RetryPolicy {
+    let for_a_day = RetryPolicy {
+        max_attempts: 36,
+        initial_backoff_ms: 1_000,
+        max_backoff_ms: 3_600_000,
+        multiplier_percent: 200,
+        // 20 % jitter.
+        jitter_percent_plus_one: 21,
+    };
+    if ApplyRule::RetryForADay.applies_at(feature_level) {
+        for_a_day
+    } else {
+        RetryPolicy { max_attempts: 5, max_backoff_ms: 60_000, ..for_a_day }
+    }
+}
+
+/// Like [`default_topic_settings`], for apply, which must not depend on the build.
+pub(crate) fn default_topic_settings_at(feature_level: u32) -> TopicSettings {
     TopicSettings {
         paused: false,
         lease_ms: 30_000,
-        retry: Some(RetryPolicy {
-            max_attempts: 5,
-            initial_backoff_ms: 1_000,
-            max_backoff_ms: 60_000,
-            multiplier_percent: 200,
-            // 20 % jitter.
-            jitter_percent_plus_one: 21,
-        }),
+        retry: Some(default_retry_policy(feature_level)),
         // The zeros mean that there is no limit on the rate or the concurrency.
         rate_milli_per_second: 0,
         concurrency_per_partition: 0,

@@ -8,11 +8,11 @@ use prost::Message;
 use crate::command::{FencingToken, Label, LocalTime, RetryPolicy};
 use crate::lane::Generation;
 use crate::store::StoreError;
-use crate::time::Timestamp;
+use crate::time::{Delay, Timestamp};
 
 use super::history::FailedAttempt;
 use super::links::TriggerLinks;
-use super::{FORMAT_VERSION, FieldReader, campaign, corrupt_row_error};
+use super::{DeadlineTerms, FORMAT_VERSION, FieldReader, campaign, corrupt_row_error};
 
 /// The content of a trigger. Its id precedes this in the value, and its topic, class and position are in the key.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -28,7 +28,7 @@ pub struct Trigger {
     /// If absent, the topic's policy applies.
     #[prost(message, optional, tag = "4")]
     pub retry: Option<RetryPolicy>,
-    /// If the first delivery would be more than this late, the trigger is dead-lettered instead. 0 means no limit.
+    /// The lateness that gives it its [deadline](super::DeadlineTerms). 0 means the topic's default.
     #[prost(uint64, tag = "5")]
     pub dead_letter_lateness_ms: u64,
     /// The due time of this generation as the caller gave it, if that was a local time.
@@ -69,6 +69,12 @@ pub struct Trigger {
     /// Set in a [kept row](super::history) that has only labels and failures. Since feature level 6.
     #[prost(bool, tag = "17")]
     pub is_reduced: bool,
+    /// Whether its deadline makes it a dead letter even if it only waited. Since feature level 8.
+    #[prost(bool, tag = "20")]
+    pub is_dead_letter_when_late: bool,
+    /// Whether its topic's default deadline does not bind it. Since feature level 8.
+    #[prost(bool, tag = "21")]
+    pub ignores_default_deadline: bool,
 }
 
 /// A [`Trigger`] of which only the links are decoded.
@@ -85,7 +91,7 @@ pub struct EndedTriggerDetails {
     /// The output of a completed trigger. It may be encrypted.
     #[prost(bytes = "bytes", tag = "1")]
     pub output: Bytes,
-    /// The cause, if a dependency has cancelled the trigger.
+    /// The cause, if a dependency or its deadline has ended the trigger.
     #[prost(string, tag = "2")]
     pub error: String,
     /// The id of its parent, or empty. Since feature level 5.
@@ -110,6 +116,15 @@ impl Trigger {
     pub fn requested_due_if_earlier(&self, due: Timestamp) -> Option<Timestamp> {
         let due_before_blocking = (self.blocked_ms > 0).then(|| due.as_millis().saturating_sub(self.blocked_ms));
         self.requested_due_plus_one.checked_sub(1).or(due_before_blocking).map(Timestamp::from_millis)
+    }
+
+    /// Returns what determines its deadline. `due` is the due time of its first attempt.
+    pub fn deadline_terms(&self, id: &str, due: Timestamp) -> DeadlineTerms {
+        DeadlineTerms {
+            requested_due: self.requested_due_if_earlier(due).unwrap_or(due),
+            own_lateness: Delay::from_millis(self.dead_letter_lateness_ms),
+            ignores_topic_default: self.ignores_default_deadline || is_business_trigger(id),
+        }
     }
 
     /// Returns the key by which receivers detect a duplicate of this work.
@@ -170,6 +185,12 @@ pub struct AttemptHistory {
     /// When that attempt was delivered, if it is known. Since feature level 7.
     #[prost(uint64, optional, tag = "14")]
     pub delivered_ms: Option<u64>,
+}
+
+/// Returns whether a business owns the trigger with this id. The work of series and of debounced calls has a reserved id
+/// too, but is the caller's.
+pub(crate) fn is_business_trigger(id: &str) -> bool {
+    id.strip_prefix("bosingak.").is_some_and(|rest| !rest.starts_with("series.") && !rest.starts_with("debounce."))
 }
 
 /// Encodes a trigger's row: the format byte, the id with its length, and the trigger.

@@ -7,16 +7,18 @@ use prost::encoding::{WireType, decode_key, decode_varint};
 
 use crate::command::RetryPolicy;
 use crate::store::StoreError;
+use crate::time::{Delay, Timestamp};
 
-use super::{AttemptHistory, campaign, corrupt_row_error, decode_trigger_id};
+use super::{AttemptHistory, DeadlineTerms, campaign, corrupt_row_error, decode_trigger_id, is_business_trigger};
 
 /// The fields of an encoded [`Trigger`](super::Trigger) that the dispatcher needs. They have the same meanings.
 #[derive(Debug, Default)]
 pub(crate) struct TriggerRef<'a> {
     pub shard_key: &'a str,
     pub retry: Option<RetryPolicy>,
-    /// The lateness above which the trigger is dead-lettered instead of delivered. 0 means no limit.
     pub dead_letter_lateness_ms: u64,
+    pub ignores_default_deadline: bool,
+    pub requested_due_plus_one: u64,
     /// The state of its earlier attempts; `None` before the first retry or failure.
     pub attempt_history: Option<Box<AttemptHistory>>,
     pub has_links: bool,
@@ -36,6 +38,7 @@ impl<'a> TriggerRef<'a> {
                 (3, FieldValue::Bytes(label)) => check_label(label)?,
                 (4, FieldValue::Bytes(bytes)) => trigger.retry = Some(RetryPolicy::decode(bytes).ok()?),
                 (5, FieldValue::Number(number)) => trigger.dead_letter_lateness_ms = number,
+                (7, FieldValue::Number(number)) => trigger.requested_due_plus_one = number,
                 (10, FieldValue::Bytes(bytes)) => {
                     trigger.attempt_history = Some(Box::new(AttemptHistory::decode(bytes).ok()?))
                 }
@@ -47,12 +50,25 @@ impl<'a> TriggerRef<'a> {
                         std::iter::from_fn(|| next_field(&mut links)).any(|(tag, _)| tag == 9);
                 }
                 (14, FieldValue::Number(number)) => trigger.blocked_ms = number,
+                (21, FieldValue::Number(number)) => trigger.ignores_default_deadline = number != 0,
                 // Skips the fields that the dispatcher does not need.
-                (2 | 6, FieldValue::Bytes(_)) | (7..=9 | 12, FieldValue::Number(_)) | (15.., _) => {}
+                (2 | 6, FieldValue::Bytes(_)) | (8 | 9 | 12, FieldValue::Number(_)) | (15.., _) => {}
                 _ => return None,
             }
         }
         Some(trigger)
+    }
+
+    /// Like [`Trigger::deadline_terms`](super::Trigger::deadline_terms).
+    pub fn deadline_terms(&self, id: &str, due: Timestamp) -> DeadlineTerms {
+        let due_before_blocking = due.as_millis().saturating_sub(self.blocked_ms);
+        DeadlineTerms {
+            requested_due: Timestamp::from_millis(
+                self.requested_due_plus_one.checked_sub(1).unwrap_or(due_before_blocking),
+            ),
+            own_lateness: Delay::from_millis(self.dead_letter_lateness_ms),
+            ignores_topic_default: self.ignores_default_deadline || is_business_trigger(id),
+        }
     }
 }
 
@@ -140,14 +156,15 @@ mod tests {
             is_counted_in_campaign: true,
             failures: vec![Default::default()],
             is_reduced: true,
+            is_dead_letter_when_late: true,
+            ignores_default_deadline: true,
         }
     }
 
     fn check(found: &TriggerRef<'_>, trigger: &Trigger) {
-        assert_eq!(
-            (found.shard_key, found.dead_letter_lateness_ms),
-            (&*trigger.shard_key, trigger.dead_letter_lateness_ms)
-        );
+        let due = Timestamp::from_millis(1_000);
+        assert_eq!(found.shard_key, trigger.shard_key);
+        assert_eq!(found.deadline_terms("id", due), trigger.deadline_terms("id", due));
         assert_eq!(found.has_concurrency_key, trigger.links.as_ref().is_some_and(|links| links.concurrency.is_some()));
         assert_eq!((found.has_links, found.blocked_ms), (trigger.links.is_some(), trigger.blocked_ms));
     }
@@ -161,7 +178,7 @@ mod tests {
 
     #[test]
     fn reads_the_encoding_of_prost() {
-        for trigger in [Trigger::default(), full()] {
+        for trigger in [Trigger::default(), full(), Trigger { requested_due_plus_one: 0, ..full() }] {
             let row = trigger.encode_to_vec();
             let found = TriggerRef::parse(&row).unwrap();
             check(&found, &trigger);

@@ -163,7 +163,7 @@ fn rule_for_table(tag: u8) -> Option<TableRule> {
         keys::CONCURRENCY_QUEUE => TableRule::ConcurrencyQueues,
         keys::FOLLOW_UP => TableRule::FollowUps,
         keys::CAMPAIGN => TableRule::Campaigns,
-        keys::CAMPAIGN_EXPIRY => TableRule::FirstChild,
+        keys::CAMPAIGN_EXPIRY | keys::EXPIRED_COUNT => TableRule::FirstChild,
         keys::HISTORY_BLOCK => TableRule::HistoryBlocks,
         keys::DUE_PER_MINUTE_COUNT
         | keys::HISTORY_BLOCK_EXPIRY

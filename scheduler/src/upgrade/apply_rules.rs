@@ -120,5 +120,17 @@ crate::define_apply_rules! {
         RememberFormerRetention,
         /// A topic stores a default deadline, and who has set its retry policy.
         TopicDeadlineAndRetryOrigin,
+        /// The default policy has 36 attempts and a backoff of up to an hour. A partition's first entry at this level
+        /// gives it to the topics that were never configured, or are deleted.
+        RetryForADay,
+        /// The fifth expired lease makes a dead letter, unless the trigger has its own limit of attempts.
+        LimitExpiredLeases,
+        /// A handler may ask for a delay of 30 days, instead of one day.
+        LongHandlerDelays,
+        /// A trigger's list of failures stores each error once.
+        StoreRepeatedErrorsOnce,
+        /// A deadline counts from the requested due time, and binds every attempt and every bulk requeue. A topic may
+        /// have a default. A trigger that only waited too long is aborted.
+        Deadlines,
     }
 }

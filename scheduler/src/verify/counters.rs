@@ -14,7 +14,7 @@ use super::{LaneTally, Verifier, describe, has_minute_counters};
 impl Verifier<'_> {
     pub(super) fn check_counters(&mut self) -> Result<(), StoreError> {
         self.check_minute_counters()?;
-        for table_tag in [keys::UNFINISHED_COUNT, keys::COMPLETION_COUNT] {
+        for table_tag in [keys::UNFINISHED_COUNT, keys::COMPLETION_COUNT, keys::EXPIRED_COUNT] {
             self.for_each_row(table_tag, |verifier, key, value| {
                 let is_known_lane = verifier.known_lane_or_report(key).is_some();
                 if is_known_lane && (key.len() != 5 || value.len() != 8) {

@@ -68,6 +68,7 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
         Some(&keys::DELETED_TOPIC_VERSION) => "highest version of a deleted topic".to_owned(),
         Some(&keys::ERASURE) => "time of an erasure".to_owned(),
         Some(&keys::COMPLETION_COUNT) => format!("counter of completions{}", lane()),
+        Some(&keys::EXPIRED_COUNT) => format!("counter of triggers past their deadlines{}", lane()),
         Some(&keys::ENDED_TRIGGER_EXPIRY) => match keys::decode_expiry_key(key).filter(|_| key.len() == 25) {
             Some((until, hash)) => format!("expiry of the id with the hash {}, visible until {until}", hex(&hash.0)),
             None => "expiry of an id with a malformed key".to_owned(),

@@ -279,8 +279,8 @@ impl Verifier<'_> {
     /// Reports rows that belong to no known table, and counts the domain rows.
     fn check_unknown_rows(&mut self) -> Result<(), StoreError> {
         let store = self.store;
-        // `HISTORY_BLOCK_EXPIRY` is the highest tag of the scheduler's tables.
-        let first_unused_tag = keys::HISTORY_BLOCK_EXPIRY + 1;
+        // `EXPIRED_COUNT` is the highest tag of the scheduler's tables.
+        let first_unused_tag = keys::EXPIRED_COUNT + 1;
         // The first byte of a key is the tag of its table. These are the gaps between the tags in use.
         for (from, to) in
             [(0, keys::META), (keys::LANE_MARKS + 1, keys::TRIGGER), (first_unused_tag, keys::FIRST_DOMAIN_TABLE_TAG)]

@@ -4,6 +4,7 @@ mod abort;
 mod activity;
 mod busy;
 mod cases;
+mod deadlines;
 mod deferral;
 mod floors;
 mod handover;

@@ -9,6 +9,7 @@ use scheduler::command::run_codec;
 use scheduler::command::{CommandKind, DeliveryRef};
 use scheduler::dispatcher::{FiredRow, Marks, RowLocation, RowSource, ScanProgress, Topic};
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
+use scheduler::record::DeadlineTerms;
 use scheduler::reply::{self, Effect, FiringEntry, Receipt, Refusal, Reply};
 use scheduler::store::StoreError;
 use scheduler::time::{Delay, Timestamp};
@@ -311,7 +312,11 @@ impl RowSource for Store {
                 expired_leases: if live.id.starts_with(SUSPECT) { 2 } else { 0 },
                 snoozes: 0,
                 firing_entry: self.fired(lane, position),
-                skip_when_later: live.skip_when_later,
+                deadline_terms: DeadlineTerms {
+                    requested_due: Timestamp::from_millis(live.due.as_millis() - live.blocked.as_millis()),
+                    own_lateness: live.skip_when_later,
+                    ignores_topic_default: false,
+                },
                 delay_by_links: live.blocked,
                 has_links: self.has_links,
                 has_concurrency_key: live.id.starts_with(KEYED),

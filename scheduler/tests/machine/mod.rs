@@ -3,6 +3,7 @@
 mod agreement;
 mod campaigns;
 mod conditions;
+mod deadlines;
 mod domains;
 mod erasure;
 mod harness;
@@ -14,6 +15,7 @@ mod model;
 mod pause;
 mod random;
 mod regressions;
+mod retries;
 mod run_ids;
 mod script;
 mod split;

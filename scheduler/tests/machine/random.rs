@@ -38,7 +38,7 @@ enum Op {
     Release { topic: u8, class: u8, pick: u64 },
     SetTopic { topic: u8, paused: bool, rate: bool, long: bool, version: u64, history: i32 },
     DeleteTopic { topic: u8, version: u64 },
-    Requeue(u8),
+    Requeue(u8, bool),
     Drop(u8),
     Abort(u8),
     RetryNow(u8),
@@ -75,14 +75,14 @@ fn op() -> impl Strategy<Value = Op> {
         2 => (id(), 1u32..3, any::<bool>()).prop_map(|(id, attempt, stale)| Op::Complete(id, attempt, stale)),
         3 => (id(), 1u32..4).prop_map(|(id, attempt)| Op::Retry(id, attempt)),
         1 => (id(), 1u32..3).prop_map(|(id, attempt)| Op::Fail(id, attempt)),
-        1 => id().prop_map(Op::SkipLate),
+        2 => id().prop_map(Op::SkipLate),
         6 => (topic(), 0u32..4, any::<u64>()).prop_map(|(topic, class, pick)| Op::Run { topic, class, pick }),
         4 => (topic(), 0u8..7, any::<u64>()).prop_map(|(topic, class, pick)| Op::Floor { topic, class, pick }),
         4 => (topic(), 0u8..4, any::<u64>(), any::<u64>()).prop_map(|(topic, class, from, pick)| Op::Clear { topic, class, from, pick }),
         2 => (topic(), 0u8..7, any::<u64>()).prop_map(|(topic, class, pick)| Op::Release { topic, class, pick }),
         2 => (topic(), any::<bool>(), any::<bool>(), any::<bool>(), 0u64..3, 0..3).prop_map(|(topic, paused, rate, long, version, history)| Op::SetTopic { topic, paused, rate, long, version, history }),
         2 => (topic(), 0u64..3).prop_map(|(topic, version)| Op::DeleteTopic { topic, version }),
-        1 => id().prop_map(Op::Requeue),
+        1 => (id(), any::<bool>()).prop_map(|(id, keeps_deadline)| Op::Requeue(id, keeps_deadline)),
         1 => id().prop_map(Op::Drop),
         2 => id().prop_map(Op::Abort),
         2 => id().prop_map(Op::RetryNow),
@@ -175,6 +175,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> CommandKind {
             namespace: namespace(),
             id: id(number),
             generation: generation(number).number(),
+            was_never_delivered: false,
         }),
         Op::Run { topic, class, pick } => {
             let (number, lane) = lane(*topic, *class);
@@ -239,7 +240,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> CommandKind {
                 max_run_ms: 0,
                 history: *history,
                 pause_stamp: 0,
-                deadline_ms: 0,
+                deadline_ms: if *history == 2 { 3_000 } else { 0 },
                 retry_origin: None,
                 retention_ms: if *long { 100_000 } else { 2_000 },
             };
@@ -261,9 +262,12 @@ fn resolve(op: &Op, model: &Model, time: u64) -> CommandKind {
                 pause_stamp: 0,
             })
         }
-        Op::Requeue(number) => {
-            CommandKind::Requeue(Requeue { namespace: namespace(), id: id(number), ..Requeue::default() })
-        }
+        &Op::Requeue(ref number, keeps_deadline) => CommandKind::Requeue(Requeue {
+            namespace: namespace(),
+            id: id(number),
+            keeps_deadline,
+            ..Requeue::default()
+        }),
         Op::Drop(number) => CommandKind::Drop(Drop { namespace: namespace(), id: id(number), ..Drop::default() }),
     }
 }
@@ -579,7 +583,8 @@ fn wild_command() -> impl Strategy<Value = CommandKind> {
         (text(), text(), number()).prop_map(|(namespace, id, generation)| CommandKind::SkipLate(SkipLate {
             namespace,
             id,
-            generation
+            generation,
+            was_never_delivered: generation % 2 == 0,
         })),
         (text(), text(), number(), policy(), number(), number()).prop_map(
             |(namespace, topic, version, retry, lease_ms, retention_ms)| CommandKind::SetTopic(SetTopic {
@@ -590,7 +595,13 @@ fn wild_command() -> impl Strategy<Value = CommandKind> {
             })
         ),
         (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| {
-            CommandKind::Requeue(Requeue { namespace, id, expected_generation, request_id: request })
+            CommandKind::Requeue(Requeue {
+                namespace,
+                id,
+                expected_generation,
+                request_id: request,
+                keeps_deadline: true,
+            })
         }),
         (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| {
             CommandKind::Drop(Drop { namespace, id, expected_generation, request_id: request })

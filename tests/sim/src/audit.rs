@@ -92,6 +92,7 @@ pub fn check(world: &mut World, others: &[&Node]) -> Vec<(String, String)> {
     let too_fast = world.topics.iter().flat_map(|topics| &topics.broken);
     found.extend(too_fast.map(|what| (topics::PACE.to_owned(), what.clone())));
     found.extend(world.rate_exceeded.take().map(|what| (delivery_rate::PROMISE.to_owned(), what)));
+    found.extend(world.deadlines.broken.take().map(|what| (crate::world::deadlines::PROMISE.to_owned(), what)));
     world.coverage.undecided += verdict.checked.undecided as u64;
     world.coverage.searched += verdict.checked.searched as u64;
     found

@@ -5,6 +5,7 @@ use scheduler::injected_bugs::Bug;
 
 use crate::coverage::Agreement;
 use crate::delivery_rate;
+use crate::world::deadlines;
 use crate::world::workloads::gifts::stranded;
 use crate::world::workloads::sales::wallets::ONCE;
 use crate::world::workloads::topics::{PACE, STANDING};
@@ -41,7 +42,7 @@ const MONEY: &str = checkers::gifts::PROMISES[4];
 const CORE: &str = "core";
 
 /// Every injected bug. Some are listed twice, once for each consensus implementation.
-pub const INJECTED: [InjectedBug; 57] = [
+pub const INJECTED: [InjectedBug; 58] = [
     ideal(Bug::AcknowledgesBeforeSync, "acknowledges-before-sync", &[LOST, REPLICAS], 515),
     ideal(Bug::CommitsAlone, "commits-alone", &[LOST, REPLICAS], 5),
     ideal(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 31),
@@ -91,6 +92,7 @@ pub const INJECTED: [InjectedBug; 57] = [
     ideal(Bug::KeepsLaterHolder, "keeps-later-holder", &[links::LIMIT], 28),
     ideal(Bug::ForgetsSuccessor, "forgets-successor", &[links::GOES_ON], 174),
     ideal(Bug::HandoverUsesAttempt, "handover-uses-attempt", &[CORE], 104),
+    ideal(Bug::RetriesIgnoreDeadline, "retries-ignore-deadline", &[deadlines::PROMISE], 6),
     openraft(Bug::FlushReportedEarly, "flush-reported-early", &[CORE], 2),
     openraft(Bug::VoteNotSynced, "vote-not-synced", &[CORE], 9),
     openraft(Bug::TrustsAfterHandOver, "trusts-after-hand-over", &[CORE, FENCING], 4),

@@ -122,6 +122,12 @@ counters! {
     second_attempts: "required",
     /// Leases that expired and were logged as a failed attempt.
     leases_expired: "required",
+    /// Deliveries of triggers that have a deadline.
+    deliveries_before_deadline: "required",
+    /// Triggers that a leader found to be past their deadlines.
+    skipped_late: "required",
+    /// Triggers that were aborted at their deadlines.
+    expired: "required",
     /// Leases extended.
     extended: "required",
     /// Leases adopted by a new leader or stream.

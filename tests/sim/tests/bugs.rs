@@ -82,6 +82,7 @@ found! {
     keeps_later_holder Ideal KeepsLaterHolder
     forgets_successor Ideal ForgetsSuccessor
     handover_uses_attempt Ideal HandoverUsesAttempt
+    retries_ignore_deadline Ideal RetriesIgnoreDeadline
     flush_reported_early Openraft FlushReportedEarly
     vote_not_synced Openraft VoteNotSynced
     trusts_after_hand_over Openraft TrustsAfterHandOver

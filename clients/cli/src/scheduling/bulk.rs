@@ -278,7 +278,14 @@ fn describe_excluded_triggers(action: BulkAction, preview: &PreviewBulkResponse)
     let series = preview.kept_series;
     let others = preview.kept.saturating_sub(debounced + series);
     let kinds = if acts_on_dead_letters(action) {
-        vec![(others, "dead letter", " of gifts, orders, payments or series; use the commands of their owners")]
+        vec![
+            (others, "dead letter", " of gifts, orders, payments or series; use the commands of their owners"),
+            (
+                preview.past_deadline,
+                "dead letter",
+                " past the deadline; `bosingak dead-letter requeue ID` runs one anyway",
+            ),
+        ]
     } else if action == BulkAction::Skip {
         vec![(preview.kept, "blocked trigger", ABORT_ADVICE), (preview.left_pending, "future trigger", ABORT_ADVICE)]
     } else {

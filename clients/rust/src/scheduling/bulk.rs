@@ -25,6 +25,7 @@ impl Client {
             total.kept_debounced += page.kept_debounced;
             total.kept_series += page.kept_series;
             total.left_pending += page.left_pending;
+            total.past_deadline += page.past_deadline;
             total.first.extend(page.first);
             total.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
             total.first.truncate(SAMPLES_MAX);

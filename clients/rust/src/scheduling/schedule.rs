@@ -156,7 +156,7 @@ impl<'a> Schedule<'a> {
         self
     }
 
-    /// Dead-letters the trigger if its first delivery would be more than `lateness` late (1 s to 30 d).
+    /// Sets the deadline: no attempt is delivered more than `lateness` after the due time (1 s to 30 d).
     pub fn skip_when_later_than(mut self, lateness: Duration) -> Self {
         match lateness.try_into() {
             Ok(lateness) => {

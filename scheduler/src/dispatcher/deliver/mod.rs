@@ -5,6 +5,7 @@
 //! turns therefore come before priority, and a tenant gains nothing by marking everything urgent. Within a namespace,
 //! priority comes first, because there the executors' credit is the scarce resource.
 
+mod deadlines;
 mod suspects;
 mod timed_offers;
 mod topic;

@@ -146,7 +146,19 @@ impl Dispatcher {
         let mut rows = Vec::new();
         source.read_unended_rows(topic.lanes[lane_index].id, position, position, 1, usize::MAX, &mut rows)?;
         // Without a row, the suspect has ended in an entry that the dispatcher will see next.
-        let Some((row, state)) = rows.pop().zip(self.sessions.get_mut(session)) else { return Ok(None) };
+        let Some(row) = rows.pop() else { return Ok(None) };
+        if self.topics.get(&id).is_some_and(|topic| self.is_past_deadline(topic, &row, now)) {
+            self.with_topic(id, |this, topic| {
+                this.skip_late_row(topic, lane_index, &row);
+                Some(())
+            });
+            // The next poll takes the next suspect.
+            self.delivery.wake_at = Some(now.uptime);
+            return Ok(None);
+        }
+        let Some((topic, state)) = self.topics.get_mut(&id).zip(self.sessions.get_mut(session)) else {
+            return Ok(None);
+        };
         topic.charge_limits(1);
         // The response to a report needs no credit.
         state.credit += u32::from(state.reports_occupancy_for(&topic.info.name));

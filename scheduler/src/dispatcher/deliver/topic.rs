@@ -9,14 +9,13 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::{TopicVisit, earlier};
-use crate::command::{CommandKind, SkipLate};
 use crate::dispatcher::lanes::{DeliverySideEffect, LaneState};
-use crate::dispatcher::leases::{Lease, LeasePhase, Leases};
+use crate::dispatcher::leases::{Lease, LeasePhase};
 use crate::dispatcher::priority::retry_debt_of;
 use crate::dispatcher::types::{Action, Config, Delivery, FiredRow, SessionId, WaitCause};
 use crate::dispatcher::{Dispatcher, Sessions, TopicState};
 use crate::injected_bugs::{self, Bug};
-use crate::lane::{Generation, Position, TopicId};
+use crate::lane::{Position, TopicId};
 use crate::store::StoreError;
 use crate::time::{Now, Timestamp, Uptime};
 use crate::upgrade::ApplyRule;
@@ -45,8 +44,8 @@ struct VisitProgress {
     reads: u32,
     /// Whether the last pass held rows back for the grace period.
     waits_for_grace: bool,
-    /// The commands that dead-letter rows whose first delivery would be too late.
-    skip_commands: Vec<(Generation, SkipLate)>,
+    /// The part of `rows_taken` that was past its deadline.
+    rows_skipped: usize,
     /// Executors whose shards must move.
     stalled_sessions: Vec<SessionId>,
     read_error: Option<StoreError>,
@@ -63,10 +62,6 @@ impl Dispatcher {
     ) -> Result<usize, StoreError> {
         let progress = self.with_topic(id, |this, topic| this.visit_topic(id, topic, visit, actions));
         let Some(progress) = progress else { return Ok(0) };
-        for (generation, command) in progress.skip_commands {
-            // `None`: no caller waits for the result.
-            self.proposals.propose_single_command(CommandKind::SkipLate(command), self.leases.get(generation), None);
-        }
         for session in progress.stalled_sessions {
             self.mark_stalled_and_move_shards(session);
         }
@@ -232,7 +227,9 @@ impl Dispatcher {
         let row = topic.lanes[lane_index].pop_ready_row(member)?;
         self.total_ready_bytes -= row.encoded_trigger.len();
         let session = topic.shards.members()[member].session;
+        let is_too_late = self.is_past_deadline(topic, &row, now);
         if row.runs_alone(&topic.info)
+            && !is_too_late
             && self.sessions.get(session).is_some_and(|state| !topic.may_send_suspect_to(now, state))
         {
             topic.lanes[lane_index].suspects.insert(row.position);
@@ -261,10 +258,9 @@ impl Dispatcher {
             let wait_cause = if mostly_paused { Some(WaitCause::Paused) } else { lane.delivery_wait_cause };
             self.lateness.record_late_delivery(&topic.info, &row, delivery_time, lane.firing_wait_cause, wait_cause)
         });
-        if is_first_attempt && row.is_too_late_to_deliver(overdue) {
-            progress
-                .skip_commands
-                .push((row.position.generation, topic.withhold_row_to_skip(&mut self.leases, lane_index, &row)));
+        if is_too_late {
+            progress.rows_skipped += 1;
+            self.skip_late_row(topic, lane_index, &row);
             return Some(());
         }
         let delivery = self.lease_row(topic, lane_index, row, session, is_late, now)?;
@@ -306,6 +302,7 @@ impl Dispatcher {
             is_poll: state.is_poll,
             process_or_poll_id: state.process_or_poll_id,
             is_offer,
+            latest_claim: row.deadline(&topic.info, self.feature_level).unwrap_or(Timestamp::MAX),
             duration_sent_to_executor: lease_duration,
             started_at: now.uptime,
             delivered_at,
@@ -364,14 +361,14 @@ impl Dispatcher {
             // More rows may lie behind a hot shard.
             self.delivery.wake_at = Some(now);
         }
-        if taken == limits.concurrency && !progress.skip_commands.is_empty() {
-            // The skipped rows have left their concurrency slots free.
+        if taken == limits.rows_max && progress.rows_skipped > 0 {
+            // The skipped rows have used neither concurrency slots nor the rate.
             self.delivery.wake_at = Some(now);
         }
         if taken < visit.rows_max {
             topic.exhausted_in_poll[visit.priority] = self.delivery.poll_number;
         }
-        topic.charge_limits(taken);
+        topic.charge_limits(taken - progress.rows_skipped);
         if let Some(rate) = limits.rate_milli
             && taken == limits.rate_tokens
             && has_backlog(topic, visit)
@@ -414,16 +411,6 @@ impl TopicState {
         if self.partition_rate_limit_milli().is_some() {
             self.delivery_bucket.take(taken as u64);
         }
-    }
-
-    /// Gives a row that is too late a lease without an executor, so that no further read queues it again. Returns the
-    /// command that skips it.
-    fn withhold_row_to_skip(&mut self, leases: &mut Leases, lane_index: usize, row: &FiredRow) -> SkipLate {
-        let lease = Lease::without_session(row.location(self.lanes[lane_index].id), row.id.clone(), "".into());
-        self.lanes[lane_index].mark_leased(row.position);
-        leases.insert(lease);
-        let namespace = self.info.namespace.to_string();
-        SkipLate { namespace, id: row.id.to_string(), generation: row.position.generation.number() }
     }
 }
 

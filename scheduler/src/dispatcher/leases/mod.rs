@@ -74,9 +74,13 @@ impl Dispatcher {
     /// A claim is part of a lease renewal, so it needs no log entry.
     pub fn claim_offers(&mut self, now: Now, leases: &[ExecutorLeaseRef]) {
         for lease in leases {
-            if self.leases.find_in_flight(lease, &self.topics).is_some_and(|held| held.is_offer)
-                && let Some(held) = self.leases.get_mut(lease.generation)
-            {
+            let Some(offer) = self.leases.find_in_flight(lease, &self.topics).filter(|held| held.is_offer) else {
+                continue;
+            };
+            if now.time > offer.latest_claim {
+                // An executor may keep an offer for minutes. The row is read again, and then skipped.
+                self.take_back_for_redelivery(now, lease.generation, DeliverySideEffect::NoEffect);
+            } else if let Some(held) = self.leases.get_mut(lease.generation) {
                 held.is_offer = false;
                 held.started_at = now.uptime;
             }

@@ -41,6 +41,8 @@ pub struct Lease {
     pub is_unconfirmed: bool,
     /// Whether it is an [offer](crate::dispatcher::Delivery::is_offer) that has not been claimed.
     pub is_offer: bool,
+    /// The trigger's deadline, after which an offer cannot be claimed.
+    pub latest_claim: Timestamp,
     /// The length of the lease that the delivery stated, by which the executor times its extensions. If an earlier
     /// leader made the delivery, the longest that it can have stated.
     pub duration_sent_to_executor: Delay,
@@ -75,6 +77,7 @@ impl Lease {
             outlasts_new_stream: false,
             is_unconfirmed: false,
             is_offer: false,
+            latest_claim: Timestamp::MAX,
             duration_sent_to_executor: Delay::ZERO,
             started_at: Uptime::MAX,
             delivered_at: None,
@@ -287,6 +290,7 @@ mod tests {
             outlasts_new_stream: false,
             is_unconfirmed: false,
             is_offer: false,
+            latest_claim: Timestamp::MAX,
             duration_sent_to_executor: Delay::ZERO,
             started_at: Uptime::default(),
             delivered_at: None,

@@ -7,7 +7,7 @@ use crate::command::{DeleteTopic, SetPause, TopicSettings};
 use crate::keys;
 use crate::machine::{CommandError, PartitionWriter, check, history};
 use crate::read;
-use crate::record::{Topic, default_topic_settings, encode_highest_deleted_topic_version};
+use crate::record::{Topic, default_topic_settings_at, encode_highest_deleted_topic_version};
 use crate::reply::{Refusal, Reply};
 
 use super::settings::store_topic_and_update_marks;
@@ -31,7 +31,7 @@ pub(crate) fn delete_topic(
     if topic.settings_version > 0 && version <= topic.settings_version {
         return Err(Refusal::StaleTopicVersion { given: version, found: topic.settings_version }.into());
     }
-    let mut settings = TopicSettings { pause_stamp, ..default_topic_settings() };
+    let mut settings = TopicSettings { pause_stamp, ..default_topic_settings_at(partition.feature_level) };
     // A stored pause that is newer than the deletion stays in force.
     SetPause::from_topic_settings(namespace, name, &topic.settings).apply_if_newer(&mut settings);
     share::adapt_to_settings(&mut topic, &settings, partition.now);

@@ -46,7 +46,7 @@ pub(crate) fn find_or_create_topic(
     // The pause may be that of the topic's own namespace, or that of all namespaces.
     let namespace_paused = partition.has(ApplyRule::NamespaceSettings)
         && read::namespace_whose_pause_applies(partition.buffered_store, namespace, name)?.is_some();
-    let mut settings = crate::record::default_topic_settings();
+    let mut settings = crate::record::default_topic_settings_at(partition.feature_level);
     if partition.has(ApplyRule::ShortSeriesTimerRetention) && name == crate::record::SERIES_TIMER_TOPIC {
         // Every occurrence of a series has a timer, and ended timers are never read.
         settings.retention_ms = 1_000;
@@ -184,6 +184,9 @@ fn reuse_number(partition: &mut PartitionWriter<'_, '_>, mut topic: Topic) {
         let lane = LaneId::new(id, class);
         partition.buffered_store.delete(&keys::unfinished_counter(lane));
         partition.buffered_store.delete(&keys::completions_counter(lane));
+        if partition.has(ApplyRule::Deadlines) {
+            partition.buffered_store.delete(&keys::expired_counter(lane));
+        }
         if class.is_first_attempt() {
             partition.buffered_store.delete_range(
                 &keys::first_run_key_for(lane, Position::MIN),

@@ -9,12 +9,12 @@ use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::machine::lanes::record_firing_of_held_back;
 use crate::machine::{CommandError, PartitionWriter, check, history, invalid};
 use crate::read;
-use crate::record::{EVERY_NAMESPACE, LaneMarks, Namespace};
+use crate::record::{EVERY_NAMESPACE, LaneMarks, Namespace, Topic, default_retry_policy};
 use crate::reply::{Effect, Refusal, Reply};
 use crate::upgrade::ApplyRule;
 
 use super::limits::TopicCreationLimits;
-use super::numbers::find_or_create_topic;
+use super::numbers::{find_or_create_topic, rewrite_topic};
 use super::share;
 
 /// Creates or replaces the settings of a topic.
@@ -74,6 +74,17 @@ pub(crate) fn set_topic(partition: &mut PartitionWriter<'_, '_>, command: SetTop
     });
     store_topic_and_update_marks(partition, id, partition.position_if_due_now());
     Ok(Reply::Done)
+}
+
+/// Gives the default retry policy of the level in force to the topics that were never configured, or are deleted. A
+/// configured topic keeps its policy, because one that was chosen looks like one that was copied from the default.
+pub(crate) fn update_default_retry_policies(partition: &mut PartitionWriter<'_, '_>) {
+    let has_default = |topic: &&Topic| topic.settings_version == 0 || topic.deleted;
+    let topics: Vec<Topic> = partition.topics.iter().filter(has_default).cloned().collect();
+    for mut topic in topics {
+        topic.settings.retry = Some(default_retry_policy(partition.feature_level));
+        rewrite_topic(partition, topic);
+    }
 }
 
 /// Replaces the settings of a namespace.

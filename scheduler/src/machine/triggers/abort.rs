@@ -16,6 +16,11 @@ impl ApplyContext<'_, '_> {
     /// Ends a fired trigger as aborted, and one that has not fired as cancelled. An executor's outcome that comes later
     /// in the log gets the reply `AlreadyDecided`.
     pub(crate) fn abort(&mut self, command: Abort) -> Result<Reply, CommandError> {
+        self.abort_with_cause(command, "")
+    }
+
+    /// Like [`abort`](Self::abort). The ended trigger shows `cause` as its error.
+    pub(super) fn abort_with_cause(&mut self, command: Abort, cause: &str) -> Result<Reply, CommandError> {
         let Abort { namespace, id, expected_generation, request_id, undelivered_generation } = command;
         let lookup =
             match self.find_trigger_or_replay(&namespace, &id, expected_generation, &request_id, RequestKind::Abort)? {
@@ -74,9 +79,9 @@ impl ApplyContext<'_, '_> {
         if outcome == TriggerStatus::Aborted {
             self.partition.push_effect(Effect::Aborted { lane, position });
         }
-        // The trigger ends outside a run, so a row with its details replaces its row. An abort has no error or output
-        // to store there.
-        self.end_individually(lookup.id_hash, &id, record, first_lane, &receipt, EndedTriggerDetails::default())?;
+        // The trigger ends outside a run, so a row with its details replaces its row.
+        let details = EndedTriggerDetails { error: cause.to_owned(), ..EndedTriggerDetails::default() };
+        self.end_individually(lookup.id_hash, &id, record, first_lane, &receipt, details)?;
         self.partition.notify_trigger_watchers(lane, &id);
         Ok(Reply::OutcomeDecided(receipt))
     }

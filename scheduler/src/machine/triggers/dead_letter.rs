@@ -1,17 +1,18 @@
 //! Requeue and Drop: an operator's two ways to resolve a dead letter.
 
-use crate::command::{Drop, Requeue};
+use crate::command::{Drop, Requeue, When};
 use crate::lane::{Class, LaneId};
 use crate::machine::campaigns::CampaignCounterKind;
 use crate::machine::idempotency::RequestKind;
 use crate::machine::writer::IdRecordWithState;
-use crate::machine::{ApplyContext, CommandError, PartitionWriter, history};
+use crate::machine::{ApplyContext, CommandError, PartitionWriter, history, invalid};
 use crate::record::{AttemptHistory, EndedTriggerDetails, Trigger, corrupt_row_error};
 use crate::reply::{Receipt, Refusal, Reply, TriggerStatus};
 use crate::state::trigger_state::{self, TriggerState};
+use crate::time::Timestamp;
 use crate::upgrade::ApplyRule;
 
-use super::schedule::ResolvedDue;
+use super::schedule::{ResolvedDue, resolve_due};
 use super::target::Precheck;
 
 /// A dead letter and the contents of its row.
@@ -28,7 +29,7 @@ impl ApplyContext<'_, '_> {
     /// Requeues a dead letter as a new generation that is due now, with its attempt count reset. As for any change of a
     /// due time, the reply is `Moved`.
     pub(crate) fn requeue(&mut self, command: Requeue) -> Result<Reply, CommandError> {
-        let Requeue { namespace, id, expected_generation, request_id } = command;
+        let Requeue { namespace, id, expected_generation, request_id, keeps_deadline } = command;
         let letter = match self.find_trigger_or_replay(
             &namespace,
             &id,
@@ -38,6 +39,11 @@ impl ApplyContext<'_, '_> {
         )? {
             Precheck::Proceed(lookup) => load_dead_letter(self.partition, lookup)?,
             Precheck::ReplyEarly(original_receipt) => return Ok(Reply::Moved(original_receipt)),
+        };
+        let due = if keeps_deadline && self.partition.has(ApplyRule::Deadlines) {
+            due_within_deadline(self.partition, &letter)?
+        } else {
+            resolve_due(self.partition.now, When::After(0))?
         };
         let DeadLetter { lookup, id, mut trigger, first_attempt_lane: lane, .. } = letter;
         history::list_earlier_failure(self.partition, &id, &lookup.record, &mut trigger)?;
@@ -64,8 +70,6 @@ impl ApplyContext<'_, '_> {
             CampaignCounterKind::Waiting,
         );
         self.partition.remove_trigger_row(lookup.record.lane, lookup.record.position);
-        // `requested_due_plus_one` records a requested due time that was in the past. 0 means that there is none.
-        let due = ResolvedDue { time: self.partition.now, requested_due_plus_one: 0 };
         let receipt = self.write_new_generation(
             lookup.id_hash,
             &id,
@@ -107,6 +111,17 @@ impl ApplyContext<'_, '_> {
         self.partition.notify_trigger_watchers(lane, &id);
         Ok(Reply::Ended(receipt))
     }
+}
+
+/// Returns the due time of a requeue that does not move the deadline, or rejects the requeue if that has passed.
+fn due_within_deadline(partition: &PartitionWriter<'_, '_>, letter: &DeadLetter) -> Result<ResolvedDue, CommandError> {
+    let terms = letter.trigger.deadline_terms(&letter.id, Timestamp::from_millis(letter.attempt_history.first_due_ms));
+    let when = match terms.deadline(&partition.topic_of(letter.first_attempt_lane)?.settings) {
+        None => When::After(0),
+        Some(deadline) if partition.now <= deadline => When::At(terms.requested_due.as_millis()),
+        Some(_) => return Err(invalid("generation", "of a dead letter whose deadline has not passed")),
+    };
+    Ok(resolve_due(partition.now, when)?)
 }
 
 /// Reads the row of a dead letter. Rejects the command if the trigger is in another state.

@@ -2,6 +2,7 @@
 //!
 //! - `abort`: cancels a trigger even if it has fired.
 //! - `conditions`: a Schedule that keeps, replaces or restarts the trigger that has its id.
+//! - `deadline`: ends a trigger whose next delivery would be too late.
 //! - `end`: ends a trigger individually, instead of in a run.
 //! - `fast_path`: applies common Schedule commands directly from their encoded bytes.
 //! - `outcome`: completes, retries or dead-letters a trigger.
@@ -13,6 +14,7 @@ pub(crate) mod abort;
 pub(crate) mod cancel;
 pub(crate) mod conditions;
 pub(crate) mod dead_letter;
+pub(crate) mod deadline;
 pub(crate) mod end;
 pub(crate) mod fast_path;
 pub(crate) mod outcome;

@@ -1,5 +1,5 @@
-//! Outcomes of single triggers: Complete, Retry and Fail from executors, and SkipLate and Skip, which dead-letter a
-//! trigger without an attempt.
+//! Outcomes of single triggers: Complete, Retry and Fail from executors, and Skip, which dead-letters a trigger without
+//! an attempt.
 //!
 //! A [`DeliveryRef`] identifies the delivery that an outcome is about. A **snooze** is a Retry by which a handler
 //! postpones its work without using an attempt. A **throttle** is a snooze whose delay is only a minimum, so that the
@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 
-use crate::command::{Complete, DeliveryRef, Fail, FencingToken, Retry, SkipLate, SkipToDeadLetters};
+use crate::command::{Complete, DeliveryRef, Fail, FencingToken, Retry, SkipToDeadLetters};
 use crate::injected_bugs::{self, Bug};
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
@@ -22,11 +22,12 @@ use crate::state::trigger_state::{self, TriggerState, first_firing_entry};
 use crate::time::{Delay, Timestamp};
 use crate::upgrade::ApplyRule;
 
+use super::deadline::Execution;
 use super::retry_now::earliest_retry_time;
 use super::target::{Precheck, require_generation};
 
 /// The details of a failed attempt.
-struct AttemptFailure {
+pub(super) struct AttemptFailure {
     error: String,
     executor: String,
     token: Option<FencingToken>,
@@ -39,7 +40,7 @@ struct AttemptFailure {
 
 impl AttemptFailure {
     /// Describes a trigger that is dead-lettered without an attempt.
-    fn without_attempt(error: &str) -> AttemptFailure {
+    pub(super) fn without_attempt(error: &str) -> AttemptFailure {
         AttemptFailure {
             error: error.to_owned(),
             executor: String::new(),
@@ -52,20 +53,20 @@ impl AttemptFailure {
 }
 
 /// A fired trigger as stored, before its outcome is written.
-struct FiredTrigger {
-    id: String,
-    trigger: Trigger,
-    first_attempt: FirstAttempt,
-    failed_attempts: u32,
+pub(super) struct FiredTrigger {
+    pub id: String,
+    pub trigger: Trigger,
+    pub first_attempt: FirstAttempt,
+    pub failed_attempts: u32,
     snoozes: u32,
     expired_leases: u32,
 }
 
 /// The lane, due time and firing of a trigger's first attempt. Receipts show these, however many attempts follow.
 #[derive(Clone, Copy)]
-struct FirstAttempt {
-    lane: LaneId,
-    due: Timestamp,
+pub(super) struct FirstAttempt {
+    pub lane: LaneId,
+    pub due: Timestamp,
     fired: FiringEntry,
 }
 
@@ -128,7 +129,7 @@ impl ApplyContext<'_, '_> {
     /// snooze moves it to a retry lane without using an attempt.
     pub(crate) fn retry(&mut self, command: Retry) -> Result<Reply, CommandError> {
         let delivery = self.checked_delivery(command.delivery)?;
-        check::retry_after(command.retry_after_ms)?;
+        check::retry_after(command.retry_after_ms, self.partition.feature_level)?;
         let lookup = match find_current_attempt(self.partition, &delivery)? {
             Precheck::Proceed(lookup) => lookup,
             Precheck::ReplyEarly(reply) => return Ok(reply),
@@ -160,7 +161,10 @@ impl ApplyContext<'_, '_> {
             failed_attempts,
             no_effect,
         };
-        if !is_snooze && delivery.attempt >= policy.max_attempts {
+        let has_crashed_too_often = command.lease_expired
+            && self.partition.has(ApplyRule::LimitExpiredLeases)
+            && retry::has_too_many_expired_leases(fired_trigger.trigger.retry.as_ref(), fired_trigger.expired_leases);
+        if !is_snooze && (delivery.attempt >= policy.max_attempts || has_crashed_too_often) {
             return self
                 .move_to_dead_lane(&delivery.namespace, lookup, fired_trigger, failure)
                 .map(Reply::OutcomeDecided);
@@ -187,8 +191,18 @@ impl ApplyContext<'_, '_> {
         } else {
             self.partition.now.after(delay)
         };
-        self.move_after_failure(&delivery.namespace, lookup, fired_trigger, failure, Stage::Retry, not_before)
-            .map(Reply::OutcomeDecided)
+        let is_too_late =
+            self.partition.has(ApplyRule::Deadlines) && self.is_past_deadline(&fired_trigger, not_before)?;
+        let namespace = &delivery.namespace;
+        let receipt = if !is_too_late {
+            self.move_after_failure(namespace, lookup, fired_trigger, failure, Stage::Retry, not_before)?
+        } else if is_snooze {
+            self.expire(namespace, lookup, fired_trigger, Execution::MayHaveRun)?
+        } else {
+            // The dead letter has the handler's error, so that a deadline hides no defect.
+            self.move_to_dead_lane(namespace, lookup, fired_trigger, failure)?
+        };
+        Ok(Reply::OutcomeDecided(receipt))
     }
 
     /// Dead-letters a trigger after a permanent failure.
@@ -209,35 +223,6 @@ impl ApplyContext<'_, '_> {
             no_effect: false,
         };
         self.move_to_dead_lane(&delivery.namespace, lookup, fired_trigger, failure).map(Reply::OutcomeDecided)
-    }
-
-    /// Dead-letters a fired trigger that is later than its `dead_letter_lateness_ms` allows. The time for which its
-    /// links blocked it counts as lateness.
-    pub(crate) fn skip_late(&mut self, command: SkipLate) -> Result<Reply, CommandError> {
-        let lookup = self.partition.require_trigger(&command.namespace, &command.id)?;
-        require_generation(&lookup.record, command.generation)?;
-        match lookup.state {
-            TriggerState::Fired(_) => {}
-            TriggerState::Scheduled => return Err(not_fired_error()),
-            TriggerState::Retrying => {
-                return Err(Refusal::AlreadyFired(self.partition.receipt_of_current_state(&lookup)?).into());
-            }
-            _ => return Err(Refusal::AlreadyEnded(self.partition.receipt_of_current_state(&lookup)?).into()),
-        }
-        let fired_trigger = load_fired(self.partition, &lookup)?;
-        let lateness_max_ms = fired_trigger.trigger.dead_letter_lateness_ms;
-        let late_ms = self
-            .partition
-            .now
-            .saturating_since(fired_trigger.first_attempt.due)
-            .as_millis()
-            .saturating_add(fired_trigger.trigger.blocked_ms);
-        if lateness_max_ms == 0 || late_ms <= lateness_max_ms {
-            let expected = "of a trigger that is later than its policy allows";
-            return Err(invalid("generation", expected));
-        }
-        let failure = AttemptFailure::without_attempt("too late");
-        self.move_to_dead_lane(&command.namespace, lookup, fired_trigger, failure).map(Reply::Ended)
     }
 
     /// Dead-letters a trigger that is due in a paused topic. If the pause held it back, it counts as fired by this
@@ -274,7 +259,7 @@ impl ApplyContext<'_, '_> {
         Ok(delivery)
     }
 
-    fn move_to_dead_lane(
+    pub(super) fn move_to_dead_lane(
         &mut self,
         namespace: &str,
         lookup: IdRecordWithState,
@@ -407,7 +392,10 @@ pub(crate) fn first_attempt_lane(
     Ok(load_fired(partition, lookup)?.first_attempt.lane)
 }
 
-fn load_fired(partition: &PartitionWriter<'_, '_>, lookup: &IdRecordWithState) -> Result<FiredTrigger, CommandError> {
+pub(super) fn load_fired(
+    partition: &PartitionWriter<'_, '_>,
+    lookup: &IdRecordWithState,
+) -> Result<FiredTrigger, CommandError> {
     let record = &lookup.record;
     let (id, trigger) = partition.read_id_and_trigger(record)?;
     if let TriggerState::Fired(fired) = lookup.state {
@@ -431,6 +419,6 @@ fn load_fired(partition: &PartitionWriter<'_, '_>, lookup: &IdRecordWithState) -
     Ok(FiredTrigger { id, trigger, first_attempt, failed_attempts, snoozes, expired_leases })
 }
 
-fn not_fired_error() -> CommandError {
+pub(super) fn not_fired_error() -> CommandError {
     invalid("generation", "of a trigger that has fired")
 }

@@ -140,6 +140,8 @@ pub(crate) fn build_trigger(
         labels: take(&mut command.labels),
         retry: command.retry,
         dead_letter_lateness_ms: command.dead_letter_lateness_ms,
+        is_dead_letter_when_late: command.is_dead_letter_when_late && partition.has(ApplyRule::Deadlines),
+        ignores_default_deadline: command.ignores_default_deadline && partition.has(ApplyRule::Deadlines),
         local_time: command.local_time.clone(),
         requested_due_plus_one: due.requested_due_plus_one,
         created_ms: created.as_millis(),

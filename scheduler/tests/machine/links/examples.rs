@@ -236,7 +236,7 @@ fn a_result_outlives_the_retention_and_the_id_of_its_dependency() {
 #[test]
 fn the_late_policy_counts_from_the_own_due_time() {
     let x = Schedule { dead_letter_lateness_ms: 5_000, ..linked("x", 2_000, after("a")) };
-    for (blocked_ms, state) in [(3_000, "Fired"), (9_000, "DeadLettered")] {
+    for (blocked_ms, state) in [(3_000, "Fired"), (9_000, "Aborted")] {
         let mut linked = Linked::with([plain("a"), CommandKind::Schedule(x.clone())]);
         linked.pass(blocked_ms);
         linked.complete("a", "");
@@ -245,7 +245,7 @@ fn the_late_policy_counts_from_the_own_due_time() {
         linked.entry(vec![CommandKind::SkipLate(SkipLate {
             namespace: NAMESPACE.into(),
             id: "x".into(),
-            generation: 0,
+            ..SkipLate::default()
         })]);
         assert_eq!(linked.state("x"), state);
     }

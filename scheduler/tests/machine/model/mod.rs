@@ -44,6 +44,9 @@ pub struct Trigger {
     /// The fingerprint and receipt of the latest replacement.
     pub replacement: Option<(u64, Receipt)>,
     pub skip: u64,
+    /// The time from which `skip` counts.
+    pub requested_due: u64,
+    pub was_requeued: bool,
     pub campaign: Option<String>,
     /// The failures while its topic kept history.
     pub failures: Vec<Receipt>,
@@ -83,9 +86,9 @@ fn ms(ms: u64) -> Timestamp {
 
 fn default_settings() -> TopicSettings {
     let retry = RetryPolicy {
-        max_attempts: 5,
+        max_attempts: 36,
         initial_backoff_ms: 1_000,
-        max_backoff_ms: 60_000,
+        max_backoff_ms: 3_600_000,
         multiplier_percent: 200,
         jitter_percent_plus_one: 21,
     };
@@ -227,6 +230,18 @@ impl Model {
         Ok(due.max(self.now))
     }
 
+    fn requested_due(&self, when: Option<When>) -> u64 {
+        match when.unwrap() {
+            When::At(due) => due,
+            When::After(delay) => self.now + delay,
+        }
+    }
+
+    fn is_too_late(&self, trigger: &Trigger, time: u64) -> bool {
+        let lateness = if trigger.skip > 0 { trigger.skip } else { self.topics[trigger.topic].1.settings.deadline_ms };
+        lateness > 0 && time > trigger.requested_due + lateness
+    }
+
     fn command(&mut self, command: &CommandKind, generation: Generation) -> Answer {
         match command {
             CommandKind::Schedule(command) => self.schedule(command, generation),
@@ -237,21 +252,22 @@ impl Model {
             CommandKind::Reschedule(command) => {
                 let trigger = self.unfired(&command.id, command.expected_generation)?;
                 let due = self.due(command.when)?;
-                self.version(&command.id, trigger, due, generation)
+                let requested_due = self.requested_due(command.when);
+                self.version(&command.id, Trigger { requested_due, ..trigger }, due, generation)
             }
             CommandKind::RunNow(command) => {
                 let trigger = self.unfired(&command.id, command.expected_generation)?;
-                self.version(&command.id, trigger, self.now, generation)
+                self.version(&command.id, Trigger { requested_due: self.now, ..trigger }, self.now, generation)
             }
             CommandKind::Complete(command) => self.complete(command.delivery.as_ref().unwrap()),
             CommandKind::Retry(command) => {
                 let report = command.delivery.as_ref().unwrap();
                 let Some(trigger) = self.awaiting(report)? else { return self.not_awaited(report) };
                 let policy = self.topics[trigger.topic].1.settings.retry.unwrap();
-                if report.attempt >= policy.max_attempts {
+                let delay = retry::backoff(&policy, trigger.generation, report.attempt).as_millis();
+                if report.attempt >= policy.max_attempts || self.is_too_late(&trigger, self.now + delay) {
                     return self.fail(report, trigger, Class::Dead, self.now).map(Reply::OutcomeDecided);
                 }
-                let delay = retry::backoff(&policy, trigger.generation, report.attempt).as_millis();
                 let class = trigger.class.retry_class();
                 self.fail(report, trigger, class, self.now + delay).map(Reply::OutcomeDecided)
             }
@@ -265,12 +281,15 @@ impl Model {
                 expect(&trigger, command.generation)?;
                 match trigger.state {
                     State::Scheduled => return Err(invalid()),
-                    State::Fired(_) => {}
-                    State::Retrying { .. } => return Err(Refusal::AlreadyFired(trigger.receipt())),
+                    State::Fired(_) | State::Retrying { .. } => {}
                     _ => return Err(Refusal::AlreadyEnded(trigger.receipt())),
                 }
-                if trigger.skip == 0 || self.now - trigger.due <= trigger.skip {
+                if !self.is_too_late(&trigger, self.now) {
                     return Err(invalid());
+                }
+                if trigger.failed() == 0 && !trigger.was_requeued {
+                    let reply = self.abort(&Abort { id: command.id.clone(), ..Abort::default() })?;
+                    return Ok(Reply::Ended(crate::machine::harness::receipt(&reply).clone()));
                 }
                 let report = DeliveryRef { id: command.id.clone(), ..DeliveryRef::default() };
                 self.fail(&report, trigger, Class::Dead, self.now).map(Reply::Ended)
@@ -288,6 +307,13 @@ impl Model {
             CommandKind::DeleteTopic(command) => self.delete_topic(command),
             CommandKind::Requeue(command) => {
                 let mut trigger = self.dead(&command.id, command.expected_generation)?;
+                if command.keeps_deadline && self.is_too_late(&trigger, self.now) {
+                    return Err(invalid());
+                }
+                if !command.keeps_deadline || !self.is_too_late(&trigger, u64::MAX) {
+                    trigger.requested_due = self.now;
+                }
+                trigger.was_requeued = true;
                 self.list_earlier_failure(&mut trigger);
                 self.version(&command.id, trigger, self.now, generation)
             }
@@ -405,6 +431,8 @@ impl Model {
         trigger.failures.clear();
         trigger.levels_since_end.clear();
         trigger.skip = command.dead_letter_lateness_ms;
+        trigger.requested_due = self.requested_due(command.when);
+        trigger.was_requeued = false;
         self.version(&command.id, trigger, due, generation)?;
         let trigger = self.ids.get_mut(&command.id).unwrap();
         trigger.replacement = Some((command.fingerprint, trigger.receipt()));
@@ -449,6 +477,8 @@ impl Model {
             fingerprint: command.fingerprint,
             replacement: None,
             skip: command.dead_letter_lateness_ms,
+            requested_due: self.requested_due(command.when),
+            was_requeued: false,
             campaign: campaigns::campaign_of(command),
             failures: Vec::new(),
             levels_since_end: Vec::new(),
@@ -575,14 +605,14 @@ impl Model {
             outcome,
             decided_at: ms(self.now),
             executor: report.executor.clone(),
-            attempt: report.attempt,
+            attempt: report.attempt.max(trigger.failed()),
             fencing_token: report.fencing_token,
             delivered_at: None,
         };
         self.list_earlier_failure(&mut trigger);
         trigger.place = (class, Position { due: ms(due), generation: trigger.generation });
         if self.topics[trigger.topic].1.settings.history() != HistoryLevel::None {
-            trigger.failures.push(failure.clone());
+            trigger.failures.push(Receipt { attempt: report.attempt, ..failure.clone() });
         }
         trigger.state = match class {
             Class::Dead => State::Dead { failure: failure.clone() },

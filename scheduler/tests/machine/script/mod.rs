@@ -268,9 +268,13 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> CommandKind {
         "run-now" => {
             CommandKind::RunNow(RunNow { namespace, id: words.id(), expected_generation, request_id: request })
         }
-        "requeue" => {
-            CommandKind::Requeue(Requeue { namespace, id: words.id(), expected_generation, request_id: request })
-        }
+        "requeue" => CommandKind::Requeue(Requeue {
+            namespace,
+            id: words.id(),
+            expected_generation,
+            request_id: request,
+            keeps_deadline: false,
+        }),
         "drop" => CommandKind::Drop(Drop { namespace, id: words.id(), expected_generation, request_id: request }),
         "complete" => {
             let business = words.text("do", "").replace('_', " ").into();
@@ -304,7 +308,12 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> CommandKind {
             CommandKind::RetryNow(RetryNow { namespace, id: words.id(), expected_generation, request_id: request })
         }
         "fail" => CommandKind::Fail(Fail { delivery: words.report(), error: words.text("error", "") }),
-        "skip-late" => CommandKind::SkipLate(SkipLate { namespace, id: words.id(), generation: expected_generation }),
+        "skip-late" => CommandKind::SkipLate(SkipLate {
+            namespace,
+            id: words.id(),
+            generation: expected_generation,
+            was_never_delivered: false,
+        }),
         "run" => {
             let positions: Vec<_> = words.bare[2..].iter().map(|value| words.position(value)).collect();
             crate::machine::harness::run(words.lane(machine).number(), &positions)

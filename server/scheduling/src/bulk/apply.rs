@@ -162,6 +162,7 @@ impl BulkHandler {
         let mut views = Vec::new();
         for view in items {
             match plan.effect_on(&view, preview_position) {
+                BulkEffect::Change if plan.is_too_late_for(&view, partition) => {}
                 BulkEffect::Change if pass.includes(plan, &view) => views.push(view),
                 BulkEffect::FiredAfterPreview => response.fired += u64::from(pass.counts_fired()),
                 BulkEffect::Change
@@ -194,7 +195,7 @@ impl BulkHandler {
                     response.fired += u64::from(is_counted && receipt.fired.is_some());
                 }
                 Reply::Refused(Refusal::VersionMismatch { .. } | Refusal::NotFound | Refusal::NotDeadLettered(_)) => {}
-                // A trigger that was to be skipped has been blocked since.
+                // A trigger that was to be skipped has been blocked since, or a dead letter has passed its deadline.
                 Reply::Refused(Refusal::Invalid { field: "generation", .. }) => {}
                 Reply::Refused(refusal) => return Err(Error::Refused { partition: progress.partition, refusal }),
                 Reply::AlreadyDecided(_) => {}

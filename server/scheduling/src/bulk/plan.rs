@@ -205,6 +205,11 @@ impl BulkPlan {
         if is_allowed { BulkEffect::Change } else { BulkEffect::ExemptFromBulkChange }
     }
 
+    /// Returns whether a requeue must leave a dead letter out, because its deadline has passed.
+    pub fn is_too_late_for(&self, view: &TriggerView, partition: &Replica) -> bool {
+        self.action == BulkAction::Requeue && view.deadline.is_some_and(|deadline| partition.current_time() > deadline)
+    }
+
     /// Rejects a skip if the trigger's topic is not paused.
     pub fn require_paused_if_dead_lettering(&self, partition: &Replica, view: &TriggerView) -> Result<(), Error> {
         let is_paused = || {
@@ -245,9 +250,13 @@ impl BulkPlan {
             BulkAction::SkipToDeadLetters => {
                 CommandKind::Skip(SkipToDeadLetters { namespace, id, generation: expected_generation })
             }
-            BulkAction::Requeue => {
-                CommandKind::Requeue(Requeue { namespace, id, expected_generation, ..Requeue::default() })
-            }
+            BulkAction::Requeue => CommandKind::Requeue(Requeue {
+                namespace,
+                id,
+                expected_generation,
+                keeps_deadline: true,
+                ..Requeue::default()
+            }),
             BulkAction::DropDeadLetters => {
                 CommandKind::Drop(command::Drop { namespace, id, expected_generation, ..Default::default() })
             }

@@ -34,6 +34,7 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
             sum.kept_debounced += page.kept_debounced;
             sum.kept_series += page.kept_series;
             sum.left_pending += page.left_pending;
+            sum.past_deadline += page.past_deadline;
             sum.first.extend(page.first);
             sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
             sum.first.truncate(SAMPLES_MAX);
@@ -87,6 +88,7 @@ impl BulkHandler {
             match plan.effect_on(&view, preview_position) {
                 BulkEffect::Change | BulkEffect::FiredAfterPreview
                     if may_be_counted_already(&view, preview_position) => {}
+                BulkEffect::Change if plan.is_too_late_for(&view, partition) => response.past_deadline += 1,
                 // A trigger that fired during the preview is counted, because the change will count it as fired.
                 BulkEffect::Change | BulkEffect::FiredAfterPreview => {
                     plan.require_paused_if_dead_lettering(partition, &view)?;

@@ -81,7 +81,7 @@ fn validate_schedule_fields(
     let (when, local) = parse_when(&mut v, request.when, zones);
     let priority = parse_priority(&mut v, request.priority);
     let retry = request.retry.map(|retry| parse_retry_policy(&mut v, "retry", &retry));
-    // A trigger that would be delivered later than this is dead-lettered instead. 0 means no limit.
+    // A trigger that would be delivered later than this ends instead. 0 means the topic's default.
     let skip_when_later_ms = match request.late.and_then(|late| late.skip_when_later_than) {
         Some(requested) => {
             delay_from_proto(&mut v, "late.skip_when_later_than", &requested, DurationBoundsMs(1_000, 30 * DAY_MS))
@@ -110,6 +110,7 @@ fn validate_schedule_fields(
         },
         traceparent,
         links,
+        ..Default::default()
     };
     v.into_result(ValidatedSchedule { command, original_request: original })
 }
@@ -186,7 +187,7 @@ pub fn requeue_command(
         }
     }
     let request = v.parse_request_id("request_id", &request_id);
-    v.into_result(command::Requeue { namespace, id, expected_generation, request_id: request })
+    v.into_result(command::Requeue { namespace, id, expected_generation, request_id: request, keeps_deadline: false })
 }
 
 /// Validates a DropDeadLetter request.
@@ -224,10 +225,10 @@ pub fn updated_topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) 
         set_unless_zero(&mut policy.multiplier_percent, requested.multiplier_percent);
         set_unless_zero(&mut policy.jitter_percent_plus_one, requested.jitter_percent_plus_one);
         set_unless_zero(&mut policy.initial_backoff_ms, requested.initial_backoff_ms);
-        // A maximum that still has its default grows with the initial backoff, so that the caller need not set both.
-        if scheduler::record::default_topic_settings()
-            .retry
-            .is_some_and(|default| default.max_backoff_ms == policy.max_backoff_ms)
+        // A topic that was configured below level 8 has a copy of that level's default maximum. It grows with the
+        // initial backoff, so that the caller need not set both. Today's default is never below an initial backoff.
+        if policy.max_backoff_ms
+            == scheduler::record::default_retry_policy(scheduler::upgrade::LEVEL_0_7).max_backoff_ms
         {
             policy.max_backoff_ms = policy.max_backoff_ms.max(requested.initial_backoff_ms);
         }

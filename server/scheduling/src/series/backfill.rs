@@ -41,7 +41,13 @@ impl LeaderHandler<v1::BackfillRequest> for SeriesHandler {
         }
         let schedule_for = |date: &Date| {
             let work = series::work_schedule_command(leader.namespace, &series, date);
-            Schedule { id: format!("{}+{}", work.id, message.name), ..work }
+            // A backfill is late on purpose, so it has no deadline.
+            Schedule {
+                id: format!("{}+{}", work.id, message.name),
+                dead_letter_lateness_ms: 0,
+                ignores_default_deadline: true,
+                ..work
+            }
         };
         let work: Vec<Schedule> = dates.iter().map(schedule_for).collect();
         let _quota_reservation = admission.reserve_quota_for_schedules(&work.iter().collect::<Vec<_>>()).await?;

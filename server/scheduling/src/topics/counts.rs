@@ -29,6 +29,8 @@ pub(super) struct TriggerCounts {
     /// Triggers that their links keep from firing. They are not part of `first_attempts_due`.
     pub blocked: u64,
     pub completed: u64,
+    /// Triggers that were aborted at their deadlines.
+    pub expired: u64,
 }
 
 /// Returns the wanted topics with their counts, from this node's replica. It leaves out deleted topics, and those of
@@ -66,7 +68,10 @@ fn count_topic(
         let due = unfinished.saturating_sub(not_due_by_lane.get(&topic.lane(class)).copied().unwrap_or(0));
         counts.completed += completed;
         match class {
-            Class::High | Class::Normal | Class::Low => counts.first_attempts_due += due,
+            Class::High | Class::Normal | Class::Low => {
+                counts.first_attempts_due += due;
+                counts.expired += read::expired_count(rows, topic.lane(class))?;
+            }
             Class::HighRetry | Class::Retry | Class::LowRetry => {
                 counts.retrying += unfinished;
                 counts.retries_due += due;

@@ -71,6 +71,11 @@ pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
         "Triggers completed since the partition was created. Labels: namespace, topic, partition.",
     );
     write(page, None, |_, triggers| triggers.completed);
+    page.begin_counter(
+        "bosingak_topic_expired_total",
+        "Triggers aborted because they waited past their deadlines. Labels: namespace, topic, partition.",
+    );
+    write(page, None, |_, triggers| triggers.expired);
 
     write_pause_ages(page, node, &counted_topics, topic_labels);
     write_blocked(page, &counted_topics, topic_labels);

@@ -14,7 +14,7 @@ use harness::binary::RELEASED;
 use harness::cluster::{Cluster, Options, PATIENCE};
 use harness::wait::until;
 use proto::admin::v1::TransferLeaderRequest;
-use proto::v1::{GetRequest, TriggerState, UpdateNamespaceRequest};
+use proto::v1::{GetRequest, GetTopicRequest, TriggerState, UpdateNamespaceRequest};
 use tls::Pem;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -189,6 +189,10 @@ async fn upgrade(cluster: &mut Cluster, load: &mut Load) {
     let (old, new) = (released.to_str().unwrap(), "bosingakd");
     let ids = cluster_ids(cluster).await;
     assert!(ids.len() == 1 && !ids.contains(""), "{ids:?}");
+    let old_cli = format!("{} --address {}", first_program("bosingak").display(), cluster.node(1).client);
+    for command in ["trigger schedule --topic unconfigured --in 1h", "topic update configured --lease 1m"] {
+        Shell(cluster.root()).run(&format!("{old_cli} {command}"), 0, &[]).await;
+    }
     for (id, server) in [(1, new), (2, new), (3, new), (1, old), (4, new), (1, new)] {
         restart(cluster, load, id, server).await;
         if id == 2 {
@@ -206,6 +210,17 @@ async fn upgrade(cluster: &mut Cluster, load: &mut Load) {
     until("the feature level of this build", PATIENCE, is_at_new_level).await.unwrap();
     let status = format!("{} --address {} cluster status", first_program("bosingak").display(), cluster.node(1).client);
     Shell(cluster.root()).until(&status, &[env!("CARGO_PKG_VERSION")]).await;
+    check_retry_policies(cluster).await;
+}
+
+/// Checks that only the topics that the previous release has configured keep its default retry policy.
+async fn check_retry_policies(cluster: &Cluster) {
+    let client = Client::builder().endpoints(cluster.endpoints()).connect().await.unwrap();
+    // The load has created `t` in every partition.
+    for (name, attempts) in [("t", 36), ("unconfigured", 36), ("configured", 5)] {
+        let response = client.send(GetTopicRequest { name: name.into(), ..Default::default() }).await.unwrap();
+        assert_eq!(response.topic.unwrap().limits.unwrap().retry.unwrap().max_attempts, attempts, "{name}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -448,6 +448,7 @@ impl World {
                 let executor = desk.streams.get(&stream).map(|(_, executor)| executor.to_string()).unwrap_or_default();
                 for delivery in &deliveries {
                     self.check_rate(number, desk, delivery.topic.id, now);
+                    self.check_deadline(number, delivery, now.time);
                 }
                 let deliveries: Vec<v1::Delivery> = deliveries.into_iter().map(wire::delivery).collect();
                 for delivery in &deliveries {
@@ -472,6 +473,7 @@ impl World {
             Action::Propose { ticket, command } => {
                 let proposal = DispatcherProposal::new(ticket, &command);
                 match &command {
+                    CommandKind::SkipLate(_) => self.coverage.skipped_late += 1,
                     CommandKind::Retry(retry) if retry.lease_expired => self.coverage.leases_expired += 1,
                     CommandKind::Retry(retry) if retry.error.starts_with("exceeded") => self.coverage.overran += 1,
                     CommandKind::CompleteRun(_) => self.coverage.runs += 1,

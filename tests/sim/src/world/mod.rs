@@ -7,9 +7,10 @@
 //! | [`node`] | a replica: apply, checkpoints, crashes and restarts |
 //! | [`log`], [`openraft`](mod@openraft) | the two consensus implementations |
 //! | [`proposer`], [`dispatch`], [`lease_handover`], [`steps`], [`wire`] | replacements for the server's tasks, threads and conversions |
-//! | [`workloads`], [`streams`], [`handovers`] | callers and executors, their streams and deliveries |
+//! | [`workloads`], [`streams`], [`handovers`], [`deadlines`] | callers and executors, their streams and deliveries |
 //! | [`nemesis`], [`upgrade`] | fault injection and healing, and rolling upgrades |
 
+pub mod deadlines;
 pub mod dispatch;
 mod event;
 pub mod handovers;
@@ -135,6 +136,7 @@ pub struct World {
     pub handovers: Handovers,
     /// The first delivery that exceeded the rate of its topic.
     pub rate_exceeded: Option<String>,
+    pub deadlines: deadlines::Deadlines,
     /// Violations that the history cannot show.
     pub broken: Vec<String>,
     pub coverage: Coverage,
@@ -200,6 +202,7 @@ impl World {
             ledger: Vec::new(),
             handovers: Handovers::default(),
             rate_exceeded: None,
+            deadlines: deadlines::Deadlines::default(),
             broken: Vec::new(),
             coverage: Coverage::default(),
             trace: Trace::default(),

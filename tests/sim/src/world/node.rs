@@ -397,10 +397,17 @@ impl World {
 
     /// Records the attempts that an applied entry counted, and updates the coverage.
     fn met(&mut self, number: usize, index: u64, payload: &Bytes, applied: &ApplyOutput) {
+        for (place, reply) in applied.replies.iter().enumerate() {
+            if let Reply::Ended(receipt) | Reply::OutcomeDecided(receipt) = reply
+                && receipt.outcome == State::Aborted
+            {
+                self.record_if_expired(payload, place, receipt.generation.number());
+            }
+        }
         let coverage = &mut self.coverage;
         for (place, reply) in applied.replies.iter().enumerate() {
             if let Reply::OutcomeDecided(Receipt {
-                outcome: State::Retrying | State::DeadLettered,
+                outcome: outcome @ (State::Retrying | State::DeadLettered),
                 generation,
                 attempt,
                 fencing_token: token,
@@ -413,7 +420,10 @@ impl World {
                 let is_snooze = asks_snooze && applied.feature_level >= LEVEL_0_3;
                 coverage.snoozes += u64::from(is_snooze);
                 coverage.snoozes_as_retries += u64::from(asks_snooze && !is_snooze);
-                self.counted.push(attempts::Counted { index, place, generation, attempt, token, is_snooze });
+                // A snooze beyond the deadline ends the trigger, and its receipt has no token.
+                if !is_snooze || *outcome == State::Retrying {
+                    self.counted.push(attempts::Counted { index, place, generation, attempt, token, is_snooze });
+                }
             }
             match reply {
                 Reply::Scheduled { replayed: true, .. } => coverage.repeated_schedules += 1,

@@ -181,7 +181,8 @@ fn describe_state(trigger: &Trigger, is_due: bool) -> Finding {
         TriggerState::Cancelled if !last_error.is_empty() => format!("{id} was cancelled at {ended_at}: {last_error}"),
         TriggerState::Cancelled => format!("{id} was cancelled at {ended_at}"),
         TriggerState::Aborted => {
-            format!("{id} was aborted at {ended_at}: {}", super::abort::describe_whether_delivered(&receipt))
+            let cause = if last_error.is_empty() { String::new() } else { format!(" ({last_error})") };
+            format!("{id} was aborted at {ended_at}{cause}: {}", super::abort::describe_whether_delivered(&receipt))
         }
         _ if detail == Some(StateDetail::Dropped) => {
             let can_run_again = tables::run_again::check(trigger).is_ok();

@@ -77,7 +77,7 @@ pub(super) struct ContentOptions {
     priority: Option<PriorityOption>,
     #[command(flatten)]
     retry: RetryOptions,
-    /// Dead-letters the trigger if its first delivery would be later than this: 1s to 30d.
+    /// Delivers no attempt later than this after the due time: 1s to 30d.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     skip_when_later_than: Option<Duration>,
     /// A W3C trace context, which is passed to the executor with every attempt.

@@ -153,6 +153,7 @@ struct UnchangedCounts {
     will_still_run: u64,
     debounced: u64,
     series: u64,
+    past_deadline: u64,
     /// All others, such as those of gifts and orders.
     other: u64,
 }
@@ -169,6 +170,7 @@ async fn read_preview(cx: &Cx, change: &BulkChange) -> Result<Preview, Error> {
         unchanged.debounced += page.kept_debounced;
         unchanged.series += page.kept_series;
         unchanged.will_still_run += page.left_pending;
+        unchanged.past_deadline += page.past_deadline;
         earliest.extend(page.first);
         earliest.sort_by_key(|sample| from_proto_time(sample.due));
         earliest.truncate(SAMPLES_SHOWN);
@@ -264,7 +266,7 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
 }
 
 fn unchanged_lines(cx: &Cx, change: &BulkChange, unchanged: UnchangedCounts) -> Vec<NoticeLine> {
-    let UnchangedCounts { will_still_run: mut pending, debounced, series, other: mut kept } = unchanged;
+    let UnchangedCounts { will_still_run: mut pending, debounced, series, past_deadline, other: mut kept } = unchanged;
     let mut lines = Vec::new();
     if change.action() == BulkAction::Skip {
         pending += std::mem::take(&mut kept);
@@ -284,6 +286,15 @@ fn unchanged_lines(cx: &Cx, change: &BulkChange, unchanged: UnchangedCounts) -> 
             cx,
             "시리즈 {series}개는 계속 실행됩니다. 멈추려면 시리즈를 중지하세요.",
             "{series} series will keep running. To stop one, pause it."
+        );
+        lines.push(text.into());
+    }
+    if past_deadline > 0 {
+        let count = cx.format_trigger_count(past_deadline);
+        let text = tr!(
+            cx,
+            "기한이 지난 {count}는 그대로 둡니다. ID로 하나씩 재처리할 수 있습니다.",
+            "{count} past the deadline will be left alone. You can requeue each by its id."
         );
         lines.push(text.into());
     }

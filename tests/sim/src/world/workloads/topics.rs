@@ -58,6 +58,8 @@ struct Pace {
     released: [Option<Position>; Class::COUNT],
     /// The number of triggers that the rate limit has released.
     fired: u64,
+    /// The number of triggers that had been skipped for lateness at the time of the change, in all topics.
+    skipped_before: u64,
 }
 
 /// Returns whether settings change at random in this seed.
@@ -150,7 +152,7 @@ impl Topics {
             pause: None,
             lateness_target_ms: 0,
             history: 0,
-            deadline_ms: 0,
+            deadline_ms: if self.version.is_multiple_of(3) { 2_000 } else { 0 },
             retry_origin: None,
             pause_stamp: 0,
         }
@@ -201,10 +203,18 @@ impl World {
         let (now, term) = (self.now(), self.nodes.iter().map(|node| node.member.term).max().unwrap_or(0));
         let Some(topics) = self.topics.as_mut().filter(|topics| topics.seen < index) else { return };
         topics.seen = index;
+        let skipped = self.coverage.skipped_late;
         let node = &self.nodes[number];
         for topic in node.machine.topics().iter() {
             let released = topic.lane_marks.map(|marks| marks.released);
-            let begin = || Pace { version: topic.settings_version, since: now, term, released, fired: 0 };
+            let begin = || Pace {
+                version: topic.settings_version,
+                since: now,
+                term,
+                released,
+                fired: 0,
+                skipped_before: skipped,
+            };
             let pace = topics.paces.entry(topic.id).or_insert_with(begin);
             if pace.version != topic.settings_version {
                 *pace = begin();
@@ -227,7 +237,8 @@ impl World {
             // had one bucket's worth of releases in flight.
             let bucket = (rate / 10_000).max(1);
             let may = rate * (now - pace.since) / MS / 1_000_000 * 21 / 20 + (1 + term - pace.term) * 5 * bucket + 1;
-            if pace.fired > may && topics.broken.len() < 20 {
+            // A trigger that is past its deadline uses none of the rate.
+            if pace.fired > may + (skipped - pace.skipped_before) && topics.broken.len() < 20 {
                 let (name, fired, passed) = (&topic.name, pace.fired, (now - pace.since) / MS);
                 topics.broken.push(format!("{fired} triggers of {name} fired in {passed} ms at {rate}/1000 a second"));
             }

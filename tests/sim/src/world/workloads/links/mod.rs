@@ -80,7 +80,13 @@ impl Links {
         // The generation keeps a late duplicate of the request from changing a later version.
         let expected_generation = generation;
         Some(match what {
-            0..9 => CommandKind::Requeue(Requeue { namespace, id, expected_generation, request_id: request }),
+            0..9 => CommandKind::Requeue(Requeue {
+                namespace,
+                id,
+                expected_generation,
+                request_id: request,
+                keeps_deadline: false,
+            }),
             9..14 => CommandKind::Drop(command::Drop { namespace, id, expected_generation, request_id: request }),
             14..22 => {
                 CommandKind::CloseChildren(CloseChildren { namespace, id, expected_generation: 0, request_id: request })

@@ -93,7 +93,7 @@ public final class ScheduleBuilder<R> extends ContentBuilder<ScheduleBuilder<R>>
         return this;
     }
 
-    /** Makes the trigger a dead letter if its first delivery would be later than this: 1 second to 30 days. */
+    /** Sets the deadline: no attempt is delivered later than this after the due time. 1 second to 30 days. */
     public ScheduleBuilder<R> skipWhenLaterThan(Duration lateness) {
         Checks.range("late.skipWhenLaterThan", lateness, Duration.ofSeconds(1), Duration.ofDays(30));
         return set(content, "late", Json.object("skipWhenLaterThan", lateness));

@@ -78,7 +78,7 @@ public record Trigger(
     /** The local time, such as {@code 2027-02-14T00:00:00}, from which the due time was resolved. */
     public record Local(String dateTime, String timeZone, ClockChange policy, String tzdbVersion) {}
 
-    /** The greatest lateness of the first delivery. */
+    /** The greatest lateness of any attempt. */
     public record LatePolicy(@Nullable Duration skipWhenLaterThan) {}
 
     /** The settings of a parent. */

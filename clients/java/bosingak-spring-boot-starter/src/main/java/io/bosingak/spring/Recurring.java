@@ -13,7 +13,7 @@ import java.lang.annotation.Target;
  * <p>The method returns nothing, and may take the {@code Delivery}. An occurrence is skipped while the previous run has
  * not ended. Exactly one of {@link #cron} and {@link #every} is required. All strings may contain placeholders.
  *
- * <p>Unlike {@code @Scheduled}, a method that throws is retried: by default it runs five times.
+ * <p>Unlike {@code @Scheduled}, a method that throws is retried: by default for about a day.
  */
 @Documented
 @Target(ElementType.METHOD)
