@@ -33,8 +33,15 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of tries with one id. After that a new id is generated, which may belong to a partition that has a
 /// leader.
 const SCHEDULE_ATTEMPTS_PER_ID: usize = 8;
-/// With the default backoff, the delivery of an alert is retried for an hour and a half.
-const DELIVERY_ATTEMPTS: u32 = 100;
+/// The delivery of an alert is retried every minute, for an hour and a half. Every field is set, because the default
+/// backoff would delay an alert by up to an hour, and keep it for days.
+const DELIVERY_RETRY: v1::RetryPolicy = v1::RetryPolicy {
+    max_attempts: 100,
+    initial_backoff: Some(prost_types::Duration { seconds: 1, nanos: 0 }),
+    max_backoff: Some(prost_types::Duration { seconds: 60, nanos: 0 }),
+    multiplier_percent: 200,
+    jitter_percent: 20,
+};
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
@@ -103,7 +110,7 @@ async fn alert_request(node: &Node, namespace: &str, text: &str) -> v1::Schedule
         topic: ALERT_TOPIC.to_owned(),
         when: Some(v1::When { when: Some(at) }),
         payload: serde_json::json!({ "text": text }).to_string().into(),
-        retry: Some(v1::RetryPolicy { max_attempts: DELIVERY_ATTEMPTS, ..Default::default() }),
+        retry: Some(DELIVERY_RETRY),
         ..Default::default()
     }
 }
