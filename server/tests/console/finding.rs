@@ -74,9 +74,13 @@ async fn no_bulk_change_reaches_beyond_its_list() {
     operator.open("triggers?topic=mail").await.assert_shows(&["Change all"], &[]);
     let list = operator.open("triggers?topic=mail&state=RETRYING").await;
     assert_eq!(prefixes(&list), ["failing"]);
-    list.assert_shows(&[], &["Change all"]);
     let forced = operator.open("bulk?topic=mail&state=RETRYING&action=abort").await;
-    assert!(forced.status == 400 && forced.forms.iter().all(|form| form.action != "bulk"), "{}", forced.text);
+    assert_eq!(forced.status, 400, "{}", forced.text);
+    forced.assert_shows(&[], &["Abort"]);
+
+    let preview = operator.submit(&operator.open(list.href("Change all")).await.get_form("bulk")).await;
+    let done = operator.submit(&preview.post_form("bulk").with("reason", "repaired")).await;
+    done.assert_shows(&["Retrying 1 trigger now"], &[]);
 }
 
 /// Fails if the link of the list, the form of the filter or the confirmation loses one of the labels.

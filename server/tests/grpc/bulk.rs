@@ -12,7 +12,7 @@ use proto::v1::{self, BulkAction};
 use serde_json::{Value, json};
 
 use crate::links::{batch, request, schedule_all};
-use crate::support::{HOUR, One, after, outcome, poll_request, reason, seconds, until};
+use crate::support::{HOUR, One, after, outcome, poll_request, reason, seconds, until, within};
 use crate::world::{NOON_BEFORE, World, reservation};
 
 const TOPIC: &str = "mail";
@@ -253,6 +253,38 @@ async fn only_previewed_dead_letters_are_requeued_and_only_once() {
     make_dead_letters(one, 0..0).await;
     assert_eq!(requeue.apply().await, (0, Some(2)));
     assert_eq!(dead_letters(one).await.len(), 7);
+}
+
+/// Reports this outcome for the next `count` deliveries. Returns their ids, sorted.
+async fn report(one: &One, count: usize, result: Outcome) -> Vec<String> {
+    let mut outcomes = Vec::new();
+    while outcomes.len() < count {
+        let polled = within(one.executor().poll(poll_request("worker", TOPIC, 32, 10))).await.unwrap().into_inner();
+        outcomes.extend(polled.deliveries.iter().map(|delivery| outcome(delivery, result.clone())));
+    }
+    let mut ids: Vec<String> = outcomes.iter().map(|outcome| outcome.id.clone()).collect();
+    ids.sort();
+    let complete = v1::CompleteRequest { executor: "worker".into(), outcomes, ..Default::default() };
+    one.executor().complete(complete).await.unwrap();
+    ids
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retry_now_ends_the_previewed_backoffs_once_and_no_snooze() {
+    let world = World::without_executors(|_| {}).await;
+    let one = &world.one;
+    let failure = v1::Failure { error: "down".into(), retry_after: Some(seconds(3_600)), ..Default::default() };
+    schedule(one, 0..4, Duration::ZERO).await;
+    report(one, 4, Outcome::Retry(failure.clone())).await;
+    schedule(one, 4..5, Duration::ZERO).await;
+    report(one, 1, Outcome::Snooze(v1::Snooze { after: Some(seconds(3_600)), ..Default::default() })).await;
+    schedule(one, 6..7, HOUR).await;
+
+    let mut retry_now = Bulk::preview(one, BulkAction::RetryNow, even_half()).await;
+    assert_eq!((retry_now.counted, retry_now.kept, retry_now.left_pending), (2, 0, 0));
+    assert_eq!(retry_now.apply().await, (2, Some(2)));
+    assert_eq!(report(one, 2, Outcome::Retry(failure)).await, ["t0", "t2"]);
+    assert_eq!(retry_now.apply().await.0, 0, "they have failed again since the preview");
 }
 
 #[tokio::test(flavor = "multi_thread")]

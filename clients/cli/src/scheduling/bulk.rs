@@ -41,6 +41,10 @@ pub enum BulkSubcommand {
     ///
     /// Pause their topics first: the command fails if a matching trigger is in a topic that is not paused.
     Skip(BulkOptions),
+    /// Retries failed triggers now, instead of after their backoff. Use it after a repair.
+    ///
+    /// Each retry uses an attempt. Triggers that were only snoozed, and those of gifts and orders, are left out.
+    RetryNow(BulkOptions),
     /// Requeues dead letters, and resets their attempt counts.
     ///
     /// Dead letters of gifts, orders, payments and series are left out if it is not safe to run them again.
@@ -104,6 +108,7 @@ pub async fn run(context: &mut Context, subcommand: BulkSubcommand) -> Result<u8
         BulkSubcommand::Abort(options) => (BulkAction::Abort, "aborting", "aborted or cancelled", None, options),
         BulkSubcommand::Shift { by, options } => (BulkAction::Shift, "shifting", "shifted", Some(by), options),
         BulkSubcommand::Skip(options) => (BulkAction::Skip, "skipping", "skipped", None, options),
+        BulkSubcommand::RetryNow(options) => (BulkAction::RetryNow, "retrying", "retried", None, options),
         BulkSubcommand::Requeue(selection) => (BulkAction::Requeue, "requeueing", "requeued", None, selection.options),
         BulkSubcommand::Drop(selection) => (BulkAction::Drop, "dropping", "dropped", None, selection.options),
     };
@@ -187,7 +192,7 @@ fn describe_result(
     // `outstanding` counts the triggers that executors hold, and `fired` those that have fired since the preview.
     match action {
         BulkAction::Skip => parts.push(format!("{} are with executors", result.outstanding)),
-        BulkAction::Abort | BulkAction::Requeue | BulkAction::Drop => {}
+        BulkAction::Abort | BulkAction::RetryNow | BulkAction::Requeue | BulkAction::Drop => {}
         _ => parts.push(format!("{} had fired", result.fired)),
     }
     if let Some(preview_count) = preview_count {
@@ -286,6 +291,8 @@ fn describe_excluded_triggers(action: BulkAction, preview: &PreviewBulkResponse)
                 " past the deadline; `bosingak dead-letter requeue ID` runs one anyway",
             ),
         ]
+    } else if action == BulkAction::RetryNow {
+        vec![(others, "trigger", " of gifts, orders or other records; each is retried after its own backoff")]
     } else if action == BulkAction::Skip {
         vec![(preview.kept, "blocked trigger", ABORT_ADVICE), (preview.left_pending, "future trigger", ABORT_ADVICE)]
     } else {

@@ -122,7 +122,11 @@ impl BulkHandler {
         };
         tally.add_changed_and_unchanged(response.changed, response.fired + response.outstanding);
         if cursor.is_none() && next_pass.is_none() {
-            tally.finish_partition_or_recount(preview_position.trigger_count);
+            match plan.action {
+                // A retry that was brought forward leaves no trace by which a recount could find it.
+                BulkAction::RetryNow => tally.finish_partition(),
+                _ => tally.finish_partition_or_recount(preview_position.trigger_count),
+            }
         }
         progress.tally = Some(tally);
         let starts_recount = cursor.is_none() && tally.is_recounting();
@@ -185,7 +189,7 @@ impl BulkHandler {
         // A blocked trigger that has fired since is counted when the pass reaches its new lane.
         let is_counted = |view: &TriggerView| {
             pass.counts_fired()
-                && !matches!(plan.action, BulkAction::SkipToDeadLetters | BulkAction::Abort)
+                && !matches!(plan.action, BulkAction::SkipToDeadLetters | BulkAction::Abort | BulkAction::RetryNow)
                 && view.blocked_by.is_none()
         };
         let counted: Vec<bool> = views.iter().map(is_counted).collect();
@@ -195,6 +199,7 @@ impl BulkHandler {
                     response.fired += u64::from(is_counted && receipt.fired.is_some());
                 }
                 Reply::Refused(Refusal::VersionMismatch { .. } | Refusal::NotFound | Refusal::NotDeadLettered(_)) => {}
+                Reply::Refused(Refusal::NotRetrying(_)) => {}
                 // A trigger that was to be skipped has been blocked since, or a dead letter has passed its deadline.
                 Reply::Refused(Refusal::Invalid { field: "generation", .. }) => {}
                 Reply::Refused(refusal) => return Err(Error::Refused { partition: progress.partition, refusal }),

@@ -1,5 +1,6 @@
 //! BulkService: cancels, aborts, shifts or skips all triggers that match a filter, and requeues or drops dead letters.
-//! An *abort* also cancels triggers that have fired, and a *skip* dead-letters the due triggers of paused topics.
+//! An *abort* also cancels triggers that have fired, and a *skip* dead-letters the due triggers of paused topics. It
+//! also ends the backoffs of failed triggers.
 //!
 //! A caller first counts the triggers with PreviewBulk, and then changes them with ApplyBulk. Both calls go through the
 //! partitions in order, a page at a time, and each page runs on the partition's leader. The preview records each

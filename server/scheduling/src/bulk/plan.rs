@@ -6,11 +6,11 @@
 use node::error::Error;
 use node::extension::Extension;
 use node::partition::Replica;
-use node::validate::{INTERNAL_NAME_PREFIX, Violations};
+use node::validate::{INTERNAL_NAME_PREFIX, Violations, is_application_trigger};
 use node::wire::{DurationBoundsMs, delay_from_proto};
 use prost::Message;
 use proto::v1;
-use scheduler::command::{self, Abort, Cancel, CommandKind, Requeue, Reschedule, SkipToDeadLetters, When};
+use scheduler::command::{self, Abort, Cancel, CommandKind, Requeue, Reschedule, RetryNow, SkipToDeadLetters, When};
 use scheduler::lane::Class;
 use scheduler::machine::SCHEDULING_HORIZON;
 use scheduler::read::{ListQuery, TriggerView};
@@ -38,6 +38,8 @@ pub(super) enum BulkAction {
     SkipToDeadLetters,
     Requeue,
     DropDeadLetters,
+    /// Ends the backoffs of the triggers that have failed.
+    RetryNow,
 }
 
 /// The effect of a change on a trigger that matches its filter.
@@ -82,6 +84,7 @@ impl BulkPlan {
             v1::BulkAction::Skip => BulkAction::SkipToDeadLetters,
             v1::BulkAction::Requeue => BulkAction::Requeue,
             v1::BulkAction::Drop => BulkAction::DropDeadLetters,
+            v1::BulkAction::RetryNow => BulkAction::RetryNow,
             v1::BulkAction::Shift => {
                 let shift = delay_from_proto(
                     &mut v,
@@ -92,7 +95,10 @@ impl BulkPlan {
                 BulkAction::Shift(shift.as_millis() as i64 * if change.earlier { -1 } else { 1 })
             }
             v1::BulkAction::Unspecified => {
-                return Err(Error::invalid("change.action", "expected CANCEL, ABORT, SHIFT, SKIP, REQUEUE or DROP"));
+                return Err(Error::invalid(
+                    "change.action",
+                    "expected CANCEL, ABORT, SHIFT, SKIP, RETRY_NOW, REQUEUE or DROP",
+                ));
             }
         };
         let mut filter = change.filter.unwrap_or_default();
@@ -119,6 +125,7 @@ impl BulkPlan {
         if matches!(action, BulkAction::Requeue | BulkAction::DropDeadLetters) {
             query.states = vec![TriggerStatus::DeadLettered];
         }
+        query.only_retrying = action == BulkAction::RetryNow;
         let is_empty = query.due_from.zip(query.due_to).is_some_and(|(from, to)| to <= from);
         v.require(!is_empty, "filter.due_to", || "expected a time after due_from".into());
         v.into_result(BulkPlan { extension, action, trigger_filter: query, change_hash })
@@ -140,6 +147,7 @@ impl BulkPlan {
                 vec![TriggerStatus::Scheduled, TriggerStatus::Fired]
             }
             BulkAction::Requeue | BulkAction::DropDeadLetters => vec![TriggerStatus::DeadLettered],
+            BulkAction::RetryNow => vec![TriggerStatus::Retrying],
         }
     }
 
@@ -158,6 +166,7 @@ impl BulkPlan {
         match self.action {
             _ if view.generation.log_index() > preview.applied_index => BulkEffect::Ignore,
             BulkAction::Requeue | BulkAction::DropDeadLetters => self.effect_on_dead_letter(view, preview),
+            BulkAction::RetryNow => effect_on_retry(view, preview),
             // The server's own topics cannot be paused.
             BulkAction::SkipToDeadLetters
                 if is_unfinished
@@ -257,9 +266,27 @@ impl BulkPlan {
                 keeps_deadline: true,
                 ..Requeue::default()
             }),
+            BulkAction::RetryNow => {
+                CommandKind::RetryNow(RetryNow { namespace, id, expected_generation, ..RetryNow::default() })
+            }
             BulkAction::DropDeadLetters => {
                 CommandKind::Drop(command::Drop { namespace, id, expected_generation, ..Default::default() })
             }
         }
+    }
+}
+
+fn effect_on_retry(view: &TriggerView, preview: &PreviewLogPosition) -> BulkEffect {
+    // A handler has chosen the time of a trigger that was only snoozed, and no repair changes that.
+    let has_failed = view.failed_attempts > 0;
+    let was_waiting = view.retry_at.is_some_and(|at| at.as_millis() > preview.watermark_ms);
+    // A failure keeps the generation. Without this check, a repeated call would use up a further attempt.
+    let has_run_since = view.receipt.log_index > preview.applied_index;
+    if !has_failed || !was_waiting || has_run_since {
+        BulkEffect::Ignore
+    } else if is_application_trigger(&view.id) {
+        BulkEffect::Change
+    } else {
+        BulkEffect::ExemptFromBulkChange
     }
 }

@@ -52,8 +52,13 @@ impl ChangeTally {
             self.recounted = Some(0);
             return;
         }
-        let changed = self.recounted.unwrap_or(0).min(changed_max).max(self.confirmed);
-        *self = ChangeTally { total: self.total.saturating_add(changed), ..ChangeTally::default() };
+        self.confirmed = self.recounted.unwrap_or(0).min(changed_max).max(self.confirmed);
+        self.finish_partition();
+    }
+
+    /// Ends a pass over a partition without a recount.
+    pub fn finish_partition(&mut self) {
+        *self = ChangeTally { total: self.total.saturating_add(self.confirmed), ..ChangeTally::default() };
     }
 }
 
@@ -74,6 +79,7 @@ pub(super) fn recount_query(plan: &BulkPlan) -> ListQuery {
             ListQuery { states: vec![TriggerStatus::DeadLettered], ..query }
         }
         BulkAction::Shift(_) | BulkAction::Requeue => ListQuery { states: Vec::new(), due_from: None, ..query },
+        BulkAction::RetryNow => query,
     }
 }
 
@@ -102,6 +108,7 @@ pub(super) fn looks_changed(plan: &BulkPlan, view: &TriggerView, at_preview: &Pr
             // A dropped dead letter keeps its status, but has left the dead lane.
             BulkAction::DropDeadLetters => has_ended_since && view.lane.class() != Class::Dead,
             BulkAction::Shift(_) | BulkAction::Requeue => was_moved_since,
+            BulkAction::RetryNow => false,
         }
 }
 

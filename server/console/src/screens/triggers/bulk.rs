@@ -17,12 +17,13 @@ use crate::view::{Block, Cell, Notice, NoticeLine, Page, ScreenResult, Section, 
 const SAMPLES_SHOWN: usize = 5;
 const SHIFT_DAYS_MAX: u64 = 3_650;
 /// The parameter value, the API's action, and the Korean and English name. Marketers get only the first three.
-const ACTIONS: [(&str, BulkAction, &str, &str); 7] = [
+const ACTIONS: [(&str, BulkAction, &str, &str); 8] = [
     ("cancel", BulkAction::Cancel, "취소", "Cancel"),
     ("later", BulkAction::Shift, "미루기", "Shift to later"),
     ("earlier", BulkAction::Shift, "앞당기기", "Shift to earlier"),
     ("abort", BulkAction::Abort, "중단 (발동된 작업 포함)", "Abort, including fired work"),
     ("skip", BulkAction::Skip, "중지된 토픽의 밀린 작업 건너뛰기", "Skip what is due in paused topics"),
+    ("retry-now", BulkAction::RetryNow, "실패한 작업 지금 재시도", "Retry failed work now"),
     ("requeue", BulkAction::Requeue, "데드 레터 재처리", "Requeue dead letters"),
     ("drop", BulkAction::Drop, "데드 레터 폐기", "Drop dead letters"),
 ];
@@ -245,6 +246,7 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
         BulkAction::Shift => tr!(cx, "{count} 옮기기", "Shift {count}"),
         BulkAction::Abort => tr!(cx, "{count} 중단", "Abort {count}"),
         BulkAction::Skip => tr!(cx, "{count} 건너뛰기", "Skip {count}"),
+        BulkAction::RetryNow => tr!(cx, "{count} 지금 재시도", "Retry {count} now"),
         BulkAction::Requeue => tr!(cx, "{count} 재처리", "Requeue {count}"),
         BulkAction::Drop => tr!(cx, "{count} 폐기", "Drop {count}"),
         _ => tr!(cx, "{count} 취소", "Cancel {count}"),
@@ -255,7 +257,7 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
     blocks.extend([
         Notice::new(Tone::Info, tr!(cx, "{count}를 변경합니다", "This changes {count}"), lines).into(),
         Block::table(headers[0], headers, earliest.iter().map(row), ""),
-        if matches!(change.action(), BulkAction::Shift | BulkAction::Requeue) {
+        if matches!(change.action(), BulkAction::Shift | BulkAction::RetryNow | BulkAction::Requeue) {
             form
         } else {
             form.with_destructive_button()
@@ -344,6 +346,7 @@ pub async fn apply(cx: &Cx) -> ScreenResult {
         BulkAction::Shift => tr!(cx, "{count}를 옮겼습니다.", "Shifted {count}."),
         BulkAction::Abort => tr!(cx, "{count}를 중단했습니다.", "Aborted {count}."),
         BulkAction::Skip => tr!(cx, "{count}를 건너뛰었습니다.", "Skipped {count}."),
+        BulkAction::RetryNow => tr!(cx, "{count}를 지금 재시도합니다.", "Retrying {count} now."),
         BulkAction::Requeue => tr!(cx, "{count}를 다시 대기열에 넣었습니다.", "Requeued {count}."),
         BulkAction::Drop => tr!(cx, "{count}를 폐기했습니다.", "Dropped {count}."),
         _ => tr!(cx, "{count}를 취소했습니다.", "Cancelled {count}."),

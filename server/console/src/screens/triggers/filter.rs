@@ -132,10 +132,11 @@ fn bulk_actions_for(params: &[(&str, &str)]) -> &'static [&'static str] {
     let selects_dead_letters = DEAD_LETTER_PARAMS.iter().any(|name| !param_value(params, name).is_empty());
     match param_value(params, "state") {
         "" | "UNSPECIFIED" if !selects_dead_letters => {
-            &["cancel", "later", "earlier", "abort", "skip", "requeue", "drop"]
+            &["cancel", "later", "earlier", "abort", "skip", "retry-now", "requeue", "drop"]
         }
         // An abort and a skip take both scheduled and fired triggers.
-        NOT_ENDED => &["cancel", "later", "earlier", "abort", "skip"],
+        NOT_ENDED => &["cancel", "later", "earlier", "abort", "skip", "retry-now"],
+        RETRYING => &["retry-now"],
         "SCHEDULED" => &["cancel", "later", "earlier"],
         "" | "UNSPECIFIED" | DEAD_LETTERED => &["requeue", "drop"],
         _ => &[],
