@@ -221,7 +221,15 @@ PANELS = [
         """How many jobs the workers of each topic must be able to run at once. Normal is a line that rises 15 minutes
         before a peak, and falls after it. A gap means that the speed or some work is unknown.""",
         query(f"max by (namespace, topic) (bosingak_topic_handlers_needed{{{CLUSTER}}})", "{{namespace}}/{{topic}}"),
-        width=24,
+        width=12,
+    ),
+    graph(
+        "Keeps failing",
+        "short",
+        """Triggers that have failed eight times or more, and are still being retried. Normal is no line. Otherwise see
+        BosingakKeepsFailing.""",
+        query(by_topic(of_partitions(f"bosingak_topic_failing_triggers{{{CLUSTER}}}")), "{{name}}"),
+        width=12,
     ),
 ]
 

@@ -221,6 +221,9 @@ pub enum LinkProblem {
 pub enum Effect {
     /// A row was inserted at this position.
     RowInserted { lane: LaneId, position: Position },
+    /// The row of the preceding [`Effect::RowInserted`] [keeps failing](crate::record::Trigger::keeps_failing), and is
+    /// not a dead letter.
+    FailingRowInserted { lane: LaneId, position: Position },
     /// A row was removed before it fired.
     UnfiredRowRemoved { lane: LaneId, position: Position },
     /// A fired row ended, or moved away from this lane and position.

@@ -117,7 +117,7 @@ tests:
       - eval_time: 3m
         alertname: BosingakWorkFails
         exp_alerts: []
-      - eval_time: 12m
+      - eval_time: 13m
         alertname: BosingakWorkFails
         exp_alerts:
           - exp_labels: {cluster: 'c', namespace: 'shop', topic: 'old', severity: 'critical'}
@@ -130,6 +130,38 @@ tests:
               summary: 'All work of shop/new fails in cluster c'
               description: 'There are 30 more retries and dead letters than five minutes ago, and no trigger was completed.'
               runbook_url: 'docs/runbooks/BosingakWorkFails.md'
+  - name: 'the database of a nightly batch is away for a minute, and its jobs succeed at their eighth attempt'
+    interval: 30s
+    input_series:
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0x40'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0x40'}
+      - {series: 'bosingak_topic_triggers{cluster="c", node="1", partition="0", namespace="shop", topic="batch", state="retrying"}', values: '0x19 500x4 0x15'}
+      - {series: 'bosingak_topic_completed_total{cluster="c", node="1", partition="0", namespace="shop", topic="batch"}', values: '0x24 500x15'}
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: BosingakWorkFails
+        exp_alerts: []
+      - eval_time: 13m
+        alertname: BosingakWorkFails
+        exp_alerts: []
+  - name: 'two jobs keep failing for ten minutes; two replicas report one of them'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_topic_failing_triggers{cluster="c", node="1", partition="0", namespace="shop", topic="mail"}', values: '1x9 stale'}
+      - {series: 'bosingak_topic_failing_triggers{cluster="c", node="2", partition="0", namespace="shop", topic="mail"}', values: '1x9 stale'}
+      - {series: 'bosingak_topic_failing_triggers{cluster="c", node="2", partition="1", namespace="shop", topic="mail"}', values: '1x9 stale'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: BosingakKeepsFailing
+        exp_alerts:
+          - exp_labels: {cluster: 'c', namespace: 'shop', topic: 'mail', severity: 'warning'}
+            exp_annotations:
+              summary: 'shop/mail has jobs that keep failing in cluster c'
+              description: '2 jobs have failed eight times or more, and are still being retried.'
+              runbook_url: 'docs/runbooks/BosingakKeepsFailing.md'
+      - eval_time: 16m
+        alertname: BosingakKeepsFailing
+        exp_alerts: []
   - name: 'a certificate has 61, 59 and 6 days left, and is renewed'
     interval: 1m
     input_series:

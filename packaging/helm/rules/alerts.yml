@@ -459,7 +459,8 @@ groups:
             cluster_topic:bosingak_completed_triggers:sum offset 5m or 0 * cluster_topic:bosingak_completed_triggers:sum
           )
           unless on (cluster, namespace, topic) last_over_time(bosingak_paused_seconds[5m])
-        for: 1m
+        # After an outage of one minute, the default backoff delays the first success until 127 s after its start.
+        for: 3m
         labels:
           severity: critical
         annotations:
@@ -467,6 +468,22 @@ groups:
           description: >-
             There are {{ $value }} more retries and dead letters than five minutes ago, and no trigger was completed.
           runbook_url: docs/runbooks/BosingakWorkFails.md
+
+      - alert: BosingakKeepsFailing
+        # Every replica reports the gauge. The wait outlasts a replica that is catching up after a restart.
+        expr: >-
+          sum by (cluster, namespace, topic) (
+            max by (cluster, namespace, topic, partition) (bosingak_topic_failing_triggers)
+          ) > 0
+        for: 1m
+        # A restarted node needs a moment to find these triggers again.
+        keep_firing_for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.topic }} has jobs that keep failing in cluster {{ $labels.cluster }}"
+          description: "{{ $value }} jobs have failed eight times or more, and are still being retried."
+          runbook_url: docs/runbooks/BosingakKeepsFailing.md
 
       - alert: BosingakPauseForgotten
         expr: >-

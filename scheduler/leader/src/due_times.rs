@@ -20,7 +20,7 @@ pub struct AppliedEntry {
     pub watermark: Timestamp,
     /// Lanes in which triggers became due. May include other lanes too.
     pub newly_due_lanes: Vec<LaneId>,
-    /// The entry's effects, except those that concern only the wheel and watchers.
+    /// The entry's effects, except those that concern only the wheel, watchers and reports.
     pub effects: Vec<Effect>,
 }
 
@@ -121,7 +121,7 @@ impl DueTracker {
                 on_change(topic, id);
                 None
             }
-            Effect::NotifyWatchers { .. } => None,
+            Effect::NotifyWatchers { .. } | Effect::FailingRowInserted { .. } => None,
             effect => Some(effect),
         };
         // This reuses the memory of the list.

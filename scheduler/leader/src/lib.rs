@@ -26,10 +26,12 @@
 //! 6. [`driver`] passes applied entries and replies to the dispatcher.
 //! 7. [`rows`] gives the dispatcher read access to the store.
 //! 8. [`room`] limits one owner's part of a shared pool, such as the queue.
+//! 9. [`failing`] lists the triggers that keep failing, so that they can be reported.
 
 pub mod driver;
 pub mod due_times;
 pub mod entry;
+pub mod failing;
 pub mod queue;
 pub mod room;
 pub mod rounds;

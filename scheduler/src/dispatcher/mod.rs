@@ -425,6 +425,7 @@ impl Dispatcher {
                     self.proposals.record_topic_of_unleased_outcome(lane, position.generation)
                 }
                 Effect::RowInserted { .. }
+                | Effect::FailingRowInserted { .. }
                 | Effect::LaneOrTopicChanged { .. }
                 | Effect::NamespaceChanged(_)
                 | Effect::TriggerChanged { .. }

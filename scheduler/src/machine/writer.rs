@@ -210,6 +210,9 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
     /// Inserts a trigger's row into a lane, and updates the counters.
     pub(super) fn insert_trigger_row(&mut self, lane: LaneId, position: Position, id: &str, trigger: &Trigger) {
         self.insert_encoded_trigger_row(lane, position, encode_trigger(id, trigger));
+        if trigger.keeps_failing() && lane.class() != Class::Dead {
+            self.push_effect(Effect::FailingRowInserted { lane, position });
+        }
     }
 
     /// Like [`insert_trigger_row`](Self::insert_trigger_row), for a row that is already encoded.

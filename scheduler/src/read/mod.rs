@@ -14,6 +14,7 @@ mod chunk;
 mod counts;
 mod dispatch;
 pub mod erasure;
+mod failing;
 mod failures;
 mod history;
 mod lane_ends;
@@ -54,6 +55,7 @@ pub use dispatch::{
     DueRow, DueRows, due_or_retrying_by_id_prefix, fired_unfinished_rows, ids_due_before, last_position_and_weight,
     positions_completed_in_runs, positions_in_range, rows_to_deliver,
 };
+pub use failing::{FailingPage, failing_page, id_and_last_error};
 pub use failures::latest_failure;
 pub(crate) use history::has_ended_rows;
 pub use history::{SearchGap, add_history, search_gaps};

@@ -46,7 +46,7 @@ pub(crate) use topic::{
     decode_highest_deleted_topic_version, decode_topic_id, default_topic_settings_at,
     encode_highest_deleted_topic_version, encode_topic_id,
 };
-pub use trigger::{AttemptHistory, EndedTriggerDetails, Trigger};
+pub use trigger::{AttemptHistory, EndedTriggerDetails, FAILURES_BEFORE_REPORT, Trigger};
 pub(crate) use trigger::{
     decode_ended_details, decode_id_and_trigger, decode_links, decode_trigger_id, encode_ended_details,
     encode_format_and_id, encode_trigger, is_business_trigger,

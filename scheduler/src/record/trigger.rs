@@ -14,6 +14,10 @@ use super::history::FailedAttempt;
 use super::links::TriggerLinks;
 use super::{DeadlineTerms, FORMAT_VERSION, FieldReader, campaign, corrupt_row_error};
 
+/// The number of failed attempts from which a trigger is reported. With the default backoff, they take two minutes, so
+/// the failover of a handler's database causes no report.
+pub const FAILURES_BEFORE_REPORT: u32 = 8;
+
 /// The content of a trigger. Its id precedes this in the value, and its topic, class and position are in the key.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Trigger {
@@ -125,6 +129,11 @@ impl Trigger {
             own_lateness: Delay::from_millis(self.dead_letter_lateness_ms),
             ignores_topic_default: self.ignores_default_deadline || is_business_trigger(id),
         }
+    }
+
+    /// Returns whether it has failed so often that it is reported until it ends or becomes a dead letter.
+    pub fn keeps_failing(&self) -> bool {
+        self.attempt_history.as_ref().is_some_and(|history| history.failed_attempts >= FAILURES_BEFORE_REPORT)
     }
 
     /// Returns the key by which receivers detect a duplicate of this work.

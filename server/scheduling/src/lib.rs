@@ -21,12 +21,14 @@
 //! - [`unblocking`]: advances the virtual clock of tests by one millisecond, so that a trigger fires once it is
 //!   unblocked.
 //! - `alerts`: schedules the node's alerts as triggers.
+//! - `failing`: finds the triggers that keep failing, and raises their alert.
 
 mod alerts;
 mod bulk;
 mod campaigns;
 pub mod convert;
 pub mod executors;
+mod failing;
 mod scan_pace;
 pub mod series;
 mod topics;
@@ -100,6 +102,8 @@ impl Scheduling {
         tasks.push(topics::activity::run_sampling(node.clone()).boxed());
         tasks.push(verdict::metrics_refresh_task(node).boxed());
         let scan_pace = scan_pace::ScanPace::default();
+        tasks.push(failing::run_search(node.clone(), scan_pace.clone()).boxed());
+        tasks.push(failing::run_alerts(node.clone()).boxed());
         for partition in node.partitions() {
             tasks.push(zone_moves::run(node.clone(), partition.clone(), scan_pace.clone()).boxed());
             if node.clock().is_virtual() {

@@ -5,6 +5,7 @@ mod bulk;
 mod canary;
 mod clock;
 mod delivery;
+mod failing;
 mod forwarding;
 pub mod keys;
 mod late;

@@ -144,6 +144,7 @@ fn remedy_command(problem: &v1::Finding) -> String {
         FindingKind::ConcurrencyLimit => format!("bosingak -n {namespace} topic update {topic} --max-concurrency N"),
         // The topic's dead letters have a finding of their own.
         FindingKind::Failing => format!("bosingak -n {namespace} trigger list --topic {topic} --state fired"),
+        FindingKind::KeepsFailing => format!("bosingak -n {namespace} trigger list --topic {topic} --retrying"),
         FindingKind::DeadLetter => {
             format!("bosingak -n {namespace} dead-letter list --topic {topic}")
         }
@@ -223,7 +224,7 @@ fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Findi
         ),
         _ => {}
     }
-    if *retrying > 0 && !has_problem(FindingKind::Failing) {
+    if *retrying > 0 && !has_problem(FindingKind::Failing) && !has_problem(FindingKind::KeepsFailing) {
         add(
             format!("{retrying} failed or were postponed, and will run again: {error}"),
             format!("bosingak -n {namespace} trigger list --topic {topic} --state fired"),

@@ -1,4 +1,5 @@
-//! Alerts for operators: errors, panics, alarms and dead letters become triggers of the topic `operator.alert`.
+//! Alerts for operators: errors, panics, alarms, lasting failures and dead letters become triggers of the topic
+//! `operator.alert`.
 
 mod throttle;
 

@@ -573,8 +573,8 @@ pub const OPTIONS: &[OptionDefinition] = &[
     },
     OptionDefinition {
         key: "alerts.namespace",
-        meaning: "Namespace in which errors, alarms and dead letters are reported as triggers of the topic \
-                  operator.alert. If empty, no alerts are sent.",
+        meaning: "Namespace in which errors, alarms, jobs that keep failing and dead letters are reported as triggers \
+                  of the topic operator.alert. If empty, no alerts are sent.",
         kind: ValueKind::Text,
         default: "",
     },

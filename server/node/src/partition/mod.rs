@@ -6,13 +6,14 @@
 //!
 //! - `local` defines `Replica`, and `reads` has its reads. `triggers` converts stored triggers for clients.
 //! - `commands` proposes commands. `term` runs the leader's tasks.
-//! - `counts` counts triggers by state.
+//! - `counts` counts triggers by state, and `failing` those that keep failing.
 //! - `backlog` measures the triggers that wait for delivery. `blocked` finds those that have been blocked longest.
 
 pub mod backlog;
 mod blocked;
 pub mod commands;
 pub mod counts;
+mod failing;
 mod local;
 mod reads;
 mod term;

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use leader::due_times::{AppliedEntry, DueCounts, DueTracker, NextEntry, SplitTask};
+use leader::failing::FailingTriggers;
 use scheduler::Topics;
 use scheduler::lane::{Class, LaneId, Position, TopicId};
 use scheduler::machine::{ApplyOutput, Machine};
@@ -64,6 +65,7 @@ pub struct PublishedState {
 
 struct LockedState {
     due_tracker: DueTracker,
+    failing_triggers: FailingTriggers,
     /// True between apply and publication. The store may then be ahead of the wheel, so no split may begin.
     is_applying: bool,
     dispatcher: Option<dispatcher_queue::Sender>,
@@ -78,6 +80,7 @@ impl PublishedState {
             partition,
             state: Mutex::new(LockedState {
                 due_tracker: DueTracker::default(),
+                failing_triggers: FailingTriggers::default(),
                 is_applying: false,
                 dispatcher: None,
                 topics: Arc::default(),
@@ -243,8 +246,10 @@ impl PublishedState {
         };
         let topics: Arc<Vec<Topic>> = Arc::new(machine.topics().iter().cloned().collect());
         self.namespaces.load(&StoreReadAdapter(store), &topics)?;
+        let failing_triggers = FailingTriggers::for_stored_rows(&StoreReadAdapter(store), &topics)?;
         let mut state = self.lock();
         state.due_tracker.rebuild_from_rows(&StoreReadAdapter(store))?;
+        state.failing_triggers = failing_triggers;
         state.is_applying = false;
         // Readers of the previous store cannot continue: the dispatcher ends with its term, and watches restart.
         state.dispatcher = None;
@@ -279,6 +284,7 @@ impl PublishedState {
                 self.namespaces.clear();
                 let mut state = self.lock();
                 state.due_tracker.clear();
+                state.failing_triggers = FailingTriggers::default();
                 // Marks every change as dropped, so that no watch can continue.
                 self.reset_changes_at(&mut state, u64::MAX);
                 state.is_applying = false;
@@ -333,6 +339,11 @@ impl PublishedState {
     ) -> Option<(T, Arc<Vec<Topic>>, raft::Snapshot)> {
         let state = self.lock();
         (!state.is_applying).then(|| (read(state.due_tracker.wheel()), state.topics.clone(), store.snapshot()))
+    }
+
+    /// Calls `work` on the list of triggers that keep failing. Apply waits meanwhile, so `work` must read no rows.
+    pub(crate) fn with_failing_triggers<T>(&self, work: impl FnOnce(&mut FailingTriggers) -> T) -> T {
+        work(&mut self.lock().failing_triggers)
     }
 
     pub fn topics(&self) -> Arc<Vec<Topic>> {
@@ -426,6 +437,7 @@ impl LockedState {
 
     fn record_entry(&mut self, applied: ApplyOutput) -> AppliedEntry {
         let index = applied.index;
+        self.failing_triggers.handle_effects(&applied.effects);
         let entry = self.due_tracker.handle_entry(applied, |topic, id| {
             self.changes.push(BufferedChange { index, kind: ChangeKind::TriggerChanged { topic, id } });
         });

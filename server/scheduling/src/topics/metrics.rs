@@ -79,6 +79,7 @@ pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
 
     write_pause_ages(page, node, &counted_topics, topic_labels);
     write_blocked(page, &counted_topics, topic_labels);
+    write_failing(page, &replicas, topic_labels);
     usage_metrics::write_metrics(page, node);
 }
 
@@ -125,6 +126,22 @@ fn write_blocked(page: &mut MetricsPage, counted_topics: &[CountedTopic<'_>], to
         "How far the oldest blocked trigger is past its due time. Labels: namespace, topic, partition.",
     );
     blocked.iter().for_each(|(labels, (_, seconds))| page.add_sample(labels, *seconds as f64));
+}
+
+/// Writes the gauge of the topics that have triggers which keep failing.
+fn write_failing(page: &mut MetricsPage, replicas: &[Replica], topic_labels: impl Fn(&Topic) -> Labels) {
+    let mut counts = BTreeMap::new();
+    for replica in replicas {
+        for (topic, failing) in replica.topics_that_keep_failing() {
+            let labels = [topic_labels(&topic), vec![("partition", replica.number().to_string())]].concat();
+            *counts.entry(labels).or_insert(0) += failing.count;
+        }
+    }
+    page.begin_gauge(
+        "bosingak_topic_failing_triggers",
+        "Triggers that have failed 8 times or more, and are still being retried. Labels: namespace, topic, partition.",
+    );
+    counts.iter().for_each(|(labels, count)| page.add_sample(labels, *count as f64));
 }
 
 fn paused_seconds(node: &Node, replica: &Replica, topic: &Topic) -> i64 {

@@ -24,6 +24,7 @@ use scheduler::wheel::Wheel;
 use scheduler::{keys, read};
 
 use super::blocking_runs::{BlockingRun, Candidates};
+use super::failing::{self, KeepFailing};
 use super::{LEAD_TIME_MS, LOOKAHEAD_MS};
 use crate::series::upcoming::{self, SeriesGroup};
 use crate::topics::{delivery, pause};
@@ -136,6 +137,11 @@ pub(super) struct TopicEvidence {
     pub held_back_slots: u32,
     #[prost(uint64, tag = "27")]
     pub slots_held_back_until_ms: u64,
+    #[prost(message, optional, tag = "28")]
+    pub keep_failing: Option<KeepFailing>,
+    /// The part of `dead_or_retrying` that is being retried.
+    #[prost(uint64, tag = "29")]
+    pub retrying: u64,
 }
 
 /// A *cell*: the number of triggers that are due from `from` up to and including `to`, in Unix milliseconds.
@@ -202,6 +208,7 @@ impl Query for EvidenceQuery {
                     replica.most_overdue_blocked_trigger(topic.id)?.map_or(0, |(past_due, _)| past_due.as_millis());
             }
         }
+        failing::add_to_evidence(replica, &mut evidence)?;
         Ok(PartitionEvidence {
             topics: evidence.into_values().collect(),
             has_new_leader: dispatch_state.dispatcher_snapshot.in_failover_grace,
@@ -361,6 +368,9 @@ fn read_topic_evidence(
         let due = unfinished.saturating_sub(wheel_counts.not_due_in_lane(lane));
         if unfinished > 0 && (class == Class::Dead || class.is_retry()) {
             evidence.dead_or_retrying += unfinished;
+            if class.is_retry() {
+                evidence.retrying += unfinished;
+            }
             let failed_at = read::latest_failure(rows, lane, Timestamp::from_millis(now))?;
             evidence.latest_failure_ms = evidence.latest_failure_ms.max(failed_at.map(Timestamp::as_millis));
         }

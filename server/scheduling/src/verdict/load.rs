@@ -12,6 +12,7 @@ use scheduler::command::TopicSettings;
 
 use super::blocking_runs::BlockingRun;
 use super::evidence::{DueCell, NamespacedTopic, PartitionEvidence, TopicEvidence};
+use super::failing::KeepFailing;
 use crate::series::upcoming::SeriesGroup;
 
 /// The most occurrences that are calculated. Series with the same dates count once.
@@ -70,6 +71,8 @@ pub(super) struct TopicLoad {
     pub blocked_cells: Vec<DueCell>,
     pub longest_blocked_ms: u64,
     pub dead_or_retrying: u64,
+    pub retrying: u64,
+    pub keep_failing: KeepFailing,
     pub latest_failure_ms: Option<u64>,
     pub blocking_runs: Vec<BlockingRun>,
     /// The number of dead letters that other triggers wait for.
@@ -188,6 +191,8 @@ fn sum_topic(parts: Vec<TopicEvidence>) -> (TopicLoad, Vec<SeriesGroup>) {
         load.blocked_cells.append(&mut part.blocked_cells);
         load.longest_blocked_ms = load.longest_blocked_ms.max(part.longest_blocked_ms);
         load.dead_or_retrying += part.dead_or_retrying;
+        load.retrying += part.retrying;
+        load.keep_failing.add(part.keep_failing.unwrap_or_default());
         load.latest_failure_ms = load.latest_failure_ms.max(part.latest_failure_ms);
         load.blocking_runs.append(&mut part.blocking_runs);
         load.blocking_dead_letters += part.blocking_dead_letters;

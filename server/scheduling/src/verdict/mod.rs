@@ -20,7 +20,7 @@
 //! # Modules, in the order of the calculation
 //!
 //! - `evidence`: one partition's work, settings and executors. It includes the work that the extension will
-//!   create, and `blocking_runs` the runs that hold up their series.
+//!   create. `blocking_runs` adds the runs that hold up their series, and `failing` the triggers that keep failing.
 //! - `load`: adds up the evidence by namespace and topic, with the occurrences of series.
 //! - `model`: turns loads into findings and peaks, with the arithmetic of `queue`. Both are pure.
 //! - `demand`: the number of handlers that each load needs, by the same arithmetic.
@@ -30,6 +30,7 @@
 mod blocking_runs;
 mod demand;
 mod evidence;
+mod failing;
 mod load;
 mod metrics;
 mod model;

@@ -5,9 +5,9 @@
 //! is an executor's capacity for one job at a time. The [parent module](super) has an example.
 //!
 //! Failures do not expire. The verdict counts the 15 minutes up to the topic's latest attempt, until three jobs succeed
-//! in later minutes without a failure. Failures are also over when the topic has no dead letter or retry left, unless
+//! in later minutes without a failure. Failures are also over when they have left no dead letter or retry, unless
 //! more work is due and none has succeeded. Successes stop counting after 30 failures in a row that retries do not
-//! explain.
+//! explain. A trigger that keeps failing is a problem regardless of those counts.
 //!
 //! A topic's measured speed is its attempts per second, over the time in which any was in flight. If work had to wait
 //! because all executors were full, that speed is their maximum, until more handlers connect. Otherwise the executors
@@ -254,7 +254,7 @@ impl<'a> TopicModel<'a> {
         let has_many_failures =
             failed > completed || (failed >= ATTEMPTS_MIN && failed * FAILING_ONE_IN >= failed + completed);
         // Failures are over when their triggers have ended, unless more work comes and none has succeeded.
-        if has_many_failures && (load.dead_or_retrying > 0 || (completed == 0 && expected_triggers > 0)) {
+        if has_many_failures && (self.has_work_left_by_latest_failures() || (completed == 0 && expected_triggers > 0)) {
             let failing = Finding {
                 error: load.recent_activity.most_frequent_error.clone(),
                 ..self.finding(Kind::Failing, failed)
@@ -264,6 +264,7 @@ impl<'a> TopicModel<'a> {
             // The failure is stored, but the node that counted it has lost its memory.
             findings.push((false, self.finding(Kind::UnknownRecovery, load.dead_or_retrying)));
         }
+        findings.extend(self.triggers_that_keep_failing().map(|finding| (true, finding)));
         findings.extend(self.held_back_slots().map(|finding| (false, finding)));
         findings.extend(self.stuck_series());
         if load.blocking_dead_letters > 0 {
@@ -277,6 +278,23 @@ impl<'a> TopicModel<'a> {
             findings.push((false, self.finding(Kind::Unavailable, 0)));
         }
         findings
+    }
+
+    /// Returns whether the latest failures may have left a retry or a dead letter. An older dead letter does not count,
+    /// or a nightly job would be reported for a day after it has outlasted a short outage.
+    fn has_work_left_by_latest_failures(&self) -> bool {
+        // A failure is counted shortly after it is stored, which may be in the next minute.
+        let since_ms = self.load.recent_activity.outcomes_since_ms.saturating_sub(60_000);
+        self.load.retrying > 0 || self.load.latest_failure_ms.is_some_and(|at| at >= since_ms)
+    }
+
+    fn triggers_that_keep_failing(&self) -> Option<Finding> {
+        let failing = &self.load.keep_failing;
+        (failing.count > 0).then(|| Finding {
+            trigger_id: failing.example_id.clone(),
+            error: failing.example_error.clone(),
+            ..self.finding(Kind::KeepsFailing, failing.count)
+        })
     }
 
     /// Describes the slots that new leaders leave unused, if work is due before they are free. That is only a doubt,
@@ -662,13 +680,31 @@ mod tests {
             let recent = RecentActivity { failed: 4, completed, ..RecentActivity::default() };
             verdict([(
                 "mail",
-                TopicLoad { dead_or_retrying: unresolved, recent_activity: recent, ..load("w", None, [(60_000, 1)]) },
+                TopicLoad { retrying: unresolved, recent_activity: recent, ..load("w", None, [(60_000, 1)]) },
             )])
             .readiness()
         };
         assert_eq!(readiness(1, 1), Readiness::NotReady);
         assert_eq!(readiness(0, 2), Readiness::Ready);
         assert_eq!(readiness(0, 0), Readiness::NotReady, "dropping the dead letters repairs nothing");
+    }
+
+    #[test]
+    fn only_a_dead_letter_of_the_latest_failures_keeps_them_a_problem() {
+        const TONIGHT_MS: u64 = 86_400_000;
+        let readiness = |dead_letter_ms| {
+            let recent_activity = RecentActivity {
+                failed: 7,
+                completed: 1,
+                outcomes_since_ms: TONIGHT_MS,
+                failures_known_until_ms: TONIGHT_MS + 60_000,
+                ..RecentActivity::default()
+            };
+            let nightly = TopicLoad { recent_activity, ..load("w", None, [(60_000, 1)]) };
+            verdict([("mail", TopicLoad { dead_or_retrying: 1, latest_failure_ms: Some(dead_letter_ms), ..nightly })])
+                .readiness()
+        };
+        assert_eq!([0, TONIGHT_MS].map(readiness), [Readiness::Ready, Readiness::NotReady]);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use node::validate::format_millis;
 use proto::v1::{Finding, FindingKind as Kind};
+use scheduler::record::FAILURES_BEFORE_REPORT;
 
 /// Describes a finding about one topic. `is_problem` is true if it holds even in the best case, and false if it is only
 /// a risk.
@@ -31,6 +32,11 @@ pub(super) fn describe_finding(finding: &Finding, is_problem: bool) -> String {
         Kind::UnknownSpeed => format!("the executors have not shown that they are fast enough, so {late}"),
         Kind::Late => format!("{count} due, the oldest has waited {late_by}, past its target of {target}"),
         Kind::Failing => format!("{count} of its latest attempts failed. {error}"),
+        Kind::KeepsFailing => {
+            let example =
+                if trigger_id.is_empty() { String::new() } else { format!(", such as {trigger_id}: {error}") };
+            format!("{work} still being retried after {FAILURES_BEFORE_REPORT} or more failures{example}")
+        }
         Kind::Blocked if is_problem => format!("{work} blocked, the oldest for {late_by} past its due time"),
         Kind::Blocked => format!("{work} blocked, with an unknown start"),
         Kind::DeadLetter => format!("other triggers wait for {count} of its dead letters"),

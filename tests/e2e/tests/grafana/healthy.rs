@@ -27,6 +27,7 @@ const EMPTY: &[(&str, &str)] = &[
     ("bosingak_gifts_attention", "no gift needs manual review"),
     ("bosingak_orders_attention", "no order waits for a human"),
     ("bosingak_provider_failing", "no provider fails"),
+    ("bosingak_topic_failing_triggers", "no job fails eight times"),
     ("bosingak_unserved_triggers", "every topic has an executor; faults.rs has one without"),
     ("bosingak_topic_no_executor_triggers", "the same"),
     ("bosingak_topic_past_target_seconds", "no trigger is late"),

@@ -194,6 +194,18 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
             ),
             topic_link(),
         ),
+        FindingKind::KeepsFailing => (
+            tr!(
+                cx,
+                "{name}: {work}가 8번 이상 실패하고 계속 재시도되고 있습니다. {error}",
+                "{name} is still retrying {work} after 8 or more failures. {error}"
+            ),
+            cx.link_if_permitted(
+                cx.t("재시도 보기", "Show retries"),
+                "triggers",
+                &[params[0], params[1], ("state", "RETRYING")],
+            ),
+        ),
         FindingKind::UnknownExecutors => (
             tr!(
                 cx,

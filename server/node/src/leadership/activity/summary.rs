@@ -43,6 +43,8 @@ pub struct RecentActivity {
     /// The latest completed triggers and failed attempts. `completed` is 0 if the topic has since begun to fail.
     pub completed: u64,
     pub failed: u64,
+    /// The start of the first minute that those two count.
+    pub outcomes_since_ms: u64,
     /// A failure before this time was counted, or a success has followed it.
     pub failures_known_until_ms: u64,
     /// The most frequent error of those attempts, or empty.
@@ -159,6 +161,9 @@ impl NodeActivitySummary {
             is_run_time_of_failures: self.ended_attempts == 0 && ended_attempts > 0,
             completed: if has_begun_to_fail(&self.reference_minutes) { 0 } else { latest.completed },
             failed: latest.failed,
+            outcomes_since_ms: latest_minutes_with_outcomes(&self.reference_minutes)
+                .last()
+                .map_or(0, |first| first.start_ms),
             failures_known_until_ms: match self
                 .reference_minutes
                 .iter()
