@@ -37,8 +37,14 @@ public final class OutboxAutoConfiguration {
     }
 
     @Bean
-    Writer bosingakOutboxWriter(Database database, Relays relays, RelayThreads threads, Siblings siblings) {
-        return new Writer(database, new Coverage(relays, threads), siblings);
+    Writer bosingakOutboxWriter(
+            Database database, Relays relays, RelayThreads threads, Siblings siblings, OwnRows ownRows) {
+        return new Writer(database, new Coverage(relays, threads), siblings, ownRows);
+    }
+
+    @Bean
+    OwnRows bosingakOutboxOwnRows() {
+        return new OwnRows();
     }
 
     @Bean

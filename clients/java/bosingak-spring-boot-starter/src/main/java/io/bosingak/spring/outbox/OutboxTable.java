@@ -50,6 +50,8 @@ final class OutboxTable {
 
     /** The column {@code request_id} of a sibling has this prefix, and the id of the child that added it. */
     private static final String ADDED_BY = "added-by:";
+    /** The column {@code request_id} of a row that a handler wrote for its own id: the prefix alone. */
+    static final String ADDED_BY_ITSELF = ADDED_BY;
 
     private static final int ID_CHARS_MAX = 128;
     private static final int ERROR_CHARS_MAX = 500;

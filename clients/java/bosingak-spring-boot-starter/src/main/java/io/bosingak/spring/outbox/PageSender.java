@@ -125,10 +125,10 @@ final class PageSender {
             }
             List<RowSummary> round = open.takeRound();
             Map<Long, Command> commands = read(round);
-            List<RowSummary> children = round.stream()
-                    .filter(row -> row.restarts() && row.isChild() && !open.isIdle(row))
+            List<RowSummary> guarded = round.stream()
+                    .filter(row -> row.restarts() && (row.isChild() || row.isOwn()) && !open.isIdle(row))
                     .toList();
-            Map<Long, Command.Result> results = callWithoutRepeats(commands, children);
+            Map<Long, Command.Result> results = callGuardingRestarts(commands, guarded);
             List<Long> finished = new ArrayList<>();
             int unanswered = 0;
             for (RowSummary row : round) {
@@ -211,16 +211,18 @@ final class PageSender {
     }
 
     /**
-     * RESTART would run a completed child again. So the children are first sent with REPLACE, which the cluster rejects
-     * once a trigger has fired, and are restarted only if they do not repeat a child of their parent.
+     * RESTART would run a completed child again, and would abort a failing job whose own handler wrote the row. So such
+     * rows are first sent with REPLACE, which the cluster rejects once a trigger has fired. A handler's own row then
+     * waits until its job has ended, and a child is restarted only if it does not repeat a child of its parent.
      */
-    private Map<Long, Command.Result> callWithoutRepeats(Map<Long, Command> commands, List<RowSummary> children)
+    private Map<Long, Command.Result> callGuardingRestarts(Map<Long, Command> commands, List<RowSummary> guarded)
             throws InterruptedException {
         Map<Long, Command> first = new LinkedHashMap<>(commands);
-        children.forEach(row -> first.computeIfPresent(row.seq(), (seq, command) -> withReplace(command)));
+        guarded.forEach(row -> first.computeIfPresent(row.seq(), (seq, command) -> withReplace(command)));
         Map<Long, Command.Result> results = new HashMap<>(callAll(first));
-        List<RowSummary> fired = children.stream()
+        List<RowSummary> fired = guarded.stream()
                 .filter(row -> Verdict.isLate(results.get(row.seq())))
+                .filter(row -> !row.isOwn() || Verdict.of(results.get(row.seq())) != Verdict.TOO_EARLY)
                 .toList();
         Map<RowSummary, TriggerLookup.Result> found = lookUp(fired);
         List<RowSummary> restarts = new ArrayList<>();

@@ -18,8 +18,17 @@ import org.jspecify.annotations.Nullable;
  * The parts of a waiting row that decide when it is sent. It omits the payload, so that many rows fit into memory.
  *
  * @param age the time from the row's insert to its reading
+ * @param isOwn whether the handler of the row's id wrote it
  */
-record RowSummary(long seq, String operation, String namespace, String id, int bytes, Duration age, Fields fields) {
+record RowSummary(
+        long seq,
+        String operation,
+        String namespace,
+        String id,
+        int bytes,
+        Duration age,
+        boolean isOwn,
+        Fields fields) {
     /** Some fields of a row's body. */
     public record Fields(
             String ifExists,
@@ -43,7 +52,9 @@ record RowSummary(long seq, String operation, String namespace, String id, int b
             // The cluster will reject the row, with the reason.
             fields = Records.read(Fields.class, Map.of());
         }
-        return new RowSummary(row.seq(), row.operation(), row.namespace(), row.id(), body.length, row.age(), fields);
+        boolean isOwn = row.requestId().equals(OutboxTable.ADDED_BY_ITSELF);
+        return new RowSummary(
+                row.seq(), row.operation(), row.namespace(), row.id(), body.length, row.age(), isOwn, fields);
     }
 
     String trigger() {

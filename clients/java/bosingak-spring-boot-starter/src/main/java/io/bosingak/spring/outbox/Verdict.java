@@ -15,7 +15,7 @@ enum Verdict {
     TOO_LATE,
     /** The call would fail again. The row is parked, with an event. */
     PARK,
-    /** The trigger of a schedule has fired, and can be scheduled again only when it has ended. The row stays. */
+    /** The trigger of a schedule has fired, and cannot be replaced yet. The row stays. */
     TOO_EARLY,
     /** The namespace has reached a quota. The row stays. */
     OVER_QUOTA,

@@ -20,12 +20,14 @@ final class Writer {
     private final NestedCalls nested;
     private final Coverage coverage;
     private final Siblings siblings;
+    private final OwnRows ownRows;
 
-    Writer(Database database, Coverage coverage, Siblings siblings) {
+    Writer(Database database, Coverage coverage, Siblings siblings, OwnRows ownRows) {
         this.database = database;
         nested = new NestedCalls(database);
         this.coverage = coverage;
         this.siblings = siblings;
+        this.ownRows = ownRows;
     }
 
     void insert(Command command) {
@@ -35,7 +37,7 @@ final class Writer {
         }
         database.join("the outbox", session -> {
             Relay relay = coverage.relayOf(session);
-            nested.insert(session, siblings.mark(command, relay == null ? database : relay.target()));
+            nested.insert(session, siblings.mark(ownRows.mark(command), relay == null ? database : relay.target()));
             return relay != null && progress().relays.add(relay);
         });
     }
