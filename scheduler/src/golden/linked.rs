@@ -114,6 +114,7 @@ pub(super) fn old_tables(golden: &mut Golden) {
         queue_due_ms: 5_000,
         limit_set_by_generation: 4_098,
         relinked_generation: 0,
+        retry_due_ms: 0,
     };
     let linked = ("c".to_owned(), Trigger { links: Some(Box::new(links)), blocked_ms: 700, ..Trigger::default() });
     golden.value(
@@ -150,6 +151,12 @@ pub(super) fn old_tables(golden: &mut Golden) {
     let mut relinked = links::TriggerLinks { relinked_generation: 4_100, ..Default::default() };
     relinked.dependents.push(relinked.to_dependent_entry("d"));
     row(golden, "links-relinked", relinked);
+    row(golden, "links-of-retry", links::TriggerLinks { retry_due_ms: 9_000, ..Default::default() });
+    let blocked_retry = Position { due: links::BLOCKED_RETRY_DUE, ..position() };
+    golden.assert_matches_and_read(
+        "key-blocked-retry",
+        &keys::trigger(LaneId::new(TopicId(7), Class::Retry), blocked_retry),
+    );
     let record = IdRecord {
         stage: Stage::Blocked,
         lane: LaneId::new(TopicId(7), Class::Blocked),

@@ -233,6 +233,12 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         into_command_result(self.context.abort(command))
     }
 
+    /// Returns whether a trigger has failed or was snoozed, and its next attempt has not fired, so no worker has it.
+    pub fn waits_for_retry(&self, namespace: &str, id: &str) -> Result<bool, DomainError> {
+        let lookup = self.context.partition.look_up_id(keys::IdHash::of(namespace, id))?;
+        Ok(lookup.is_some_and(|lookup| self.context.partition.waits_for_retry(&lookup.record)))
+    }
+
     /// Returns whether a trigger is a dead letter that can still be requeued.
     pub fn is_dead_letter(&self, namespace: &str, id: &str) -> Result<bool, DomainError> {
         Ok(self.context.partition.is_dead_letter(namespace, id)?)

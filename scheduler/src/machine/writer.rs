@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::overlay::{self, Overlay};
-use crate::record::{FirstVersion, IdRecord, LaneMarks, Topic, Trigger, corrupt_row_error, encode_trigger};
+use crate::record::{FirstVersion, IdRecord, LaneMarks, Stage, Topic, Trigger, corrupt_row_error, encode_trigger};
 use crate::reply::{Effect, Receipt, Refusal};
 use crate::state::cache::ApplyCache;
 use crate::state::topics::Topics;
@@ -191,6 +191,11 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
     pub(crate) fn has_ended_or_is_dead(&self, namespace: &str, id: &str) -> Result<Option<bool>, StoreError> {
         let lookup = self.look_up_id(IdHash::of(namespace, id))?;
         Ok(lookup.map(|lookup| lookup.state.has_ended_or_is_dead()))
+    }
+
+    /// Returns whether a trigger has failed or was snoozed, and its next attempt has not fired, so no worker has it.
+    pub(super) fn waits_for_retry(&self, record: &IdRecord) -> bool {
+        record.stage == Stage::Retry && !self.topics.lane_marks(record.lane).has_fired(record.position, self.now)
     }
 
     /// Returns whether a trigger is in the dead lane.

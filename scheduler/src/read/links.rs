@@ -30,10 +30,10 @@ pub(super) fn add_link_state(store: &dyn Read, mut view: TriggerView) -> Result<
         true => read_parent(store, namespace, &view.id)?.map(|parent| parent.counts),
         false => links.final_child_counts,
     };
-    match view.lane.class() {
-        Class::Blocked => view.blocked_by = Some(obstacles(store, namespace, links)?),
-        Class::Dead => view.blocks_others = blocks_others(store, namespace, &view.id, links)?,
-        _ => {}
+    if view.is_blocked() {
+        view.blocked_by = Some(obstacles(store, namespace, links)?);
+    } else if view.lane.class() == Class::Dead {
+        view.blocks_others = blocks_others(store, namespace, &view.id, links)?;
     }
     Ok(view)
 }

@@ -186,7 +186,7 @@ impl ListQuery {
         self.includes_state(view.state)
             && self.due_from.is_none_or(|from| due >= from)
             && self.due_to.is_none_or(|to| due < to)
-            && (!self.only_blocked || view.lane.class() == Class::Blocked)
+            && (!self.only_blocked || view.is_blocked())
             && self.dead_letter_filter.as_ref().is_none_or(|filter| filter.matches(view))
     }
 

@@ -69,7 +69,7 @@ pub use total::{Total, count_matches, visit_matches};
 pub use view::{
     TriggerHistory, TriggerView, get_if_retained_at, get_trigger, has_fingerprint, original_fingerprint_and_reply,
 };
-pub use waits::{first_blocked, oldest_unclosed_parents};
+pub use waits::{first_blocked, has_blocked_trigger, oldest_unclosed_parents};
 
 /// Returns the partition's metadata, such as the watermark and the applied index.
 pub fn meta(store: &dyn Read) -> Result<Meta, StoreError> {

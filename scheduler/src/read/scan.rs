@@ -13,6 +13,7 @@ use std::rc::Rc;
 use crate::command::HistoryLevel;
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
+use crate::record::links::BLOCKED_RETRY_DUE;
 use crate::record::links::PARENT_LABEL;
 use crate::record::{
     IdRecord, LaneMarks, Topic, corrupt_row_error, decode_ended_details, decode_id_and_trigger, decode_trigger_id,
@@ -143,7 +144,11 @@ impl<'a> LaneScan<'a> {
     fn narrowed(mut self, store: &dyn Read) -> Result<Option<Self>, StoreError> {
         let query = self.query;
         let class = self.lane.class();
-        if query.only_blocked && class != Class::Blocked || query.dead_letter_filter.is_some() && class != Class::Dead {
+        if query.only_blocked && class.is_retry() {
+            self.from = Position::first_possible_at(BLOCKED_RETRY_DUE);
+        } else if query.only_blocked && class != Class::Blocked
+            || query.dead_letter_filter.is_some() && class != Class::Dead
+        {
             return Ok(None);
         }
         let wants_scheduled = query.includes_state(TriggerStatus::Scheduled);

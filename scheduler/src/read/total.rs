@@ -52,6 +52,8 @@ pub fn count_matches(
         // A scan skips the lane's unfinished triggers if its `unfinished_count` is 0. The branches below set it to 0
         // when they count those triggers in another way.
         let mut remaining_scan = scan;
+        // No counter tells blocked retries from the others.
+        let needs_rows = needs_rows || query.only_blocked && scan.lane.class().is_retry();
         if scan.unfinished_count > 0 && !needs_rows && !has_range {
             // The filter is only on states, so the lane's counter and the wheel give the count of unfinished triggers.
             let unfinished_count = std::mem::take(&mut remaining_scan.unfinished_count);

@@ -7,6 +7,7 @@ use crate::command::HistoryLevel;
 use crate::keys::IdHash;
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
 use crate::record::history::FailedAttempt;
+use crate::record::links::is_blocked;
 use crate::record::{EndedTriggerDetails, IdRecord, Trigger, corrupt_row_error};
 use crate::reply::{ChildCounts, Receipt, Reply, TriggerStatus};
 use crate::state::trigger_state::{self, PartitionState, TriggerState};
@@ -78,6 +79,11 @@ pub struct TriggerHistory {
 }
 
 impl TriggerView {
+    /// Returns whether links keep its next attempt from firing.
+    pub fn is_blocked(&self) -> bool {
+        is_blocked(self.lane, self.position)
+    }
+
     /// Returns whether it is a dead letter that was dropped.
     pub fn is_dropped(&self) -> bool {
         self.state == TriggerStatus::DeadLettered && self.content.is_none()
@@ -238,6 +244,8 @@ pub(super) fn assemble_view(
         (None, _) => receipt.attempt,
     };
     let requested = content.as_ref().and_then(|trigger| trigger.requested_due_if_earlier(receipt.due));
+    // The position of a blocked retry does not show the end of its backoff.
+    let blocked_retry_due = content.as_ref().filter(|_| is_blocked(lane, position)).and_then(Trigger::retry_due_in_key);
     Ok(TriggerView {
         namespace: topic.namespace.clone(),
         id: id.to_owned(),
@@ -255,7 +263,7 @@ pub(super) fn assemble_view(
         generation: position.generation,
         failed_attempts,
         first_scheduled_at: created,
-        retry_at: (receipt.outcome == TriggerStatus::Retrying).then_some(position.due),
+        retry_at: (receipt.outcome == TriggerStatus::Retrying).then_some(blocked_retry_due.unwrap_or(position.due)),
         last_error: attempt_history.map(|progress| progress.error.clone()).unwrap_or_default(),
         content,
         receipt,

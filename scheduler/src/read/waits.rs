@@ -10,6 +10,9 @@ use crate::record::{IdRecord, corrupt_row_error, decode_trigger_id};
 use crate::store::{Read, StoreError, first_row, scan_table};
 use crate::time::Timestamp;
 
+use super::counts::unfinished_in_lane;
+use super::has_key_between;
+
 /// Returns the due time and the id of a topic's first blocked trigger with `from <= due < to`. The cost grows with the
 /// triggers in that range that were unblocked, because the store must skip their deleted rows.
 pub fn first_blocked(
@@ -23,6 +26,21 @@ pub fn first_blocked(
         let position = keys::position_of(key).ok_or_else(|| corrupt_row_error("trigger"))?;
         Ok((position.due, decode_trigger_id(value)?.to_owned()))
     })
+}
+
+/// Returns whether one of a topic's triggers is blocked, before its first attempt or before a retry.
+pub fn has_blocked_trigger(store: &dyn Read, topic: TopicId) -> Result<bool, StoreError> {
+    if unfinished_in_lane(store, LaneId::new(topic, Class::Blocked))? > 0 {
+        return Ok(true);
+    }
+    for lane in Class::RETRIES.map(|class| LaneId::new(topic, class)) {
+        let from = keys::trigger(lane, Position::first_possible_at(links::BLOCKED_RETRY_DUE));
+        let to = keys::first_key_after_lane(keys::TRIGGER, lane);
+        if unfinished_in_lane(store, lane)? > 0 && has_key_between(store, &from, &to)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the ids and creation times of the `max` oldest parents of a namespace that are not closed, which means that

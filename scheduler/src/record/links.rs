@@ -11,15 +11,24 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::command::{Concurrency, ParentOptions};
-use crate::lane::{Class, Position};
+use crate::lane::{Class, LaneId, Position};
 use crate::reply::{ChildCounts, TriggerStatus};
 use crate::store::{Read, StoreError};
+use crate::time::Timestamp;
 
 use super::receipt::{outcome_from_number, outcome_number};
 use super::{corrupt_row_error, decode_message, encode_message};
 
 /// The label that the server adds to a child, with the id of its parent.
 pub const PARENT_LABEL: &str = "parent";
+
+/// The due time in the position of a retry that waits for a slot of its key: the year 2200, so that it does not fire.
+pub const BLOCKED_RETRY_DUE: Timestamp = Timestamp::from_millis(7_258_118_400_000);
+
+/// Returns whether links keep the row at this position from firing.
+pub fn is_blocked(lane: LaneId, position: Position) -> bool {
+    lane.class() == Class::Blocked || lane.class().is_retry() && position.due == BLOCKED_RETRY_DUE
+}
 
 /// The links in a trigger's row. If the trigger has only dependents, the other fields may be unset.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -58,6 +67,10 @@ pub struct TriggerLinks {
     /// Since feature level 5.
     #[prost(uint64, tag = "12")]
     pub relinked_generation: u64,
+    /// The end of its backoff in milliseconds, if it gave up its slot at its last failure, and otherwise 0. That time
+    /// then orders it in its key. Since feature level 8.
+    #[prost(uint64, tag = "13")]
+    pub retry_due_ms: u64,
 }
 
 impl TriggerLinks {
@@ -81,9 +94,15 @@ impl TriggerLinks {
         self.dependencies.iter().position(|dependency| dependency.id == id && dependency.is_result_pending())
     }
 
+    /// Returns the end of its backoff, if it gave up its slot at its last failure.
+    pub fn retry_due(&self) -> Option<Timestamp> {
+        (self.retry_due_ms != 0).then_some(Timestamp::from_millis(self.retry_due_ms))
+    }
+
     /// Returns its position in the order of its key.
     pub fn queue_position(&self) -> Position {
-        Position::from_due_ms_and_generation(self.queue_due_ms, self.first_generation)
+        let due_ms = self.retry_due().map_or(self.queue_due_ms, Timestamp::as_millis);
+        Position::from_due_ms_and_generation(due_ms, self.first_generation)
     }
 
     pub fn first_attempt_class(&self) -> Result<Class, StoreError> {
@@ -192,7 +211,7 @@ pub struct ConcurrencyKeyRow {
 pub struct ConcurrencyKeyMember {
     #[prost(string, tag = "1")]
     pub id: String,
-    /// As [`TriggerLinks::queue_due_ms`].
+    /// The time of [`TriggerLinks::queue_position`].
     #[prost(uint64, tag = "2")]
     pub queue_due_ms: u64,
     #[prost(uint64, tag = "3")]

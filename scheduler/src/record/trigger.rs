@@ -136,6 +136,11 @@ impl Trigger {
         self.attempt_history.as_ref().is_some_and(|history| history.failed_attempts >= FAILURES_BEFORE_REPORT)
     }
 
+    /// Returns the end of its backoff, if it gave up the slot of its concurrency key at its last failure.
+    pub fn retry_due_in_key(&self) -> Option<Timestamp> {
+        self.links.as_ref()?.retry_due()
+    }
+
     /// Returns the key by which receivers detect a duplicate of this work.
     pub fn idempotency_key(&self, namespace: &str, id: &str, generation: Generation) -> String {
         let mut key = String::with_capacity(namespace.len() + id.len() + 22);

@@ -132,5 +132,9 @@ crate::define_apply_rules! {
         /// A deadline counts from the requested due time, and binds every attempt and every bulk requeue. A topic may
         /// have a default. A trigger that only waited too long is aborted.
         Deadlines,
+        /// A trigger that fails gives up its slot in a key with several slots, and its retry needs one again.
+        RetryNeedsSlot,
+        /// RESTART aborts a trigger that waits for a retry.
+        RestartAbortsWaitingRetry,
     }
 }

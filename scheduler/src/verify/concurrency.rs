@@ -6,7 +6,7 @@
 use std::ops::ControlFlow;
 
 use crate::keys::{self, IdHash};
-use crate::lane::{Class, Position};
+use crate::lane::{Class, LaneId, Position};
 use crate::record::links::{self, ConcurrencyKeyMember, ConcurrencyKeyRow, QueuedTrigger, TriggerLinks};
 use crate::store::StoreError;
 use crate::time::Timestamp;
@@ -22,15 +22,16 @@ impl Verifier<'_> {
         key: &[u8],
         namespace: &str,
         id: &str,
-        class: Class,
+        lane: LaneId,
+        position: Position,
         links: &TriggerLinks,
     ) -> Result<(), StoreError> {
-        let Some(name) = required_concurrency_key(class, links) else { return Ok(()) };
+        let Some(name) = required_concurrency_key(lane.class(), links) else { return Ok(()) };
         let hash = IdHash::of(namespace, name);
         let is_this_trigger =
             |member: &ConcurrencyKeyMember| member.id == id && member.queue_position() == links.queue_position();
         let row: Option<ConcurrencyKeyRow> = self.get_link_row_if_readable(&keys::concurrency_key(hash))?;
-        if class == Class::Blocked {
+        if links::is_blocked(lane, position) {
             let queued: Option<QueuedTrigger> =
                 self.get_link_row_if_readable(&keys::concurrency_queue(hash, links.queue_position()))?;
             if row.is_none() || !queued.is_some_and(|queued| is_this_trigger(&queued.trigger)) {
@@ -68,7 +69,7 @@ impl Verifier<'_> {
             let Some(QueuedTrigger { namespace, trigger: member }) = verifier.decode_link_row(key, value) else {
                 return Ok(());
             };
-            let trigger = verifier.find_member(&namespace, &member)?.filter(|trigger| trigger.class == Class::Blocked);
+            let trigger = verifier.find_member(&namespace, &member)?.filter(|trigger| trigger.is_blocked);
             let name = trigger.as_ref().and_then(|trigger| required_concurrency_key(trigger.class, &trigger.links));
             if name.is_none_or(|name| {
                 key != keys::concurrency_queue(IdHash::of(&namespace, name), member.queue_position())
@@ -89,8 +90,7 @@ impl Verifier<'_> {
         }
         for holder in &row.holders {
             let needs_slot = |trigger: &LinkedTrigger| {
-                trigger.class != Class::Blocked
-                    && required_concurrency_key(trigger.class, &trigger.links) == Some(&row.name)
+                !trigger.is_blocked && required_concurrency_key(trigger.class, &trigger.links) == Some(&row.name)
             };
             let Some(trigger) = self.find_member(&row.namespace, holder)?.filter(needs_slot) else {
                 self.report(

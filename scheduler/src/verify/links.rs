@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::Message;
 
 use crate::keys::{self, IdHash};
-use crate::lane::{Class, LaneId};
+use crate::lane::{Class, LaneId, Position};
 use crate::record::links::{self, FollowUp, FollowUpMoves, ParentRow, TriggerLinks};
 use crate::record::{IdRecord, Stage, decode_links};
 use crate::store::StoreError;
@@ -42,6 +42,7 @@ pub(super) struct LinkFacts {
 /// A trigger that has links and has not ended.
 pub(super) struct LinkedTrigger {
     pub class: Class,
+    pub is_blocked: bool,
     pub has_fired: bool,
     pub links: Box<TriggerLinks>,
 }
@@ -101,6 +102,7 @@ impl Verifier<'_> {
         &mut self,
         key: &[u8],
         lane: LaneId,
+        position: Position,
         id: &str,
         links: &TriggerLinks,
     ) -> Result<(), StoreError> {
@@ -109,14 +111,22 @@ impl Verifier<'_> {
         if let Err(error) = links.first_attempt_class() {
             self.report_unreadable(key, error);
         }
-        match (lane.class() == Class::Blocked, links.waits_for_dependencies_or_children()) {
+        let is_blocked = links::is_blocked(lane, position);
+        let has_valid_retry_due = match links.retry_due() {
+            Some(due) => lane.class().is_retry() && due <= position.due,
+            None => !(is_blocked && lane.class().is_retry()),
+        };
+        if !has_valid_retry_due {
+            self.report(key, "has a time of its retry that does not match its position", describe::IMPACT_FIRES_EARLY);
+        }
+        match (is_blocked, links.waits_for_dependencies_or_children()) {
             (false, true) => {
                 self.report(key, "waits for other triggers, but is not blocked", describe::IMPACT_FIRES_EARLY)
             }
             (true, false) if links.concurrency.is_none() => {
                 self.report(key, "is blocked without an obstacle", describe::IMPACT_STAYS_BLOCKED);
             }
-            (_, false) => self.check_concurrency_key_membership(key, &namespace, id, lane.class(), links)?,
+            (_, false) => self.check_concurrency_key_membership(key, &namespace, id, lane, position, links)?,
             (true, true) => {}
         }
         for dependency in links.dependencies.iter().filter(|dependency| dependency.is_result_pending()) {
@@ -238,15 +248,19 @@ impl Verifier<'_> {
             return Ok(None);
         };
         // The stage `Live` only means "in the lane of its first attempt". A trigger keeps it if it completes in a run.
-        let has_fired = match stage {
-            Stage::Live => self.lane_marks(lane).has_fired(position, self.watermark()),
-            _ => stage != Stage::Blocked,
-        };
-        if stage == Stage::Live && has_fired && self.was_completed_in_run(lane, position, hash)? {
+        let has_row_fired = self.lane_marks(lane).has_fired(position, self.watermark());
+        if stage == Stage::Live && has_row_fired && self.was_completed_in_run(lane, position, hash)? {
             return Ok(None);
         }
         let links = self.store.get(&keys::trigger(lane, position))?.and_then(|row| decode_links(&row).ok().flatten());
-        Ok(links.map(|links| LinkedTrigger { class: lane.class(), has_fired, links }))
+        let Some(links) = links else { return Ok(None) };
+        let has_fired = match stage {
+            Stage::Live => has_row_fired,
+            // A retry that has kept its slot since an earlier attempt counts as fired.
+            Stage::Retry => has_row_fired || links.retry_due().is_none(),
+            _ => stage != Stage::Blocked,
+        };
+        Ok(Some(LinkedTrigger { class: lane.class(), is_blocked: links::is_blocked(lane, position), has_fired, links }))
     }
 
     /// Decodes a row during the scan of its table, and reports it if it is unreadable.

@@ -127,7 +127,7 @@ impl Verifier<'_> {
             self.count_in_campaign(key, lane, &trigger);
         }
         match &trigger.links {
-            Some(links) if run.is_none() => self.check_links(key, lane, &id, links)?,
+            Some(links) if run.is_none() => self.check_links(key, lane, position, &id, links)?,
             None if lane.class() == Class::Blocked => {
                 self.report(key, "is blocked without links", describe::IMPACT_REPLICA_HALTS)
             }

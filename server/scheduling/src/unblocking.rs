@@ -8,7 +8,7 @@ use leader::due_times::NextEntry;
 use node::Node;
 use node::partition::{Partition, Replica};
 use scheduler::lane::{Class, Position};
-use scheduler::read::{self, Cursor, ListQuery};
+use scheduler::read::{self, Cursor, ListQuery, TriggerView};
 use scheduler::reply::TriggerStatus;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
@@ -46,17 +46,16 @@ pub fn has_just_unblocked_trigger(replica: &Replica, now: Timestamp) -> bool {
     let next = now.after(UNBLOCK_DELAY);
     let find = |rows: &dyn Read| -> Result<bool, StoreError> {
         for (_, lane, count) in read::count_by_due_time(rows, next, next.after(UNBLOCK_DELAY))? {
-            let Some(topic) = read::topic(rows, lane.topic())?.filter(|_| lane.class().is_first_attempt()) else {
+            let Some(topic) = read::topic(rows, lane.topic())?.filter(|_| lane.class().is_deliverable()) else {
                 continue;
             };
             let namespace = topic.namespace;
             let topic = Some(topic.name);
-            let states = vec![TriggerStatus::Scheduled];
+            let states = vec![TriggerStatus::Scheduled, TriggerStatus::Retrying];
             let query = ListQuery { namespace, topic, states, limit: count as usize, ..ListQuery::default() };
             // The list starts after all triggers that are due at `now`.
             let page = read::list(rows, &query, Some(Cursor { lane, position: Position::last_possible_at(now) }))?;
-            // `blocked_ms` is the time by which its links have delayed a trigger.
-            if page.items.iter().any(|view| view.content.as_ref().is_some_and(|content| content.blocked_ms > 0)) {
+            if page.items.iter().any(|view| view.position.due == next && was_delayed_by_links(view)) {
                 return Ok(true);
             }
         }
@@ -65,6 +64,15 @@ pub fn has_just_unblocked_trigger(replica: &Replica, now: Timestamp) -> bool {
     // A failed read halts the replica, so its error needs no handling here.
     matches!(replica.published_state().next_entry_needed(), NextEntry::At(at) if at <= next)
         && replica.read_local(find).unwrap_or(false)
+}
+
+/// Returns whether links have delayed the next attempt of a trigger.
+fn was_delayed_by_links(view: &TriggerView) -> bool {
+    let Some(content) = &view.content else { return false };
+    match view.retry_at {
+        Some(retry_at) => content.retry_due_in_key().is_some_and(|due| due < retry_at),
+        None => content.blocked_ms > 0,
+    }
 }
 
 /// Returns the number of triggers that have not fired and wait for their due time or for their links.

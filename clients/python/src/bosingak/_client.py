@@ -103,7 +103,8 @@ class Client:
         - "same": the same request gets the first response. Other content raises `AlreadyExistsError`.
         - "keep": nothing changes, whatever the content.
         - "replace": replaces the trigger. Raises `AlreadyFiredError` or `AlreadyEndedError` when it is too late.
-        - "restart": like "replace", but starts a new trigger if the old one has ended or is a dead letter.
+        - "restart": like "replace", but starts a new trigger if the old one has ended, is a dead letter or waits for a
+          retry.
 
         The last two need an `id`. Their retries are recognized by `request_id`, which is random by default.
         """

@@ -18,7 +18,7 @@
 //! After every command, a holder that has not fired is within the limit, and is earlier than the whole queue. Free
 //! slots go to the queue only in a follow-up. Until then, a trigger that arrives cannot pass an earlier one in the
 //! queue. With a **strict** key, a dead letter keeps its slot. It then counts as fired until it ends, even if it is
-//! requeued or restarted, and then moved or replaced.
+//! requeued or restarted, and then moved or replaced. [`super::retries`] has the rules for a holder that fails.
 
 use crate::command::Schedule;
 use crate::injected_bugs::{self, Bug};
@@ -27,7 +27,7 @@ use crate::lane::Position;
 use crate::machine::PartitionWriter;
 use crate::machine::writer::IdRecordWithState;
 use crate::record::links::{self, ConcurrencyKeyMember, ConcurrencyKeyRow, FollowUpMoves, QueuedTrigger, TriggerLinks};
-use crate::record::{Stage, corrupt_row_error};
+use crate::record::{IdRecord, Stage, corrupt_row_error};
 use crate::state::trigger_state::TriggerState;
 use crate::store::{StoreError, first_row};
 use crate::time::Timestamp;
@@ -37,10 +37,23 @@ use super::blocked::{block, load_blocked, unblock};
 use super::follow_up::FollowUpWorkDone;
 use super::{Linker, links_of};
 
+/// Where a trigger is listed in its key.
+#[derive(Clone, Copy)]
+pub(super) enum PlaceInKey {
+    Slot,
+    Queue,
+}
+
+impl PlaceInKey {
+    pub fn of(record: &IdRecord) -> PlaceInKey {
+        if links::is_blocked(record.lane, record.position) { PlaceInKey::Queue } else { PlaceInKey::Slot }
+    }
+}
+
 /// The row of a key, while a command changes it.
-struct LoadedConcurrencyKey {
+pub(super) struct LoadedConcurrencyKey {
     hash: IdHash,
-    row: ConcurrencyKeyRow,
+    pub row: ConcurrencyKeyRow,
 }
 
 impl LoadedConcurrencyKey {
@@ -54,6 +67,11 @@ impl LoadedConcurrencyKey {
             self.row.limit = limit;
             self.row.limit_set_by_generation = links.limit_set_by_generation;
         }
+    }
+
+    /// Adds a holder that never gives up its slot to an earlier trigger.
+    pub fn add_fired_holder(&mut self, id: &str, links: &TriggerLinks) {
+        self.add_holder(ConcurrencyKeyMember { is_known_to_have_fired: true, ..new_member(id, links) });
     }
 
     fn add_holder(&mut self, member: ConcurrencyKeyMember) {
@@ -81,15 +99,20 @@ impl Linker<'_, '_, '_> {
             return Ok(true);
         }
         key.set_limit_if_newest(concurrency.limit, links);
+        self.take_slot_or_enqueue(key, id, links)
+    }
+
+    /// Adds a trigger to a key, and stores the key. Returns whether the trigger has got a slot.
+    pub(super) fn take_slot_or_enqueue(
+        &mut self,
+        mut key: LoadedConcurrencyKey,
+        id: &str,
+        links: &TriggerLinks,
+    ) -> Result<bool, StoreError> {
         let limit = key.row.limit as usize;
         // The limit may have been lowered. With `Position::MIN`, every holder that has not fired can lose its slot.
         revoke_slots(self.partition, &mut key, limit, Position::MIN)?;
-        let member = ConcurrencyKeyMember {
-            id: id.to_owned(),
-            queue_due_ms: links.queue_due_ms,
-            first_generation,
-            is_known_to_have_fired: false,
-        };
+        let member = new_member(id, links);
         let precedes_queue =
             key.row.queue_head.as_ref().is_none_or(|head| member.queue_position() < head.queue_position());
         if precedes_queue && !injected_bugs::is_enabled(Bug::KeepsLaterHolder) {
@@ -105,8 +128,8 @@ impl Linker<'_, '_, '_> {
         Ok(gets_slot)
     }
 
-    /// Gives a restarted trigger the slot and the queue position that it has just given up as a dead letter of a strict
-    /// key. If it waits for other triggers it gets neither, because those may need the slot.
+    /// Gives a restarted trigger the slot and the queue position that its failed predecessor had in a strict key.
+    /// If it waits for other triggers it gets neither, because those may need the slot.
     pub(in crate::machine) fn inherit_concurrency_slot(
         &mut self,
         command: &Schedule,
@@ -144,36 +167,27 @@ impl Linker<'_, '_, '_> {
         key.set_limit_if_newest(concurrency.limit, links);
         // A queue position is never later than the due time.
         links.queue_due_ms = links.queue_due_ms.min(due.as_millis());
-        key.add_holder(ConcurrencyKeyMember {
-            id: id.to_owned(),
-            queue_due_ms: links.queue_due_ms,
-            first_generation: links.first_generation,
-            is_known_to_have_fired: true,
-        });
+        key.add_fired_holder(id, links);
         let limit = key.row.limit as usize;
         revoke_slots(self.partition, &mut key, limit, Position::MIN)?;
         self.store_key(key);
         Ok(())
     }
 
-    /// Removes a trigger from its key: from the queue if its `stage` is blocked, and otherwise from the holders. A
-    /// trigger that still waits for dependencies or children is in neither.
+    /// Removes a trigger from its key: from the queue or from the holders. A trigger that still waits for dependencies
+    /// or children is in neither.
     pub(super) fn leave_concurrency_key(
         &mut self,
         namespace: &str,
         links: &TriggerLinks,
-        stage: Stage,
+        place: PlaceInKey,
     ) -> Result<(), StoreError> {
         let Some(concurrency) = links.concurrency.as_ref().filter(|_| !links.waits_for_dependencies_or_children())
         else {
             return Ok(());
         };
         let mut key = load_key(self.partition, namespace, &concurrency.key)?;
-        if stage == Stage::Blocked {
-            dequeue(self.partition, &mut key, links.queue_position())?;
-        } else {
-            key.row.holders.retain(|holder| holder.first_generation != links.first_generation);
-        }
+        remove_member(self.partition, &mut key, links, place)?;
         self.store_key(key);
         Ok(())
     }
@@ -202,7 +216,7 @@ impl Linker<'_, '_, '_> {
     }
 
     /// Writes a key, or deletes it if it is unused. Queues a follow-up if a waiting trigger can get a slot.
-    fn store_key(&mut self, key: LoadedConcurrencyKey) {
+    pub(super) fn store_key(&mut self, key: LoadedConcurrencyKey) {
         if key.row.holders.is_empty() && key.row.queue_head.is_none() {
             return self.partition.buffered_store.delete(&keys::concurrency_key(key.hash));
         }
@@ -213,12 +227,13 @@ impl Linker<'_, '_, '_> {
     }
 }
 
-/// Returns the links of a trigger if it is a dead letter with a strict key. A restart of its id inherits its slot.
-pub(in crate::machine) fn links_if_strict_dead_letter(
+/// Returns the links of a trigger with a strict key, if it is a dead letter or in a retry lane. A restart of its id
+/// inherits its slot.
+pub(in crate::machine) fn links_if_failed_with_strict_slot(
     partition: &PartitionWriter<'_, '_>,
     lookup: &IdRecordWithState,
 ) -> Result<Option<Box<TriggerLinks>>, StoreError> {
-    if lookup.record.stage != Stage::Dead || !partition.has(ApplyRule::RestartKeepsStrictSlot) {
+    if !matches!(lookup.record.stage, Stage::Dead | Stage::Retry) || !partition.has(ApplyRule::RestartKeepsStrictSlot) {
         return Ok(None);
     }
     Ok(links_of(partition, &lookup.record)?.filter(|links| super::has_strict_concurrency_key(links)))
@@ -260,13 +275,43 @@ fn revoke_slots(
         let lookup = partition
             .look_up_id(IdHash::of(&key.row.namespace, &holder.id))?
             .ok_or_else(|| corrupt_row_error("key"))?;
-        if matches!(lookup.state, TriggerState::Scheduled) {
+        let can_yield = match lookup.state {
+            TriggerState::Scheduled => true,
+            // A retry that has kept its slot since an earlier attempt counts as fired.
+            TriggerState::Retrying if partition.waits_for_retry(&lookup.record) => {
+                links_of(partition, &lookup.record)?.is_some_and(|links| links.retry_due().is_some())
+            }
+            _ => false,
+        };
+        if can_yield {
             block(partition, lookup)?;
             let member = key.row.holders.remove(index);
             enqueue(partition, key, member);
         } else {
             key.row.holders[index].is_known_to_have_fired = true;
         }
+    }
+    Ok(())
+}
+
+fn new_member(id: &str, links: &TriggerLinks) -> ConcurrencyKeyMember {
+    ConcurrencyKeyMember {
+        id: id.to_owned(),
+        queue_due_ms: links.queue_position().due.as_millis(),
+        first_generation: links.first_generation,
+        is_known_to_have_fired: false,
+    }
+}
+
+pub(super) fn remove_member(
+    partition: &mut PartitionWriter<'_, '_>,
+    key: &mut LoadedConcurrencyKey,
+    links: &TriggerLinks,
+    place: PlaceInKey,
+) -> Result<(), StoreError> {
+    match place {
+        PlaceInKey::Slot => key.row.holders.retain(|holder| holder.first_generation != links.first_generation),
+        PlaceInKey::Queue => dequeue(partition, key, links.queue_position())?,
     }
     Ok(())
 }
@@ -298,7 +343,7 @@ fn dequeue(
     Ok(())
 }
 
-fn load_key(
+pub(super) fn load_key(
     partition: &PartitionWriter<'_, '_>,
     namespace: &str,
     name: &str,

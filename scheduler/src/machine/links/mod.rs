@@ -18,7 +18,8 @@
 //!
 //! This file has the functions that commands call. They update counts and slots at once. Other triggers are unblocked
 //! or cancelled later, in `follow_up`, which bounds that work. `blocked` moves the rows. `rebind` points the links of a
-//! replaced trigger at the triggers that now have the ids of its parent and dependencies.
+//! replaced trigger at the triggers that now have the ids of its parent and dependencies. `retries` passes on the slot
+//! of a trigger that has failed.
 
 mod blocked;
 mod children;
@@ -26,6 +27,7 @@ mod concurrency;
 mod dependencies;
 mod follow_up;
 mod rebind;
+mod retries;
 
 use std::collections::BTreeMap;
 
@@ -46,9 +48,10 @@ use crate::upgrade::ApplyRule;
 
 use super::{CommandError, PartitionWriter, invalid};
 use children::{ChildState, stop_counting_children};
+use concurrency::PlaceInKey;
 use dependencies::add_dependency;
 
-pub(super) use concurrency::{has_kept_strict_slot, links_if_strict_dead_letter};
+pub(super) use concurrency::{has_kept_strict_slot, links_if_failed_with_strict_slot};
 pub(super) use follow_up::FollowUpQueue;
 
 /// The `queue_due_ms` of a trigger that has no queue position yet. It becomes the due time when the row is inserted.
@@ -182,26 +185,21 @@ impl Linker<'_, '_, '_> {
         links: &TriggerLinks,
     ) -> Result<(), StoreError> {
         add_to_linked_trigger_count(self.partition, record.lane.topic(), -1);
-        self.leave_concurrency_key(&namespace_of(self.partition, record.lane)?, links, record.stage)
+        self.leave_concurrency_key(&namespace_of(self.partition, record.lane)?, links, PlaceInKey::of(record))
     }
 
-    /// Updates the links of a trigger that moves to a retry lane or to the dead letters.
-    pub(super) fn record_failure(
+    /// Updates the links of a trigger that moves to the dead letters. `record` describes its old row.
+    pub(super) fn record_dead_letter(
         &mut self,
         namespace: &str,
         id: &str,
-        links: &TriggerLinks,
-        new_stage: Stage,
+        record: &IdRecord,
+        links: &mut TriggerLinks,
     ) -> Result<(), StoreError> {
-        if new_stage != Stage::Dead {
-            return if injected_bugs::is_enabled(Bug::FreesSlotOnRetry) {
-                self.leave_concurrency_key(namespace, links, new_stage)
-            } else {
-                Ok(())
-            };
-        }
         if !has_strict_concurrency_key(links) {
-            self.leave_concurrency_key(namespace, links, new_stage)?;
+            self.leave_concurrency_key(namespace, links, PlaceInKey::of(record))?;
+            // A requeue returns it to the queue position of its first attempt.
+            links.retry_due_ms = 0;
         }
         self.move_child_in_parent_counts(namespace, links, ChildState::Pending, ChildState::DeadLetter)?;
         // A dead letter has no output.
@@ -252,7 +250,7 @@ impl Linker<'_, '_, '_> {
             history.first_generation = links.options_as_parent.as_ref().map_or(0, |_| links.first_generation);
         }
         let result = Dependency::ended(id.to_owned(), outcome, history.output.clone());
-        self.detach(&namespace_of(self.partition, record.lane)?, *links, record.stage, result)
+        self.detach(&namespace_of(self.partition, record.lane)?, *links, PlaceInKey::of(record), result)
     }
 
     /// Like [`update_links_on_end`](Self::update_links_on_end), for a success in a run. Such a trigger is in a
@@ -260,7 +258,7 @@ impl Linker<'_, '_, '_> {
     pub(super) fn record_end_in_run(&mut self, lane: LaneId, id: &str, links: TriggerLinks) -> Result<(), StoreError> {
         add_to_linked_trigger_count(self.partition, lane.topic(), -1);
         let result = Dependency::ended(id.to_owned(), TriggerStatus::Completed, Bytes::new());
-        self.detach(&namespace_of(self.partition, lane)?, links, Stage::Live, result)
+        self.detach(&namespace_of(self.partition, lane)?, links, PlaceInKey::Slot, result)
     }
 
     /// Frees the slot of a trigger that has ended, updates its parent, and queues its result for its dependents.
@@ -268,11 +266,11 @@ impl Linker<'_, '_, '_> {
         &mut self,
         namespace: &str,
         links: TriggerLinks,
-        stage: Stage,
+        place: PlaceInKey,
         result: Dependency,
     ) -> Result<(), StoreError> {
         let savepoint = self.follow_ups.savepoint();
-        self.leave_concurrency_key(namespace, &links, stage)?;
+        self.leave_concurrency_key(namespace, &links, place)?;
         if injected_bugs::is_enabled(Bug::ForgetsSuccessor) && result.outcome() == Some(TriggerStatus::Cancelled) {
             self.follow_ups.rollback(savepoint);
         }

@@ -1,7 +1,7 @@
 //! Schedule with a condition: keep, replace or restart the trigger that has the id.
 //!
 //! A **replacement** takes the place of a trigger that has not fired. A **restart** also takes the id of one that has
-//! ended or is a dead letter.
+//! ended, is a dead letter, or waits for a retry.
 
 use std::mem::take;
 
@@ -12,7 +12,7 @@ use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
 use crate::machine::campaigns::CampaignCounterKind;
 use crate::machine::idempotency::RequestKind;
-use crate::machine::links::links_if_strict_dead_letter;
+use crate::machine::links::links_if_failed_with_strict_slot;
 use crate::machine::topics::limits::TopicCreationLimits;
 use crate::machine::topics::numbers::find_or_create_topic;
 use crate::machine::writer::{IdRecordWithState, remember_first_generation_and_due};
@@ -84,12 +84,14 @@ impl ApplyContext<'_, '_> {
     /// a duplicate of that request may still arrive.
     fn replace_existing(&mut self, lookup: IdRecordWithState, mut command: Schedule) -> Result<Reply, CommandError> {
         let (class, when) = check::schedule(&command, self.partition.feature_level)?;
-        let has_ended = lookup.state.has_ended_or_is_dead();
+        let can_restart = lookup.state.has_ended_or_is_dead()
+            || self.partition.has(ApplyRule::RestartAbortsWaitingRetry)
+                && self.partition.waits_for_retry(&lookup.record);
         let is_restart =
-            has_ended && command.if_exists() == IfExists::Restart && self.partition.has(ApplyRule::Restart);
+            can_restart && command.if_exists() == IfExists::Restart && self.partition.has(ApplyRule::Restart);
         let hash = lookup.id_hash;
-        // With a strict concurrency key, a dead letter keeps its slot. The restarted trigger inherits it below.
-        let dead_letter_links = links_if_strict_dead_letter(self.partition, &lookup)?;
+        // With a strict concurrency key, a failed trigger keeps its slot. The restarted trigger inherits it below.
+        let strict_links = links_if_failed_with_strict_slot(self.partition, &lookup)?;
         let mut record = if is_restart {
             self.free_id_for_restart(&command.id, lookup)?
         } else {
@@ -105,7 +107,7 @@ impl ApplyContext<'_, '_> {
         } else {
             self.linker().links_for_replacement(&record, &mut command, &trigger.payload, due.time)?
         };
-        if let (Some(old), Some(links)) = (dead_letter_links, &mut trigger.links) {
+        if let (Some(old), Some(links)) = (strict_links, &mut trigger.links) {
             self.linker().inherit_concurrency_slot(&command, &old, links, due.time)?;
         }
         // The time is stored plus one, because 0 marks a trigger that has not changed since its first Schedule.

@@ -284,8 +284,11 @@ impl ApplyContext<'_, '_> {
         let mut record = lookup.record;
         history::list_earlier_failure(self.partition, &id, &record, &mut trigger)?;
         remember_first_generation_and_due(&mut record, first_due);
-        if let Some(links) = &trigger.links {
-            self.linker().record_failure(namespace, &id, links, stage)?;
+        let mut row_due = due;
+        match &mut trigger.links {
+            Some(links) if stage == Stage::Dead => self.linker().record_dead_letter(namespace, &id, &record, links)?,
+            Some(links) => row_due = self.linker().record_retry(namespace, &id, links, due)?,
+            None => {}
         }
         if stage == Stage::Dead {
             self.campaign_changes.move_between_counts(
@@ -323,7 +326,7 @@ impl ApplyContext<'_, '_> {
         record.stage = stage;
         record.extras.has_no_labels_or_failures = false;
         record.lane = LaneId::new(lane.topic(), class);
-        record.position = Position { due, generation: record.position.generation };
+        record.position = Position { due: row_due, generation: record.position.generation };
         let receipt = trigger_state::failed_attempt_receipt(record.position, &history, outcome);
         let is_snooze = stage == Stage::Retry && history.failed_attempts == failed_attempts;
         if !is_snooze && history::is_kept(self.partition, lane, &id)? {

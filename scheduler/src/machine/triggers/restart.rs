@@ -1,4 +1,5 @@
-//! Restart: frees an id whose trigger has ended, so that a new trigger can take it before the retention is over.
+//! Restart: frees an id whose trigger has ended, so that a new trigger can take it before the retention is over. A
+//! dead letter is dropped first, and a trigger that waits for a retry is aborted.
 
 use crate::keys;
 use crate::machine::campaigns::CampaignCounterKind;
@@ -10,7 +11,7 @@ use crate::state::trigger_state::{self, TriggerState};
 use crate::time::Timestamp;
 
 impl ApplyContext<'_, '_> {
-    /// Removes the ended trigger of an id from reads and lists. Returns the id's row, which keeps its request ids.
+    /// Removes the old trigger of an id from reads and lists. Returns the id's row, which keeps its request ids.
     pub(crate) fn free_id_for_restart(
         &mut self,
         id: &str,
@@ -20,21 +21,8 @@ impl ApplyContext<'_, '_> {
         let lane = record.lane;
         let position = record.position;
         match state {
-            TriggerState::Dead => {
-                // The dead letter can no longer be requeued, so its links and its campaign's counts are updated.
-                self.linker().update_links_on_end(
-                    id,
-                    &record,
-                    TriggerStatus::DeadLettered,
-                    &mut EndedTriggerDetails::default(),
-                )?;
-                self.campaign_changes.move_stored_between_counts(
-                    self.partition,
-                    &record,
-                    Some(CampaignCounterKind::Dropped),
-                )?;
-                self.partition.remove_trigger_row(lane, position);
-            }
+            TriggerState::Dead => self.end_without_history(id, &record, TriggerStatus::DeadLettered)?,
+            TriggerState::Retrying => self.end_without_history(id, &record, TriggerStatus::Aborted)?,
             // A trigger that ended outside a run has a history row in `individually_ended_index`, by which lists find
             // it. An expiry row schedules the deletion of that row.
             TriggerState::EndedIndividually => {
@@ -56,7 +44,7 @@ impl ApplyContext<'_, '_> {
                     until,
                 );
             }
-            TriggerState::Scheduled | TriggerState::Fired(_) | TriggerState::Retrying => {
+            TriggerState::Scheduled | TriggerState::Fired(_) => {
                 return Err(CommandError::Halt(format!("{id} was restarted before its end")));
             }
         }
@@ -64,5 +52,14 @@ impl ApplyContext<'_, '_> {
         record.extras.final_receipt = None;
         record.extras.is_id_reused = true;
         Ok(record)
+    }
+
+    /// Removes a trigger's row, and updates its links and the counts of its campaign.
+    fn end_without_history(&mut self, id: &str, record: &IdRecord, outcome: TriggerStatus) -> Result<(), CommandError> {
+        self.linker().update_links_on_end(id, record, outcome, &mut EndedTriggerDetails::default())?;
+        let counter = CampaignCounterKind::after_outcome(outcome);
+        self.campaign_changes.move_stored_between_counts(self.partition, record, Some(counter))?;
+        self.partition.remove_trigger_row(record.lane, record.position);
+        Ok(())
     }
 }

@@ -38,9 +38,13 @@ impl ApplyContext<'_, '_> {
         let mut record = lookup.record;
         let due = earliest_retry_time(self.partition, record.lane, record.position.generation);
         if record.position.due > due {
-            let (id, trigger) = self.partition.read_id_and_trigger(&record)?;
+            let (id, mut trigger) = self.partition.read_id_and_trigger(&record)?;
+            let row_due = match &mut trigger.links {
+                Some(links) => self.linker().shorten_backoff(&namespace, &id, &record, links, due)?,
+                None => due,
+            };
             self.partition.remove_trigger_row(record.lane, record.position);
-            record.position.due = due;
+            record.position.due = row_due;
             self.partition.insert_trigger_row(record.lane, record.position, &id, &trigger);
             self.partition.notify_trigger_watchers(record.lane, &id);
         }

@@ -5,6 +5,7 @@ mod limits;
 mod model;
 mod random;
 mod repairs;
+mod retries;
 
 use bytes::Bytes;
 use scheduler::command::*;
@@ -172,6 +173,10 @@ fn drop_dead(id: &str) -> CommandKind {
 
 fn run_now(id: &str) -> CommandKind {
     CommandKind::RunNow(RunNow { namespace: NAMESPACE.into(), id: id.into(), ..RunNow::default() })
+}
+
+fn retry_now(id: &str) -> CommandKind {
+    CommandKind::RetryNow(RetryNow { namespace: NAMESPACE.into(), id: id.into(), ..RetryNow::default() })
 }
 
 fn reschedule(id: &str, due: u64) -> CommandKind {

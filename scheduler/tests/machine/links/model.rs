@@ -19,6 +19,8 @@ pub enum State {
     Fired,
     /// With the time of the next attempt, or `None` once that has fired.
     Retrying(Option<u64>),
+    /// Its retry waits for a slot.
+    BlockedRetry,
     Dead,
     Ended(TriggerStatus, u64),
 }
@@ -47,6 +49,8 @@ pub struct Job {
     /// Whether it holds a slot of its key or waits for one.
     in_key: bool,
     key_due: u64,
+    /// The end of its backoff, if it gave up its slot at its last failure. It then replaces `key_due`.
+    pub retry_due: Option<u64>,
     /// Orders it among the jobs with the same `key_due`.
     arrival: usize,
     /// The request that set its limit and its links.
@@ -83,6 +87,32 @@ pub struct Model {
 impl Job {
     pub fn is_unfired(&self) -> bool {
         matches!(self.state, State::Blocked | State::Scheduled)
+    }
+
+    pub fn is_blocked(&self) -> bool {
+        matches!(self.state, State::Blocked | State::BlockedRetry)
+    }
+
+    pub fn waits_for_retry(&self) -> bool {
+        matches!(self.state, State::Retrying(Some(_)) | State::BlockedRetry)
+    }
+
+    fn may_yield_slot(&self) -> bool {
+        self.is_unfired() && !self.keeps_slot || self.waits_for_retry() && self.retry_due.is_some()
+    }
+
+    fn block(&mut self) {
+        match self.retry_due {
+            Some(_) => self.state = State::BlockedRetry,
+            None => (self.state, self.due) = (State::Blocked, self.own_due),
+        }
+    }
+
+    fn unblock(&mut self, earliest: u64) {
+        match self.retry_due {
+            Some(due) => self.state = State::Retrying(Some(due.max(earliest))),
+            None => (self.state, self.due) = (State::Scheduled, self.own_due.max(earliest)),
+        }
     }
 
     pub fn has_ended(&self) -> bool {
@@ -135,6 +165,10 @@ impl Model {
                 slot_holder = Some(self.jobs[old].clone()).filter(|old| old.in_key);
                 self.end(old, TriggerStatus::DeadLettered);
             }
+            Some((old, State::Retrying(Some(_)) | State::BlockedRetry, IfExists::Restart)) => {
+                slot_holder = Some(self.jobs[old].clone()).filter(|old| old.key().is_some_and(|key| key.strict));
+                self.end(old, TriggerStatus::Aborted);
+            }
             Some((old, State::Blocked | State::Scheduled, IfExists::Replace | IfExists::Restart)) => {
                 let without_limit = |mut links: Links| {
                     links.concurrency.iter_mut().for_each(|key| key.limit = 0);
@@ -178,6 +212,7 @@ impl Model {
             final_counts: None,
             in_key: false,
             key_due: u64::MAX,
+            retry_due: None,
             arrival: self.jobs.len(),
             limit_of: generation,
             keeps_slot: false,
@@ -257,10 +292,9 @@ impl Model {
             return;
         }
         self.join_key(at);
-        let first_blocked = self.members(at).into_iter().find(|other| self.jobs[*other].state == State::Blocked);
+        let first_blocked = self.members(at).into_iter().find(|other| self.jobs[*other].is_blocked());
         if first_blocked.is_none_or(|first| first == at) && self.deserves_slot(at) {
-            self.jobs[at].state = State::Scheduled;
-            self.jobs[at].due = self.jobs[at].own_due.max(earliest);
+            self.jobs[at].unblock(earliest);
         }
     }
 
@@ -295,8 +329,32 @@ impl Model {
         job.keeps_slot = true;
     }
 
+    pub fn retry(&mut self, at: usize, due: u64) {
+        let has_several_slots = |key: &Concurrency| !key.strict && self.limits[&key.key].1 > 1;
+        let gives_up_slot = self.jobs[at].key().is_some_and(has_several_slots);
+        self.jobs[at].retry_due = gives_up_slot.then_some(due);
+        self.wait_for_retry(at, due);
+    }
+
+    pub fn retry_now(&mut self, at: usize) {
+        match self.jobs[at].retry_due {
+            Some(due) if due <= self.now => return,
+            Some(_) => self.jobs[at].retry_due = Some(self.now),
+            None => {}
+        }
+        self.wait_for_retry(at, self.now);
+    }
+
+    fn wait_for_retry(&mut self, at: usize, due: u64) {
+        self.jobs[at].state = State::Retrying(Some(due));
+        if self.jobs[at].retry_due.is_some() {
+            self.jobs[at].block();
+            self.go_on(at, due);
+        }
+    }
+
     pub fn give_up(&mut self, at: usize) {
-        self.jobs[at].state = State::Dead;
+        (self.jobs[at].state, self.jobs[at].retry_due) = (State::Dead, None);
         if !self.jobs[at].key().is_some_and(|key| key.strict) {
             self.leave_key(at);
         }
@@ -347,9 +405,8 @@ impl Model {
             }
         }
         for at in 0..self.jobs.len() {
-            if self.jobs[at].state == State::Blocked && !self.jobs[at].awaits_others() && self.deserves_slot(at) {
-                let job = &mut self.jobs[at];
-                (job.state, job.due) = (State::Scheduled, job.own_due.max(self.now + 1));
+            if self.jobs[at].is_blocked() && !self.jobs[at].awaits_others() && self.deserves_slot(at) {
+                self.jobs[at].unblock(self.now + 1);
             }
         }
     }
@@ -371,10 +428,10 @@ impl Model {
     }
 
     pub fn obstacles(&self, at: usize) -> Option<Obstacles> {
-        let job = Some(&self.jobs[at]).filter(|job| job.state == State::Blocked)?;
+        let job = Some(&self.jobs[at]).filter(|job| job.is_blocked())?;
         let awaited = job.dependencies.iter().filter(|(_, result)| result.is_result_pending());
         let others = self.members(at).into_iter().map(|other| &self.jobs[other]);
-        let holders = others.filter(|other| job.in_key && other.state != State::Blocked);
+        let holders = others.filter(|other| job.in_key && !other.is_blocked());
         Some(Obstacles {
             dependencies: awaited.map(|(_, result)| result.id.clone()).collect(),
             waits_for_children: job.awaits_children(),
@@ -387,14 +444,14 @@ impl Model {
         let name = |at: usize| self.jobs[at].key().map(|key| &key.key);
         let mut members: Vec<_> =
             (0..self.jobs.len()).filter(|it| self.jobs[*it].in_key && name(*it) == name(at)).collect();
-        members.sort_by_key(|it| (self.jobs[*it].key_due, self.jobs[*it].arrival));
+        members.sort_by_key(|it| (self.jobs[*it].retry_due.unwrap_or(self.jobs[*it].key_due), self.jobs[*it].arrival));
         members
     }
 
     /// Returns whether a job that has not fired is among the first that the jobs that have fired leave room for.
     fn deserves_slot(&self, at: usize) -> bool {
         let Some(key) = self.jobs[at].key() else { return true };
-        let may_yield = |it: &usize| self.jobs[*it].is_unfired() && !self.jobs[*it].keeps_slot;
+        let may_yield = |it: &usize| self.jobs[*it].may_yield_slot();
         let (unfired, fired): (Vec<_>, Vec<_>) = self.members(at).into_iter().partition(may_yield);
         !may_yield(&at) || unfired.iter().take(self.limits[&key.key].1.saturating_sub(fired.len())).any(|it| *it == at)
     }
@@ -406,7 +463,7 @@ impl Model {
         self.limits.entry(key.key).and_modify(|limit| *limit = own.max(*limit)).or_insert(own);
         for other in self.members(at) {
             if !self.deserves_slot(other) {
-                (self.jobs[other].state, self.jobs[other].due) = (State::Blocked, self.jobs[other].own_due);
+                self.jobs[other].block();
             }
         }
     }

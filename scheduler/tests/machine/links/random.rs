@@ -224,7 +224,8 @@ impl World {
     }
 
     fn complete(&mut self) -> Option<CommandKind> {
-        let (at, job) = self.pick(|job| matches!(job.state, State::Fired | State::Retrying(_)))?;
+        let (at, job) =
+            self.pick(|job| matches!(job.state, State::Fired | State::Retrying(_) | State::BlockedRetry))?;
         let output = Bytes::from(self.next().to_string());
         self.model.jobs[at].output = output.clone();
         self.model.end(at, TriggerStatus::Completed);
@@ -252,15 +253,16 @@ impl World {
     fn fail(&mut self) -> Option<CommandKind> {
         let (at, job) = self.pick(|job| matches!(job.state, State::Fired | State::Retrying(None)))?;
         let (report, is_permanent, snooze) = (self.report(&job), self.one_in(2), self.one_in(3));
+        let retry_after_ms = [2, 2, 60][self.below(3)];
         self.model.jobs[at].failed += u32::from(!snooze);
         if is_permanent || self.model.jobs[at].failed == ATTEMPTS_MAX {
             self.model.give_up(at);
         } else {
-            self.model.jobs[at].state = State::Retrying(Some(self.model.now + 2));
+            self.model.retry(at, self.model.now + retry_after_ms);
         }
         Some(match is_permanent {
             true => CommandKind::Fail(Fail { delivery: report, error: "no".into() }),
-            false => CommandKind::Retry(Retry { delivery: report, snooze, retry_after_ms: 2, ..Retry::default() }),
+            false => CommandKind::Retry(Retry { delivery: report, snooze, retry_after_ms, ..Retry::default() }),
         })
     }
 
@@ -305,11 +307,11 @@ impl World {
 
     /// Applies a random command to the model. Returns it, and whether it must be accepted.
     fn command(&mut self) -> Option<(CommandKind, bool)> {
-        let kind = match self.below(32) {
+        let kind = match self.below(35) {
             0..=13 => return Some(self.change()),
             14..=15 => self.complete()?,
             16..=17 => self.complete_run()?,
-            18..=21 => self.fail()?,
+            18..=21 | 32..=33 => self.fail()?,
             choice @ 22..=24 => self.resolve_dead_letter(choice < 24)?,
             25 => {
                 let (at, job) = self.pick(|job| !job.has_ended() && job.state != State::Dead)?;
@@ -334,6 +336,12 @@ impl World {
             29 => {
                 let (topic, paused, limited) = (self.below(2), self.one_in(3), self.one_in(4));
                 self.set_topic(topic, paused, limited)
+            }
+            34 => {
+                let is_free = self.model.topics.map(|topic| !topic.paused && !topic.limited);
+                let (at, job) = self.pick(|job| job.waits_for_retry() && is_free[job.topic])?;
+                self.model.retry_now(at);
+                retry_now(&job.id)
             }
             _ => self.lead()?,
         };
@@ -366,6 +374,8 @@ impl World {
         for id in ids() {
             self.compare(&id, &before, &context);
         }
+        let blocked = list(&self.partition, ListQuery { only_blocked: true, ..ListQuery::default() });
+        assert_eq!(blocked, self.ids_of(Job::is_blocked), "{context}");
         if self.one_in(3) {
             self.twin = Partition::of(self.twin.store.clone());
         }
@@ -386,11 +396,24 @@ impl World {
         {
             job.due = view.due.as_millis();
         }
+        if let (State::Retrying(Some(earlier)), State::Retrying(Some(_)), Some(due)) =
+            (before.jobs[at].state, job.state, job.retry_due)
+            && let Some(shown) = view.retry_at.map(Timestamp::as_millis)
+            && [earlier, due.max(now + 1)].contains(&shown)
+        {
+            job.state = State::Retrying(Some(shown));
+        }
         let job = &self.model.jobs[at];
+        let retry_at = view.retry_at.map(Timestamp::as_millis);
+        match job.state {
+            State::Retrying(Some(due)) => assert_eq!(retry_at, Some(due), "{context}: {job:#?}"),
+            State::BlockedRetry => assert_eq!(retry_at, job.retry_due, "{context}: {job:#?}"),
+            _ => {}
+        }
         let state = match job.state {
             State::Blocked | State::Scheduled => TriggerStatus::Scheduled,
             State::Fired => TriggerStatus::Fired,
-            State::Retrying(_) => TriggerStatus::Retrying,
+            State::Retrying(_) | State::BlockedRetry => TriggerStatus::Retrying,
             State::Dead => TriggerStatus::DeadLettered,
             State::Ended(outcome, _) => outcome,
         };
@@ -418,7 +441,7 @@ impl World {
             assert!(results.iter().eq(job.dependencies.iter().map(|it| &it.1)), "{context}: {job:#?}: {results:#?}");
         }
         let name = |state: State| format!("{state:?}").split('(').next().unwrap().to_owned();
-        if before.jobs[at].state != job.state {
+        if name(before.jobs[at].state) != name(job.state) {
             self.seen.insert(format!("{} to {}", name(before.jobs[at].state), name(job.state)));
         }
     }
@@ -477,7 +500,10 @@ fn run_seed(seed: u64) -> BTreeSet<String> {
 #[test]
 fn the_machine_links_like_the_model() {
     let seen: BTreeSet<_> = (0..u64::from(ProptestConfig::default().cases / 8).max(32)).flat_map(run_seed).collect();
-    assert_eq!(Vec::from_iter(seen), ["Blocked to Ended", "Blocked to Scheduled", "Scheduled to Blocked"]);
+    let mut moves = Vec::from_iter(seen);
+    // This move is too rare for a short run. The examples in `retries` have it.
+    moves.retain(|seen| seen != "Retrying to BlockedRetry");
+    assert_eq!(moves, ["Blocked to Ended", "Blocked to Scheduled", "BlockedRetry to Retrying", "Scheduled to Blocked"]);
 }
 
 /// Only a build of the whole workspace can inject bugs.

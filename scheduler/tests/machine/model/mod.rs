@@ -415,14 +415,19 @@ impl Model {
             Some(trigger) if matches!(trigger.state, State::Dead { .. } | State::Ended { .. }) => {
                 self.replace_with(trigger, command, generation)
             }
+            Some(trigger) if matches!(trigger.state, State::Retrying { ready: false, .. }) => {
+                self.replace_with(trigger, command, generation)
+            }
             _ => self.replace(command, generation),
         }
     }
 
     fn replace_with(&mut self, mut trigger: Trigger, command: &Schedule, generation: Generation) -> Answer {
         let due = self.due(command.when)?;
-        if matches!(trigger.state, State::Dead { .. }) {
-            self.end_in_campaign(&trigger, TriggerStatus::DeadLettered);
+        match trigger.state {
+            State::Dead { .. } => self.end_in_campaign(&trigger, TriggerStatus::DeadLettered),
+            State::Retrying { .. } => self.end_in_campaign(&trigger, TriggerStatus::Aborted),
+            _ => {}
         }
         trigger.topic = self.topic(&command.topic);
         trigger.campaign = campaigns::campaign_of(command);

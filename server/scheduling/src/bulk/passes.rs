@@ -17,7 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use scheduler::lane::{Class, LaneId};
+use scheduler::lane::LaneId;
 use scheduler::read::{self, Cursor, ListQuery, Obstacles, TriggerView};
 use scheduler::record::Topic;
 use scheduler::store::{Read, StoreError};
@@ -89,7 +89,7 @@ impl BulkPass {
     }
 
     pub fn includes(self, plan: &BulkPlan, view: &TriggerView) -> bool {
-        let is_blocked = view.lane.class() == Class::Blocked;
+        let is_blocked = view.is_blocked();
         match self {
             BulkPass::Queues => is_blocked || plan.shifts_earlier(),
             BulkPass::First => is_blocked != plan.shifts_earlier(),
@@ -165,7 +165,7 @@ pub(crate) fn has_blocked_trigger_in_topics(
     is_wanted: impl Fn(&Topic) -> bool,
 ) -> Result<bool, StoreError> {
     for topic in read::topics(rows)?.iter().filter(|topic| is_wanted(topic)) {
-        if read::unfinished_and_completed_counts(rows, topic.lane(Class::Blocked))?.0 > 0 {
+        if read::has_blocked_trigger(rows, topic.id)? {
             return Ok(true);
         }
     }

@@ -17,7 +17,7 @@ use crate::promise::Violation;
 pub enum Stage {
     /// It waits for dependencies or children.
     Waiting,
-    /// It waits at most for its key and its due time.
+    /// It waits at most for its key and its due time, also for a retry if it has given up its slot.
     Ready,
     /// It has fired, or was requeued or restarted with its slot.
     Started,
@@ -34,6 +34,11 @@ pub struct Linked {
     due_ms: i64,
     /// The due time that orders it in its key.
     place_ms: i64,
+    /// The attempt of its last failure or snooze, unless it has been requeued since.
+    pub retried_attempt: Option<u32>,
+    /// The end of its backoff, if it gave up its slot and its retry is not known to have been delivered. That time then
+    /// orders it in its key.
+    retry_place_ms: Option<i64>,
     /// Orders it among the triggers with the same `place_ms`.
     arrival: usize,
     /// The generation that its latest request created.
@@ -55,6 +60,20 @@ impl Linked {
         let concurrency = self.request.concurrency.as_ref()?;
         let is_member = matches!(self.stage, Stage::Ready | Stage::Started);
         (is_member || self.stage == Stage::Dead && concurrency.strict).then_some(&concurrency.key)
+    }
+
+    /// Returns the due time of its next attempt, if that is not blocked, and may still lose its slot.
+    fn unfired_due_ms(&self, now_ms: i64, shown: &v1::Trigger) -> Option<i64> {
+        if shown.blocked.is_some() {
+            return None;
+        }
+        match shown.state() {
+            TriggerState::Scheduled => Some(millis(shown.due.as_ref())),
+            TriggerState::Fired if self.retry_place_ms.is_some() => {
+                Some(millis(shown.retry_at.as_ref())).filter(|due_ms| *due_ms > now_ms)
+            }
+            _ => None,
+        }
     }
 
     fn awaited(&self) -> impl Iterator<Item = &(usize, v1::Dependency)> {
@@ -92,6 +111,8 @@ pub struct Model {
     pub has_level_5: bool,
     /// Whether a repaired dead letter keeps its strict slot when it is moved, as from feature level 7 on.
     pub has_level_7: bool,
+    /// Whether a trigger that fails gives up its slot in a key with several slots, as from feature level 8 on.
+    pub has_level_8: bool,
     triggers: Vec<Linked>,
     by_id: BTreeMap<String, usize>,
     by_generation: BTreeMap<u64, usize>,
@@ -143,7 +164,8 @@ impl Model {
         }
         let mut slot_holder = None;
         if let Some(&at) = self.by_id.get(&request.id) {
-            if !matches!(self.triggers[at].stage, Stage::Dead | Stage::Ended) {
+            let is_retrying = self.triggers[at].retried_attempt.is_some();
+            if !is_retrying && !matches!(self.triggers[at].stage, Stage::Dead | Stage::Ended) {
                 let (id, trigger) = (request.id.clone(), &mut self.triggers[at]);
                 (trigger.request, trigger.requested) = (request, generation);
                 if self.has_level_5 {
@@ -152,8 +174,14 @@ impl Model {
                 return self.reschedule(now_ms, &id, generation, due_ms);
             }
             let key = request.concurrency.as_ref().map(|concurrency| &concurrency.key[..]);
-            slot_holder = (self.has_level_5 && key.is_some() && self.triggers[at].key() == key).then_some(at);
+            let is_strict = self.triggers[at].request.concurrency.as_ref().is_some_and(|old| old.strict);
+            slot_holder =
+                (self.has_level_5 && is_strict && key.is_some() && self.triggers[at].key() == key).then_some(at);
             self.situations.ids_reused += 1;
+            if is_retrying {
+                self.require(self.has_level_8, WAITS, at, || "was restarted before its end".into());
+                self.decide(self.triggers[at].generation, TriggerState::Aborted, Vec::new());
+            }
             self.drop_dead(self.triggers[at].generation);
         }
         let at = self.triggers.len();
@@ -167,6 +195,8 @@ impl Model {
             generation,
             due_ms,
             place_ms: due_ms,
+            retried_attempt: None,
+            retry_place_ms: None,
             arrival: at,
             requested: generation,
             dependencies: Vec::new(),
@@ -244,6 +274,24 @@ impl Model {
         }
     }
 
+    /// Records that an attempt has failed or was snoozed, and that the next one is due at `due_ms`.
+    pub fn retry(&mut self, now_ms: i64, generation: u64, attempt: u32, due_ms: i64) {
+        let Some(trigger) = self.current(generation) else { return };
+        let at = self.by_generation[&generation];
+        let has_several_slots = |key: &v1::Concurrency| !key.strict && self.limits[&key.key].slots > 1;
+        let gives_up_slot =
+            self.has_level_8 && due_ms > now_ms && trigger.request.concurrency.as_ref().is_some_and(has_several_slots);
+        let had_fired = trigger.stage == Stage::Started;
+        self.require(had_fired, LIMIT, at, || "has failed an attempt that had not fired".into());
+        self.has_changed = true;
+        let trigger = &mut self.triggers[at];
+        trigger.retried_attempt = Some(attempt);
+        trigger.retry_place_ms = gives_up_slot.then_some(due_ms);
+        if gives_up_slot {
+            trigger.stage = Stage::Ready;
+        }
+    }
+
     /// Records a CloseChildren.
     pub fn close(&mut self, id: &str) {
         if let Some(&at) = self.by_id.get(id) {
@@ -257,7 +305,8 @@ impl Model {
         let Some(trigger) = self.current(generation).filter(|one| one.stage != Stage::Ended) else { return };
         let (at, has_waited, was_queued) =
             (self.by_generation[&generation], trigger.stage == Stage::Waiting, trigger.was_queued);
-        if state != TriggerState::Cancelled {
+        // An earlier attempt may still succeed, and an operator may end a trigger whose retry waits for a slot.
+        if state != TriggerState::Cancelled && trigger.retried_attempt.is_none() {
             self.require(!has_waited, WAITS, at, || format!("became {state:?} while it had to wait"));
             self.require(!was_queued, LIMIT, at, || format!("became {state:?} without a slot"));
         }
@@ -276,6 +325,8 @@ impl Model {
     fn pass_on(&mut self, on: usize, stage: Stage) {
         self.has_changed = true;
         self.triggers[on].stage = stage;
+        self.triggers[on].retried_attempt = None;
+        self.triggers[on].retry_place_ms = None;
         for &at in &self.open {
             let Some(place) = self.triggers[at].dependencies.iter().position(|(other, _)| *other == on) else {
                 continue;
@@ -353,9 +404,17 @@ impl Model {
         self.settle();
         let visible = self.open.iter().filter(|&&at| self.by_id[&self.triggers[at].request.id] == at);
         let seen: BTreeMap<usize, v1::Trigger> = visible.map(|&at| (at, get(&self.triggers[at].request.id))).collect();
+        for (&at, shown) in &seen {
+            // Get does not show whether a pause or a rate limit holds back a due retry, which can then lose its slot.
+            let trigger = &mut self.triggers[at];
+            let is_waiting = shown.blocked.is_some() || trigger.unfired_due_ms(now_ms, shown).is_some();
+            if trigger.retry_place_ms.is_some() && is_waiting {
+                trigger.stage = Stage::Ready;
+            }
+        }
         seen.iter().for_each(|(&at, shown)| self.check_trigger(now_ms, at, shown, &seen));
         for (key, limit) in self.limits.clone() {
-            self.check_key(&key, limit, &seen);
+            self.check_key(now_ms, &key, limit, &seen);
         }
         self.limits.values_mut().for_each(|limit| limit.highest = limit.slots);
         for (&at, shown) in &seen {
@@ -363,12 +422,13 @@ impl Model {
             let is_ready = trigger.stage == Stage::Ready;
             self.situations.slots_passed_on += u64::from(is_ready && trigger.was_queued && shown.blocked.is_none());
             trigger.was_queued = is_ready && shown.blocked.is_some();
-            if is_ready && shown.state() == TriggerState::Fired {
+            let is_waiting = shown.blocked.is_some() || trigger.unfired_due_ms(now_ms, shown).is_some();
+            if is_ready && shown.state() == TriggerState::Fired && !is_waiting {
                 trigger.stage = Stage::Started;
             }
         }
-        let free = seen.iter().filter(|(_, shown)| shown.state() == TriggerState::Scheduled && shown.blocked.is_none());
-        self.next_to_fire = free.map(|(&at, shown)| (millis(shown.due.as_ref()), at)).min();
+        let free = seen.iter().filter_map(|(&at, shown)| Some((self.triggers[at].unfired_due_ms(now_ms, shown)?, at)));
+        self.next_to_fire = free.min();
         self.open.retain(|&at| self.triggers[at].stage != Stage::Ended);
     }
 
@@ -415,13 +475,16 @@ impl Model {
 
     /// Checks the slots of a key. A trigger may have fired at any point of the entry, so it is compared only with the
     /// highest limit, and with the triggers that have been queued all the time.
-    fn check_key(&mut self, key: &str, limit: Limit, seen: &BTreeMap<usize, v1::Trigger>) {
+    fn check_key(&mut self, now_ms: i64, key: &str, limit: Limit, seen: &BTreeMap<usize, v1::Trigger>) {
         let members = seen.keys().copied().filter(|&at| self.triggers[at].key() == Some(key));
         let (queue, holders): (Vec<usize>, Vec<usize>) = members.partition(|at| seen[at].blocked.is_some());
-        let place = |model: &Self, at: usize| (model.triggers[at].place_ms, model.triggers[at].arrival);
+        let place = |model: &Self, at: usize| {
+            let trigger = &model.triggers[at];
+            (trigger.retry_place_ms.unwrap_or(trigger.place_ms), trigger.arrival)
+        };
         let ids: BTreeSet<&str> = holders.iter().map(|at| seen[at].id.as_str()).collect();
         let is_unfired = |model: &Self, at: usize| {
-            model.triggers[at].stage == Stage::Ready && seen[&at].state() == TriggerState::Scheduled
+            model.triggers[at].stage == Stage::Ready && model.triggers[at].unfired_due_ms(now_ms, &seen[&at]).is_some()
         };
         let fired = holders.iter().filter(|&&at| !is_unfired(self, at)).count();
         for &at in &holders {
@@ -451,9 +514,14 @@ impl Model {
         let has_results = self.has_results(trigger, &delivery.dependencies, delivery.child_counts);
         let (has_waited, was_queued) = (trigger.stage == Stage::Waiting, trigger.was_queued);
         // The dispatcher learns of entries later, so it may still deliver an earlier generation.
-        let is_current = trigger.generation == delivery.generation;
+        // A delivery of an attempt that has failed may also arrive late.
+        let is_current = trigger.generation == delivery.generation
+            && trigger.retried_attempt.is_none_or(|retried| delivery.attempt > retried);
         self.require(has_results && !has_waited, WAITS, at, || format!("was delivered as {delivery:?}"));
         self.require(!(is_current && was_queued), LIMIT, at, || "was delivered without a slot".into());
+        if is_current && self.triggers[at].stage == Stage::Started {
+            self.triggers[at].retry_place_ms = None;
+        }
         for dependency in &delivery.dependencies {
             self.situations.outputs_delivered += u64::from(!dependency.output.is_empty());
             self.situations.failures_delivered += u64::from(dependency.state() != TriggerState::Completed);

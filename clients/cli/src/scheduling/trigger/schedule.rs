@@ -94,7 +94,8 @@ enum IfExistsRule {
     Keep,
     /// Replaces the existing trigger, unless it has fired or ended.
     Replace,
-    /// Like replace, but also starts a new trigger if the old one has ended or is a dead letter. Needs an id.
+    /// Like replace, but also starts a new trigger if the old one has ended, is a dead letter or waits for a retry.
+    /// Needs an id.
     Restart,
 }
 

@@ -72,7 +72,7 @@ impl Links {
         let (earlier, generation) = self.recent(|one| match what {
             0..14 => one.stage == Stage::Dead,
             14..22 => one.stage == Stage::Waiting && one.request.children.is_some(),
-            22..25 => matches!(one.stage, Stage::Dead | Stage::Ended),
+            22..25 => matches!(one.stage, Stage::Dead | Stage::Ended) || one.retried_attempt.is_some(),
             25..30 => matches!(one.stage, Stage::Ready | Stage::Started),
             _ => matches!(one.stage, Stage::Waiting | Stage::Ready),
         })?;

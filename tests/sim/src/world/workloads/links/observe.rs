@@ -5,14 +5,14 @@ use checkers::{convert, links};
 use prost::Message as _;
 use proto::v1::{self, TriggerState};
 use scheduler::command::{
-    CommandKind, Entry, FencingToken, IfExists, Requeue, Reschedule, RunNow, Schedule, TransactChange, run_codec,
+    CommandKind, Entry, FencingToken, IfExists, Requeue, Reschedule, Retry, RunNow, Schedule, TransactChange, run_codec,
 };
 use scheduler::machine::ApplyOutput;
 use scheduler::read;
 use scheduler::record::Trigger;
 use scheduler::reply::{ChildCounts, Receipt, Reply, TriggerStatus};
 use scheduler::store::Read;
-use scheduler::upgrade::{LEVEL_0_5, LEVEL_0_7};
+use scheduler::upgrade::{LEVEL_0_5, LEVEL_0_7, LEVEL_0_8};
 
 use super::{Links, PREFIX};
 use crate::world::wire;
@@ -27,16 +27,17 @@ impl Links {
         self.seen = applied.index;
         self.model.has_level_5 = applied.feature_level >= LEVEL_0_5;
         self.model.has_level_7 = applied.feature_level >= LEVEL_0_7;
+        self.model.has_level_8 = applied.feature_level >= LEVEL_0_8;
         let now_ms = applied.watermark.as_millis() as i64;
         self.model.record_expiries(|id| get(rows, id));
         let commands = Entry::decode(payload.clone()).unwrap_or_default().commands;
         for (kind, reply) in commands.into_iter().filter_map(|command| command.kind).zip(&applied.replies) {
-            self.follow(now_ms, kind, reply);
+            self.follow(now_ms, kind, reply, rows);
         }
         self.model.check(now_ms, |id| get(rows, id));
     }
 
-    fn follow(&mut self, now_ms: i64, kind: CommandKind, reply: &Reply) {
+    fn follow(&mut self, now_ms: i64, kind: CommandKind, reply: &Reply, rows: &dyn Read) {
         let numbers = |receipt: &Receipt| (receipt.generation.number(), receipt.due.as_millis() as i64);
         if let (CommandKind::Schedule(command), Reply::Scheduled { .. } | Reply::KeptOrReplaced { .. }) = (&kind, reply)
             && self.model.has_level_5
@@ -69,7 +70,7 @@ impl Links {
                         TransactChange::Reschedule(command) => CommandKind::Reschedule(command),
                         TransactChange::RunNow(command) => CommandKind::RunNow(command),
                     };
-                    self.follow(now_ms, kind, reply);
+                    self.follow(now_ms, kind, reply, rows);
                 }
             }
             (CommandKind::CloseChildren(command), Reply::ChildrenClosed(_)) => self.model.close(&command.id),
@@ -85,6 +86,14 @@ impl Links {
                 if self.outputs.contains(&(receipt.generation.number(), command.output.to_vec())) =>
             {
                 self.model.decide(receipt.generation.number(), TriggerState::Completed, command.output.to_vec());
+            }
+            (CommandKind::Retry(Retry { delivery: Some(delivery), .. }), Reply::OutcomeDecided(receipt))
+                if receipt.outcome == TriggerStatus::Retrying =>
+            {
+                // The receipt lacks the backoff. A trigger that has ended later in this entry no longer shows it.
+                let retry_at = get(rows, &delivery.id).retry_at;
+                let due_ms = retry_at.as_ref().map_or(now_ms, |at| convert::millis(Some(at)));
+                self.model.retry(now_ms, delivery.generation, delivery.attempt, due_ms);
             }
             (_, Reply::Ended(receipt) | Reply::OutcomeDecided(receipt))
                 if receipt.outcome != TriggerStatus::Retrying =>
@@ -131,6 +140,7 @@ fn get(rows: &dyn Read, id: &str) -> v1::Trigger {
         id: view.id,
         state: state(view.state).into(),
         due: Some(wire::moment(view.due)),
+        retry_at: view.retry_at.map(wire::moment),
         output: view.output,
         blocked: view.blocked_by.map(
             |read::Obstacles {

@@ -10,6 +10,6 @@ public enum IfExists {
     KEEP,
     /** Replaces the trigger, unless it has fired or ended. */
     REPLACE,
-    /** Like REPLACE, but starts a new trigger if the old one has ended or is a dead letter. */
+    /** Like REPLACE, but starts a new trigger if the old one has ended, is a dead letter or waits for a retry. */
     RESTART
 }
