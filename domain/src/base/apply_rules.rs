@@ -43,5 +43,7 @@ scheduler::define_apply_rules! {
         EditsKeepPeriods,
         /// A series can be created in the paused state.
         CreateSeriesPaused,
+        /// A debounce round aborts the previous one if that waits for a retry.
+        DebounceAbortsWaitingRetry,
     }
 }

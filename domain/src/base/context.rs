@@ -203,6 +203,11 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         self.cx.time_to_completion(self.namespace, id)
     }
 
+    /// Returns whether a trigger has failed or was snoozed, and its next attempt has not fired, so no worker has it.
+    pub fn waits_for_retry(&self, id: &str) -> Result<bool, DomainError> {
+        self.cx.waits_for_retry(self.namespace, id)
+    }
+
     /// Returns whether a trigger is a dead letter that can still be requeued.
     pub fn is_dead_letter(&self, id: &str) -> Result<bool, DomainError> {
         self.cx.is_dead_letter(self.namespace, id)

@@ -7,6 +7,7 @@
 //!
 //! From feature level 3 on, rounds run in order. While the previous trigger has not ended, the new one is *parked* with
 //! a due time far ahead, and takes further calls. The timer watches the previous trigger, and then unparks the new one.
+//! A previous trigger that waits for a retry is aborted instead, because the new payload supersedes it.
 //!
 //! ```text
 //! calls     x   x    x                   x
@@ -189,9 +190,10 @@ fn start_round(cx: &mut Context, id: &str, call: &DebounceCall, last_round: &Rou
 }
 
 /// Returns the trigger of a round after this call, and notes in the round whether it is parked.
-fn plan_trigger(cx: &Context, id: &str, call: &DebounceCall, round: &mut Round) -> Result<Schedule, DomainError> {
+fn plan_trigger(cx: &mut Context, id: &str, call: &DebounceCall, round: &mut Round) -> Result<Schedule, DomainError> {
     let now = cx.now().as_millis();
     let mut due = round.deadline.min(now + call.quiet_ms);
+    abort_if_waiting_for_retry(cx, id, round.awaited_round)?;
     if may_round_still_run(cx, id, round.awaited_round)? {
         round.due_when_unparked = due;
         due = now + PARKED_DELAY_MS;
@@ -211,6 +213,18 @@ fn plan_trigger(cx: &Context, id: &str, call: &DebounceCall, round: &mut Round) 
 /// round.
 fn may_round_still_run(cx: &Context, id: &str, round_number: u64) -> Result<bool, DomainError> {
     Ok(round_number != 0 && cx.has_trigger_ended_or_is_dead(&trigger_id(id, round_number))? == Some(false))
+}
+
+/// Aborts the trigger of an earlier round if it waits for a retry, which could hold up the newer payload for a day.
+fn abort_if_waiting_for_retry(cx: &mut Context, id: &str, round_number: u64) -> Result<(), DomainError> {
+    if round_number == 0 || !cx.has(ApplyRule::DebounceAbortsWaitingRetry) {
+        return Ok(());
+    }
+    let trigger_id = trigger_id(id, round_number);
+    if cx.waits_for_retry(&trigger_id)? {
+        cx.abort_trigger(&trigger_id)?;
+    }
+    Ok(())
 }
 
 /// Drops the dead letter of an earlier round, because a requeue would apply its payload after a newer one.

@@ -11,7 +11,8 @@ use scheduler::lane::Class;
 use scheduler::record::StoredReceipt;
 
 use super::{
-    Command, CommandKind, DebounceBusiness, DebounceRow, Round, drop_dead_letter_of, may_round_still_run, trigger_id,
+    Command, CommandKind, DebounceBusiness, DebounceRow, Round, abort_if_waiting_for_retry, drop_dead_letter_of,
+    may_round_still_run, trigger_id,
 };
 use crate::base::apply_rules::ApplyRule;
 use crate::base::business::BusinessCommand;
@@ -56,12 +57,19 @@ fn must_keep_row(cx: &Context, id: &str, round: &Round) -> Result<bool, DomainEr
             || cx.is_dead_letter(&trigger_id(id, round.number))?))
 }
 
-/// Gives a parked trigger its real due time, if the previous one has ended.
+/// Gives a parked trigger its real due time, if the previous one has ended or waits for a retry.
 fn unpark(cx: &mut Context, id: &str, round: &mut Round) -> Result<(), DomainError> {
-    if round.awaited_round == 0 || may_round_still_run(cx, id, round.awaited_round)? {
+    if round.awaited_round == 0 {
         return Ok(());
     }
-    if may_round_still_run(cx, id, round.number)? {
+    let is_still_parked = may_round_still_run(cx, id, round.number)?;
+    if is_still_parked {
+        abort_if_waiting_for_retry(cx, id, round.awaited_round)?;
+    }
+    if may_round_still_run(cx, id, round.awaited_round)? {
+        return Ok(());
+    }
+    if is_still_parked {
         let move_result = cx.reschedule_trigger(Reschedule {
             namespace: cx.namespace().to_owned(),
             id: trigger_id(id, round.number),

@@ -7,7 +7,9 @@ use domain::debounce::{
 use domain::{BusinessCommand, CommandOutcome, keys, stored, triggers};
 use golden::Golden;
 use prost::Message;
-use scheduler::command::{Cancel, CommandKind as Proposed, DeliveryRef, Fail, PauseDetails, Schedule, SetNamespace};
+use scheduler::command::{
+    Cancel, CommandKind as Proposed, DeliveryRef, Fail, PauseDetails, Retry, Schedule, SetNamespace,
+};
 use scheduler::read;
 use scheduler::record::StoredReceipt;
 use scheduler::reply::TriggerStatus;
@@ -93,6 +95,47 @@ fn a_round_waits_for_the_previous_one_and_takes_calls_meanwhile() {
     assert_eq!(run_all(&mut world, 930_001), ["newest"]);
     run(&mut world, 2_000_000);
     assert!(!has_row(&world));
+}
+
+/// Fails the first attempt of a round, which is then retried in an hour.
+fn fail_for_an_hour(world: &mut World, at_ms: u64, round: &Round) {
+    world.now = NOON + at_ms;
+    let id = debounce::trigger_id("doc-42", round.number);
+    let generation = round.trigger_receipt.generation;
+    let delivery = Some(DeliveryRef { namespace: SHOP.into(), id, generation, attempt: 1, ..DeliveryRef::default() });
+    world
+        .apply(vec![Proposed::Retry(Retry { delivery, retry_after_ms: 3_600_000, ..Retry::default() })])
+        .expect("applied");
+}
+
+#[test]
+fn a_new_round_aborts_one_that_waits_for_a_retry() {
+    let mut world = World::default();
+    let first = call(&mut world, 0, "old");
+    fail_for_an_hour(&mut world, 10_000, &first);
+    let second = call(&mut world, 20_000, "new");
+    assert_eq!(states(&mut world, 20_000, [&first, &second]), [TriggerStatus::Aborted, TriggerStatus::Scheduled]);
+    assert_eq!(run(&mut world, 30_000), ["new"]);
+}
+
+#[test]
+fn a_parked_round_aborts_the_previous_one_when_that_fails() {
+    let mut world = World::default();
+    let first = call(&mut world, 0, "old");
+    let second = call(&mut world, 11_000, "new");
+    fail_for_an_hour(&mut world, 12_000, &first);
+    assert_eq!(states(&mut world, 21_000, [&first, &second]), [TriggerStatus::Aborted, TriggerStatus::Fired]);
+}
+
+#[test]
+fn a_cancelled_round_aborts_nothing() {
+    let mut world = World::default();
+    let first = call(&mut world, 0, "old");
+    let second = call(&mut world, 11_000, "cancelled");
+    let id = debounce::trigger_id("doc-42", second.number);
+    world.apply(vec![Proposed::Cancel(Cancel { namespace: SHOP.into(), id, ..Cancel::default() })]).expect("applied");
+    fail_for_an_hour(&mut world, 12_000, &first);
+    assert_eq!(states(&mut world, 21_000, [&first, &second]), [TriggerStatus::Retrying, TriggerStatus::Cancelled]);
 }
 
 #[test]
