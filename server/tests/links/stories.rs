@@ -143,6 +143,27 @@ async fn a_watch_reports_the_unblocking_and_the_firing(one: &One) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_failing_job_frees_its_slot_and_its_retry_waits_for_one() {
+    let world = World::without_executors(|_| {}).await;
+    let one = &world.one;
+    let items = ["{k}a", "{k}b", "{k}c"].map(|id| json!({ "id": id, "concurrency": { "key": "k", "limit": 2 } }));
+    schedule_all(&one.channel, items).await;
+    let running = expect(one, &["{k}a", "{k}b"]).await;
+    let failure = v1::delivery_outcome::Outcome::Retry(Default::default());
+    assert_eq!(complete(&one.channel, vec![outcome(&running[0], failure)]).await, ["Accepted"]);
+    let successor = expect(one, &["{k}c"]).await;
+
+    one.scheduler().retry_now(v1::RetryNowRequest { id: "{k}a".into(), ..Default::default() }).await.unwrap();
+    let waiting = one.get("{k}a").await;
+    assert_eq!(waiting.state(), TriggerState::Fired);
+    assert_eq!(waiting.blocked.unwrap().key_holders, ["{k}b", "{k}c"]);
+
+    assert_eq!(complete(&one.channel, vec![with_output(&successor[0], String::new())]).await, ["Accepted"]);
+    assert_eq!(expect(one, &["{k}a"]).await[0].attempt, 2);
+    world.one.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_job_of_tomorrow_does_not_block_that_of_today() {
     let world = World::without_executors(|_| {}).await;
     let (one, key) = (&world.one, json!({ "key": "k" }));
