@@ -19,6 +19,7 @@ use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use proto::admin::v1::{AddNodeRequest, StatusRequest, StatusResponse};
 use proto::v1;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
+use proto::v1::topic_service_client::TopicServiceClient;
 use scheduler::command::{Command, CommandKind, Entry, Schedule, When};
 use scheduler::upgrade::{FEATURE_LEVEL, PREVIOUS_RELEASE_LEVEL, RELEASE_PREVIOUS};
 use server::start::{Listeners, Server};
@@ -259,4 +260,41 @@ async fn the_features_of_the_previous_release_work_on_older_data_while_a_member_
     assert!(matches!(require_feature_level(&leader, FEATURE_LEVEL), Err(Error::UpgradeUnfinished { .. })));
     drop(leader);
     join_all(servers.map(Server::stop_without_handover)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_that_is_paused_during_the_upgrade_is_named_until_it_gets_the_default_retry_policy() {
+    let site = Site::new();
+    join_all(site.start_old_cluster().await.map(Old::stop)).await;
+    let first = site.start(site.config(1)).await.unwrap();
+    let second = site.start(site.config(2)).await.unwrap();
+    let topics = TopicServiceClient::new(channel(&first.addresses().client.to_string()));
+    let update = async |limits, reset_retry| {
+        let request = v1::UpdateTopicRequest { name: "ads".into(), limits, reset_retry, ..Default::default() };
+        topics.clone().update_topic(request).await.map(|response| response.into_inner().topic.unwrap())
+    };
+    let rate = Some(v1::TopicLimits { rate_per_second: Some(5), ..Default::default() });
+    let skip_when_later_than = Some(prost_types::Duration { seconds: 180, nanos: 0 });
+    let deadline = Some(v1::TopicLimits { skip_when_later_than, ..Default::default() });
+    let is_named = |status: &StatusResponse| status.warnings.iter().any(|text| text.contains("default/ads"));
+
+    // The first change of a topic stores the new default at once. Only a pause keeps the former one.
+    let used = v1::GetRequest { id: "first".into(), ..Default::default() };
+    let scheduler = SchedulerServiceClient::new(channel(&first.addresses().client.to_string()));
+    let used = until(async || scheduler.clone().get(used.clone()).await.ok()?.into_inner().trigger).await;
+    let limit = v1::UpdateTopicRequest { name: used.topic, limits: rate, ..Default::default() };
+    let limited = until(async || topics.clone().update_topic(limit.clone()).await.ok()?.into_inner().topic).await;
+    assert_eq!(limited.limits.unwrap().retry.unwrap().max_attempts, 36);
+    let pause = v1::PauseTopicRequest { name: "ads".into(), ..Default::default() };
+    until(async || topics.clone().pause_topic(pause.clone()).await.ok()).await;
+    until(async || update(deadline, false).await.err().filter(|error| error.message().contains("upgrade"))).await;
+    until_status(&first, |status| !is_named(status)).await;
+
+    let third = site.start(site.config(3)).await.unwrap();
+    until_status(&first, is_named).await;
+    let topic = until(async || update(deadline, true).await.ok()).await;
+    assert_eq!(topic.limits.unwrap().retry.unwrap().max_attempts, 36);
+    assert_eq!(topic.limits.unwrap().skip_when_later_than, skip_when_later_than);
+    until_status(&first, |status| !is_named(status)).await;
+    join_all([first, second, third].map(Server::stop_without_handover)).await;
 }

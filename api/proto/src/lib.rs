@@ -53,3 +53,6 @@ pub use tonic_types::Status as RpcStatus;
 /// The value for "none" in `RetryPolicy::jitter_percent` and `Product::remind_days` of a request, where 0 and an empty
 /// list mean "not set".
 pub const NONE: u32 = u32::MAX;
+
+/// The `retry_source` of a topic whose retry policy comes from a file of `bosingak apply`.
+pub const FILE_RETRY_SOURCE: &str = "file";

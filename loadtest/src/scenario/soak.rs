@@ -79,7 +79,7 @@ async fn configure_topic(run: &Run, target: &Target, load: &Load) -> anyhow::Res
         namespace: "default".into(),
         name: load.topic.clone(),
         limits: Some(v1::TopicLimits { retention: Some(clock::duration(RETENTION)), history, ..Default::default() }),
-        expected_version: 0,
+        ..Default::default()
     };
     Caller::new(&target.endpoints)?.send(request).await.context("settings of the topic")?;
     Ok(())

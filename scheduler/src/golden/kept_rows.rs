@@ -58,7 +58,12 @@ pub(super) fn rows(golden: &mut Golden) {
     };
     let of_business = Topic { business_label_keys: vec!["gift".into()], ..topic.clone() };
     let with_former_retention = Topic { former_retention_end_ms: 9_000, ..topic.clone() };
+    let mut with_deadline = topic.clone();
+    with_deadline.settings.deadline_ms = 180_000;
+    let declared = Some(RetryPolicy { max_attempts: 1, ..RetryPolicy::default() });
+    with_deadline.settings.retry_origin = Some(Box::new(RetryOrigin { source: "file".into(), declared }));
     for (name, topic) in [
+        ("topic-with-deadline-and-retry-origin", with_deadline),
         ("topic-with-history", topic),
         ("topic-with-business-labels", of_business),
         ("topic-with-former-retention", with_former_retention),

@@ -10,7 +10,7 @@ use scheduler::read;
 use scheduler::record::{Topic, default_topic_settings};
 use scheduler::reply::{Refusal, Reply, TriggerStatus};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_3;
+use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_7, LEVEL_0_8};
 
 use crate::machine::harness::{NAMESPACE, Partition, cancel, entry, entry_at_level, schedule};
 
@@ -156,4 +156,22 @@ fn a_deletion_that_lowers_the_lease_keeps_the_former_one() {
         [1_000, 1_001].map(|due| leases.longest_former_lease_for(Timestamp::from_millis(due)).as_millis()),
         [60_000, 0]
     );
+}
+
+#[test]
+fn a_default_deadline_and_the_origin_of_a_retry_policy_are_stored_from_level_8() {
+    for (level, is_stored) in [(LEVEL_0_7, false), (LEVEL_0_8, true)] {
+        let defaults = default_topic_settings();
+        let settings = TopicSettings { deadline_ms: 1_000, retry_origin: Some(Box::default()), ..defaults.clone() };
+        let command = SetTopic {
+            namespace: NAMESPACE.into(),
+            topic: "mail".into(),
+            version: 1,
+            settings: Some(settings.clone()),
+        };
+        let mut replica = Partition::default();
+        replica.apply_bytes(1, entry_at_level(level, 1_000, vec![CommandKind::SetTopic(command)])).unwrap();
+        let stored = &replica.machine.topics().find(NAMESPACE, "mail").unwrap().settings;
+        assert_eq!(*stored, if is_stored { settings } else { defaults });
+    }
 }

@@ -101,6 +101,7 @@ fn any_request_that_writes_is_accepted_or_rejected() {
     let limits = v1::TopicLimits {
         history: Some(v1::HistoryLevel::Full.into()),
         max_run_time: None,
+        skip_when_later_than: seconds(180),
         lease: seconds(30),
         retry: Some(retry()),
         rate_per_second: Some(7),

@@ -99,6 +99,13 @@ async fn a_repeated_form_never_undoes_a_later_change() {
     operator.submit(&form.with("target", "90s")).await.assert_shows(&["limited to 7", "target is 1 minute 30"], &[]);
     assert_eq!(topic().await["target"], "90s");
 
+    for (typed, stored) in [("3m", json!("180s")), ("", json!("180s")), ("0", Value::Null)] {
+        let form = operator.open("rate?topic=mail&back=topic").await.post_form("rate");
+        let page = operator.submit(&form.with("skip_when_later_than", typed)).await;
+        page.assert_shows(&["limited to 7"], &[]);
+        assert_eq!(topic().await["limits"]["skipWhenLaterThan"], stored);
+    }
+
     for (query, path) in [("?topic=mail", "topics/mail/"), ("", ""), ("?all=yes", "/v1/namespaces/*/")] {
         let colleague = async |action: &str| shop.api(&format!("POST {path}{action}"), json!({})).await;
         let pause = operator.open(&format!("pause{query}")).await.post_form("pause").with("reason", "wrong price");

@@ -1,6 +1,6 @@
 //! `bosingak namespace export`: writes the file that describes a namespace, sorted and without defaults.
 
-use proto::series::v1::{CalendarDay, CalendarSettings, PreviewSettingsRequest, Series, SeriesState};
+use proto::series::v1::{CalendarDay, CalendarSettings, PreviewSettingsRequest, Series, SeriesState, TopicSettings};
 use serde_json::json;
 
 use super::fields::{self, Field, format_text, format_value};
@@ -32,13 +32,8 @@ pub async fn run(context: &mut Context, options: ExportOptions) -> Result<(), Fa
     }
     let topic_defaults = fields::of_message(&preview.default_topic.unwrap_or_default());
     for topic in &stored.topics {
-        let mut fields = fields::of_message(topic);
-        fields.retain(|field| !topic_defaults.contains(field));
-        let mut text = section("[[topics]]", &fields);
-        if fields.iter().any(|field| field.key.starts_with("limits.retry.")) {
-            text += "# If a Spring annotation sets this topic's retry policy, remove limits.retry here.\n";
-        }
-        sections.push(text);
+        let retry_source = preview.retry_sources.get(&topic.name).map_or("", String::as_str);
+        sections.push(topic_section(topic, &topic_defaults, retry_source));
     }
     sections.extend(stored.calendars.iter().map(calendar_section));
     let series = exported_series(context).await?;
@@ -83,6 +78,18 @@ async fn exported_series(context: &Context) -> Result<Vec<Series>, Failure> {
 fn section(header: &str, fields: &[Field]) -> String {
     let lines = fields.iter().map(|field| format!("{} = {}\n", field.key, format_value(&field.value)));
     format!("{header}\n{}", lines.collect::<String>())
+}
+
+/// Leaves out a retry policy that an application declares, or that is a former default. The file would freeze it.
+fn topic_section(topic: &TopicSettings, defaults: &[Field], retry_source: &str) -> String {
+    let mut fields = fields::of_message(topic);
+    fields.retain(|field| !defaults.contains(field));
+    if retry_source.is_empty() || retry_source == proto::FILE_RETRY_SOURCE {
+        return section("[[topics]]", &fields);
+    }
+    fields.retain(|field| !field.key.starts_with("limits.retry."));
+    let comment = format!("# limits.retry is left out, because its source is {}.\n", format_text(retry_source));
+    section("[[topics]]", &fields) + &comment
 }
 
 /// Each day has its own line, so that a change is easy to review.

@@ -64,11 +64,13 @@ pub async fn apply(context: &mut Context, options: ApplyOptions) -> Result<u8, F
         let message = format!("namespace {} differs from {}", plan.namespace, file.source.name);
         return Err(Failure::error(message).with_exit_code(EXIT_PARTIAL_OR_UNHEALTHY));
     }
-    let count = plan.change_count();
-    if count == 0 || options.dry_run {
+    if options.check || options.dry_run {
         return Ok(0);
     }
     write::make_changes(context, &plan).await?;
-    print_note(context.out.format, &format!("applied {}", plural(count, "change")));
+    let count = plan.change_count();
+    if count > 0 {
+        print_note(context.out.format, &format!("applied {}", plural(count, "change")));
+    }
     Ok(0)
 }

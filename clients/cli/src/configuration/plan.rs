@@ -50,8 +50,13 @@ impl Step {
         format!("{} {}", self.kind.name(), self.name)
     }
 
-    pub fn is_change(&self) -> bool {
+    pub fn has_calls(&self) -> bool {
         !self.calls.is_empty()
+    }
+
+    /// Returns whether the step changes how its object behaves.
+    pub fn is_change(&self) -> bool {
+        self.has_calls() && self.action != Action::Keep
     }
 }
 
@@ -60,7 +65,8 @@ pub enum Action {
     Create,
     Change,
     Delete,
-    /// The series stays as it is, but a calendar changes its runs.
+    /// The object keeps its settings. A calendar changes the runs of the series, or the topic records another source
+    /// of its retry policy.
     Keep,
     /// The series is not stored, because the last date of its rule has passed.
     Skip,

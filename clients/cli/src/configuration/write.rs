@@ -16,7 +16,7 @@ use crate::common::Context;
 use crate::common::failure::{EXIT_CONFLICT, EXIT_PARTIAL_OR_UNHEALTHY, Failure};
 
 pub async fn make_changes(context: &Context, plan: &Plan) -> Result<(), Failure> {
-    let mut changes: Vec<&Step> = plan.steps.iter().filter(|step| step.is_change()).collect();
+    let mut changes: Vec<&Step> = plan.steps.iter().filter(|step| step.has_calls()).collect();
     // A changed calendar can start a run at once. It comes last, so that it never does so for a rule that is replaced.
     changes.sort_by_key(|step| step.kind == ObjectKind::Calendar && step.action == Action::Change);
     let mut progress = Progress::new(context.out.format, "applying changes", changes.len());

@@ -81,6 +81,12 @@ pub struct UpdateOptions {
     /// The largest random reduction of the delay, in percent: 0 to 100.
     #[arg(long, value_name = "PERCENT")]
     jitter: Option<u32>,
+    /// Restores the default retry policy. Other retry options are applied on top of it.
+    #[arg(long)]
+    default_retry: bool,
+    /// The deadline of jobs that have none, counted from their due time: 1s to 30d; 0s means no deadline.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    skip_when_later_than: Option<Duration>,
     /// The limit of fired triggers, and of deliveries, per second in the whole cluster; 0 means no limit.
     #[arg(long, value_name = "N")]
     rate: Option<u32>,
@@ -154,8 +160,16 @@ async fn update(context: &mut Context, options: UpdateOptions) -> Result<u8, Fai
 /// Returns a note for each changed setting that does not apply to all existing triggers.
 fn exceptions_to_changes(changes: TopicLimits) -> impl Iterator<Item = &'static str> {
     // The pattern names every field, so that a new setting must be considered here.
-    let TopicLimits { retention, history, retry, lease, max_run_time, rate_per_second: _, max_concurrency: _ } =
-        changes;
+    let TopicLimits {
+        retention,
+        history,
+        retry,
+        lease,
+        max_run_time,
+        rate_per_second: _,
+        max_concurrency: _,
+        skip_when_later_than: _,
+    } = changes;
     [
         retention.map(|_| "the retention applies to triggers that end from now on; those that have ended keep theirs"),
         history.map(|_| "a higher history level restores nothing that was not kept; a lower one frees no space now"),
@@ -282,7 +296,9 @@ impl UpdateOptions {
                 max_concurrency: self.max_concurrency,
                 retention: self.retention.map(duration::to_proto),
                 history: self.history.map(i32::from),
+                skip_when_later_than: self.skip_when_later_than.map(duration::to_proto),
             }),
+            reset_retry: self.default_retry,
             expected_version: self.expected,
             ..UpdateTopicRequest::default()
         }
@@ -373,6 +389,7 @@ fn detail_rows(topic: &Topic) -> Vec<(&'static str, String)> {
         ("VERSION", topic.version.to_string()),
         ("LEASE", format_duration(limits.lease)),
         ("MAX RUN TIME", format_duration(limits.max_run_time)),
+        ("SKIP WHEN LATER", format_duration(limits.skip_when_later_than)),
         ("TARGET", format_duration(topic.target)),
         ("RETENTION", format_duration(limits.retention)),
         ("HISTORY", history.unwrap_or_default().to_lowercase()),
@@ -392,6 +409,7 @@ fn detail_rows(topic: &Topic) -> Vec<(&'static str, String)> {
             retry.jitter_percent
         );
         rows.push(("BACKOFF", growth));
+        rows.push(("RETRY SOURCE", escape_controls(&topic.retry_source)));
     }
     if let Some(counts) = &topic.counts {
         rows.push(("SCHEDULED", format_count(topic, counts.scheduled)));

@@ -20,6 +20,7 @@ const FIELDS: &[(&[&str], &str, &str, &str)] = &[
     (&["dueto"], "to", "종료 시각", "Due before"),
     (&["by"], "by", "옮길 시간", "Shift by"),
     (&["ratepersecond"], "rate", "초당 트리거 수", "Triggers a second"),
+    (&["skipwhenlaterthan"], "skip_when_later_than", "기본 기한", "Default deadline"),
     (&["payload", "payloadtext"], "payload", "내용", "Payload"),
     (&["title"], "title", "이름", "Title"),
     (&["stock"], "stock", "수량", "Stock"),

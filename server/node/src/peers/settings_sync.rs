@@ -10,6 +10,7 @@ use scheduler::command::{CommandKind, DeleteTopic, SetNamespace, SetTopic};
 use scheduler::read;
 use scheduler::record::{Namespace, Topic};
 use scheduler::reply::Refusal;
+use scheduler::upgrade::LEVEL_0_8;
 
 use crate::call::CallContext;
 use crate::cluster::protocol::{PartitionCommand, SET_NAMESPACE, SET_TOPIC};
@@ -17,6 +18,7 @@ use crate::cluster::queries::Query;
 use crate::error::Error;
 use crate::leadership::proposer::PendingReply;
 use crate::node::Node;
+use crate::partition::commands::require_feature_level;
 use crate::partition::{Partition, Replica};
 use crate::time::clock::sleep_until_process_wide_tick;
 
@@ -60,6 +62,11 @@ impl SettingsChange {
     /// Proposes the change in a partition that this node leads. It is accepted even if the disk is low, because
     /// operators must be able to pause then.
     pub fn propose(self, partition: &Partition) -> Result<PendingReply, Error> {
+        // Partitions reach a level one by one. One that is behind would store this version without its deadline.
+        if matches!(&self, SettingsChange::Topic(SetTopic { settings: Some(settings), .. }) if settings.deadline_ms > 0)
+        {
+            require_feature_level(partition, LEVEL_0_8)?;
+        }
         partition.proposer().propose_internal(match self {
             SettingsChange::Topic(command) => CommandKind::SetTopic(command),
             SettingsChange::Namespace(command) => CommandKind::SetNamespace(command),

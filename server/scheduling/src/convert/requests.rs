@@ -256,6 +256,11 @@ pub fn updated_topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) 
         let range = DurationBoundsMs(if is_off { 0 } else { 1_000 }, 7 * DAY_MS);
         after.max_run_ms = delay_from_proto(&mut v, "max_run_time", max_run, range).as_millis();
     }
+    if let Some(deadline) = &limits.skip_when_later_than {
+        let is_off = *deadline == prost_types::Duration::default();
+        let range = DurationBoundsMs(if is_off { 0 } else { 1_000 }, 30 * DAY_MS);
+        after.deadline_ms = delay_from_proto(&mut v, "skip_when_later_than", deadline, range).as_millis();
+    }
     match v1::HistoryLevel::try_from(limits.history.unwrap_or_default()) {
         Ok(v1::HistoryLevel::Unspecified) => {}
         Ok(v1::HistoryLevel::None) => after.set_history(HistoryLevel::None),

@@ -6,8 +6,8 @@ use proto::v1;
 use scheduler::command::TopicSettings;
 use scheduler::time::Delay;
 
-/// Returns the message for a topic, without its counts, the details of its pause, its lateness `target`, and the
-/// `unconfirmed` partitions, which are those that did not respond.
+/// Returns the message for a topic, without its counts, the details of its pause, its lateness `target`, its
+/// `retry_source`, and the `unconfirmed` partitions, which are those that did not respond.
 pub fn topic_to_proto(namespace: String, name: String, settings: &TopicSettings, version: u64) -> v1::Topic {
     let ms = |ms: u64| Some(delay_to_proto(Delay::from_millis(ms)));
     v1::Topic {
@@ -28,12 +28,14 @@ pub fn topic_to_proto(namespace: String, name: String, settings: &TopicSettings,
             retention: ms(settings.retention_ms),
             max_run_time: ms(settings.max_run_ms).filter(|_| settings.max_run_ms > 0),
             history: Some(history_level_to_proto(settings.history()).into()),
+            skip_when_later_than: ms(settings.deadline_ms).filter(|_| settings.deadline_ms > 0),
         }),
         paused: settings.paused,
         version,
         counts: None,
         pause: None,
         target: None,
+        retry_source: String::new(),
         max_concurrency_in_force: settings.concurrency_total,
         unconfirmed: Vec::new(),
     }

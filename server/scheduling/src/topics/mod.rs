@@ -3,7 +3,7 @@
 //! `activity` has a topic's recent completions, failures and backlog, `counts` its numbers of triggers, and `delivery`
 //! the state of delivery as a leader knows it. `warnings` reports limits that are half used, and triggers that have
 //! long been `blocked`. `payload_keys` selects the key of a sealed namespace. `usage` adds up what each namespace uses
-//! of the nodes.
+//! of the nodes. `retry_origin` records who has set a topic's retry policy.
 
 pub(crate) mod activity;
 pub(crate) mod backlog;
@@ -16,6 +16,7 @@ pub(crate) mod metrics;
 mod namespaces;
 pub(crate) mod pause;
 mod payload_keys;
+pub(crate) mod retry_origin;
 mod settings;
 mod usage;
 mod usage_metrics;
@@ -32,7 +33,9 @@ use node::concurrent::join_all;
 use node::error::Error;
 
 pub(crate) use namespaces::check_schedules_per_second;
-pub(crate) use settings::{check_topic_name, parse_lateness_target_ms};
+pub(crate) use settings::{
+    check_deadline_allowed, check_topic_name, level_needed_for_limits, parse_lateness_target_ms,
+};
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {

@@ -11,6 +11,7 @@ use node::cluster::queries::Query;
 use node::error::Error;
 use node::leadership::targets;
 use node::partition::Replica;
+use node::partition::commands::require_feature_level;
 use node::partition::counts::count_by_topic;
 use node::peers::settings_sync::SettingsChange;
 use node::validate::Violations;
@@ -23,8 +24,9 @@ use scheduler::machine::check_limits_for_new_topic;
 use scheduler::read;
 use scheduler::record::{self, Topic};
 use scheduler::reply::{Refusal, Reply};
+use scheduler::upgrade::{LEVEL_0_8, PREVIOUS_RELEASE_LEVEL};
 
-use super::{TopicHandler, pause};
+use super::{TopicHandler, pause, retry_origin};
 use crate::convert;
 
 /// The longest lateness target, which is how late a topic's triggers may be delivered: a day.
@@ -78,10 +80,20 @@ impl LeaderHandler<v1::UpdateTopicRequest> for TopicHandler {
         leader: LeaderContext<'_>,
         message: v1::UpdateTopicRequest,
     ) -> Result<v1::UpdateTopicResponse, Error> {
-        let limits = message.limits.unwrap_or_default();
-        let change = |before: &TopicSettings| convert::updated_topic_settings(before, &limits);
+        let level_needed = <Self as LeaderHandler<v1::UpdateTopicRequest>>::feature_level_needed(&message);
+        require_feature_level(leader.replica, level_needed)?;
+        let change = |before: &TopicSettings| {
+            let settings = retry_origin::apply_update(before, &message, leader.replica.feature_level_for_writes())?;
+            check_deadline_allowed(&message.name, &settings)?;
+            Ok(settings)
+        };
         let topic = self.change_topic_everywhere(leader, &message.name, message.expected_version, change).await?;
         Ok(v1::UpdateTopicResponse { topic: Some(topic) })
+    }
+
+    /// `retry_source` needs no new level, so that files and applications can set policies during an upgrade.
+    fn feature_level_needed(message: &v1::UpdateTopicRequest) -> u32 {
+        if message.reset_retry { LEVEL_0_8 } else { level_needed_for_limits(message.limits) }
     }
 }
 
@@ -177,7 +189,7 @@ impl TopicHandler {
                 let refusal = Refusal::VersionMismatch { expected: expected_version, found: current_version };
                 return Err(Error::Refused { partition: 0, refusal });
             }
-            let settings = change(&stored.map_or_else(record::default_topic_settings, |topic| topic.settings))?;
+            let settings = change(&settings_before_change(stored))?;
             // Partition 0 stores its own part of the topic's limits.
             let settings =
                 Some(node::cluster::shares::settings_with_even_share(&settings, 0, self.node.config().partition_count));
@@ -292,6 +304,7 @@ impl TopicHandler {
             .map_or_else(|| (record::default_topic_settings(), 0), |topic| (topic.settings, topic.settings_version));
         self.node.cluster().known_pauses.apply_newer_to_topic(namespace, name, &mut settings);
         let mut topic = convert::topic_to_proto(namespace.into(), name.into(), &settings, version);
+        topic.retry_source = retry_origin::source_name(&settings, self.node.partitions()[0].feature_level_for_writes());
         topic.counts = Some(totals.topics.get(name).copied().unwrap_or_default());
         topic.unconfirmed.clone_from(&totals.unconfirmed_partitions);
         // A pause of all namespaces counts too. Internal topics and alerts are exempt from both kinds of pause.
@@ -359,6 +372,34 @@ pub(crate) fn check_topic_name(namespace: &str, name: &str) -> Result<(), Error>
     v.check_topic("name", name);
     v.reject_reserved_name("name", name);
     v.into_result(())
+}
+
+/// Returns the settings from which a change starts. A topic keeps its retry policy from its first change on. So that
+/// change stores today's default, even if an unfinished upgrade still gives unchanged topics the former one.
+fn settings_before_change(stored: Option<Topic>) -> TopicSettings {
+    let defaults = record::default_topic_settings();
+    match stored {
+        Some(topic) if topic.has_explicit_settings() => topic.settings,
+        Some(topic) => TopicSettings { retry: defaults.retry, ..topic.settings },
+        None => defaults,
+    }
+}
+
+/// Rejects a default deadline for a built-in topic, whose jobs the server needs however late they are.
+pub(crate) fn check_deadline_allowed(name: &str, settings: &TopicSettings) -> Result<(), Error> {
+    if settings.deadline_ms > 0 && record::is_built_in_topic(name) {
+        return Err(Error::invalid(
+            "limits.skip_when_later_than",
+            format!("expected none, because {name} is built in"),
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the feature level at which a topic can store these limits.
+pub(crate) fn level_needed_for_limits(limits: Option<v1::TopicLimits>) -> u32 {
+    let deadline = limits.unwrap_or_default().skip_when_later_than.unwrap_or_default();
+    if deadline == prost_types::Duration::default() { PREVIOUS_RELEASE_LEVEL } else { LEVEL_0_8 }
 }
 
 /// Validates the field `target`. 0 selects the default.

@@ -1,5 +1,5 @@
-//! Collects the warnings about topics: triggers that have long been blocked, and namespaces, partitions and API keys
-//! that have used half of a limit on the number of topics or namespaces.
+//! Collects the warnings about topics: triggers that have long been blocked, outdated retry policies, and namespaces,
+//! partitions and API keys that have used half of a limit on the number of topics or namespaces.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -17,6 +17,7 @@ use scheduler::machine::{
 };
 
 use super::blocked::{self, LongestBlockedQuery};
+use super::retry_origin;
 
 /// The most namespaces that get a warning of their own.
 const NAMESPACE_WARNINGS_MAX: usize = 5;
@@ -51,6 +52,7 @@ pub async fn topic_warnings(node: &Node) -> Vec<String> {
     let mut warnings = partition_warnings(&Vec::from_iter(topic_counts.into_iter().flatten()));
     warnings.extend(api_key_warnings.into_iter().flatten());
     warnings.extend(blocked::warnings(longest_blocked.into_iter().flatten()));
+    warnings.extend(retry_origin::former_default_warning(node));
     warnings
 }
 

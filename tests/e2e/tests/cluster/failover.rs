@@ -178,7 +178,7 @@ async fn leases(scene: &Scene, topic: &str, lease: Duration, max_attempts: u32) 
             }),
             ..Default::default()
         }),
-        expected_version: 0,
+        ..Default::default()
     };
     scene.caller.send(request).await.unwrap();
 }

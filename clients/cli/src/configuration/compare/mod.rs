@@ -33,7 +33,7 @@ pub async fn make_plan(context: &Context, file: &ConfigurationFile, scope: Scope
             return Err(file.source.invalid(&violations_in_file(error, path_in_file)?));
         }
     };
-    let mut steps = settings::steps(&context.namespace, &preview);
+    let mut steps = settings::steps(&context.namespace, &file.settings, &preview);
     let mut changed_calendars = preview.wanted.unwrap_or_default().calendars;
     changed_calendars
         .retain(|calendar| steps.iter().any(|step| step.kind == ObjectKind::Calendar && step.name == calendar.id));

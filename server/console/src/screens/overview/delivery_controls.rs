@@ -1,4 +1,4 @@
-//! The forms that pause and resume delivery, and set the rate and the lateness target of a topic.
+//! The forms that pause and resume delivery, and set the rate, the deadline and the lateness target of a topic.
 //!
 //! Each form carries the state that it showed, in a hidden field. A form that is sent twice may set the same state
 //! again, but it never overrides a change that was made after it was shown.
@@ -182,6 +182,22 @@ async fn topic_with_rate(cx: &Cx, name: &str) -> Result<(Topic, u32), Error> {
     Ok((topic, rate))
 }
 
+fn format_deadline(cx: &Cx, deadline: Option<prost_types::Duration>) -> String {
+    match deadline {
+        Some(_) => cx.format_duration(duration_ms(deadline)),
+        None => cx.t("없음", "none").to_owned(),
+    }
+}
+
+/// Returns the default deadline that the form asks for, or `None` for no deadline.
+fn read_deadline(cx: &Cx, current: Option<prost_types::Duration>) -> Result<Option<prost_types::Duration>, Error> {
+    match cx.param("skip_when_later_than").trim() {
+        "" => Ok(current),
+        "0" | "0s" => Ok(None),
+        _ => Ok(cx.read_required_duration("skip_when_later_than")?.try_into().ok()),
+    }
+}
+
 pub async fn rate_and_target_form(cx: &Cx) -> ScreenResult {
     let name = cx.param("topic");
     let (topic, rate) = topic_with_rate(cx, name).await?;
@@ -195,15 +211,22 @@ pub async fn rate_and_target_form(cx: &Cx) -> ScreenResult {
     let current = cx.format_duration(duration_ms(topic.target));
     let hint = tr!(cx, "비워 두면 {current} 그대로입니다.", "Leave it empty to keep {current}.");
     let target = cx.field("target", cx.t("허용 지연(목표)", "Lateness target")).hint(hint);
+    let current = format_deadline(cx, topic.limits.unwrap_or_default().skip_when_later_than);
+    let hint = tr!(
+        cx,
+        "이보다 늦은 작업은 실행하지 않습니다. 비워 두면 현재 값({current}) 그대로이고, 0은 기한을 없앱니다.",
+        "A job that is later than this does not run. It is {current} now. Leave it empty to keep that; 0 removes it.",
+    );
+    let deadline = cx.field("skip_when_later_than", cx.t("기본 기한", "Default deadline")).hint(hint);
     let form = cx.new_post_form(
         "rate",
         &[cx.current_params_named(SCOPE_PARAMS), vec![("version", &*version)]].concat(),
         cx.t("저장", "Save"),
     );
     Ok(cx.form_page(
-        tr!(cx, "{name} 속도와 목표", "Rate and target of {name}"),
+        tr!(cx, "{name} 속도, 목표, 기한", "Rate, target and deadline of {name}"),
         Vec::new(),
-        form.fields([field, target]),
+        form.fields([field, target, deadline]),
         back_url(cx),
     ))
 }
@@ -211,7 +234,10 @@ pub async fn rate_and_target_form(cx: &Cx) -> ScreenResult {
 pub async fn set_rate_and_target(cx: &Cx) -> ScreenResult {
     let name = cx.read_required_text("topic")?;
     let rate = cx.read_required_number::<u32>("rate_per_second")?;
-    let (Topic { mut version, target: current_target, .. }, current_rate) = topic_with_rate(cx, &name).await?;
+    let (Topic { mut version, target: current_target, limits, .. }, current_rate) = topic_with_rate(cx, &name).await?;
+    let current_deadline = limits.unwrap_or_default().skip_when_later_than;
+    let deadline = read_deadline(cx, current_deadline)?;
+    let changes_limits = rate != current_rate || deadline != current_deadline;
     let target = if cx.has_non_empty_param("target") {
         cx.read_required_duration("target")?.try_into().ok()
     } else {
@@ -219,7 +245,7 @@ pub async fn set_rate_and_target(cx: &Cx) -> ScreenResult {
     };
     // Compare the versions here. A topic has version 0 until it is first configured, and the API reads an expected
     // version of 0 as "any".
-    if (rate != current_rate || target != current_target) && version != cx.read_required_number::<u64>("version")? {
+    if (changes_limits || target != current_target) && version != cx.read_required_number::<u64>("version")? {
         let current = format_with_commas(current_rate.into());
         let text = tr!(
             cx,
@@ -232,8 +258,9 @@ pub async fn set_rate_and_target(cx: &Cx) -> ScreenResult {
         let request = SetTopicTargetRequest { name: name.clone(), target, ..Default::default() };
         version = cx.call(request).await?.topic.unwrap_or_default().version;
     }
-    if rate != current_rate {
-        let limits = Some(TopicLimits { rate_per_second: Some(rate), ..Default::default() });
+    if changes_limits {
+        let skip_when_later_than = Some(deadline.unwrap_or_default());
+        let limits = Some(TopicLimits { rate_per_second: Some(rate), skip_when_later_than, ..Default::default() });
         cx.call(UpdateTopicRequest { name: name.clone(), limits, expected_version: version, ..Default::default() })
             .await?;
     }
@@ -242,5 +269,10 @@ pub async fn set_rate_and_target(cx: &Cx) -> ScreenResult {
         rate => tr!(cx, "{name}의 속도를 초당 {rate}개로 제한했습니다.", "{name} is limited to {rate} a second."),
     };
     let target = cx.format_duration(duration_ms(target));
-    Ok(redirect_to_previous_screen(cx, tr!(cx, "{notice} 목표는 {target}입니다.", "{notice} Its target is {target}.")))
+    let mut notice = tr!(cx, "{notice} 목표는 {target}입니다.", "{notice} Its target is {target}.");
+    if deadline != current_deadline {
+        let deadline = format_deadline(cx, deadline);
+        notice = tr!(cx, "{notice} 기본 기한: {deadline}.", "{notice} Its default deadline is {deadline}.");
+    }
+    Ok(redirect_to_previous_screen(cx, notice))
 }

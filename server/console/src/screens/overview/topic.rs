@@ -79,7 +79,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let params = [("topic", name), ("back", "topic")];
     Ok(cx.auto_refreshing_page(Page::new(tr!(cx, "토픽 {name}", "Topic {name}"), sections).actions([
         cx.link_if_permitted(cx.t("트리거 보기", "Show triggers"), "triggers", &params[..1]),
-        cx.link_if_permitted(cx.t("속도·목표 변경", "Change rate or target"), "rate", &params),
+        cx.link_if_permitted(cx.t("속도·목표·기한 변경", "Change rate, target or deadline"), "rate", &params),
         match topic.is_ok_and(|topic| topic.paused) {
             true => cx.link_if_permitted(cx.t("재개", "Resume"), "resume", &params),
             false => cx.link_if_permitted(cx.t("중지", "Pause"), "pause", &params).map(Link::with_bad_tone),
@@ -322,6 +322,7 @@ fn setting_facts(cx: &Cx, topic: &Topic) -> Block {
     let per_second = format_with_commas(rate);
     let initial_backoff = duration(retry.initial_backoff);
     let max_backoff = duration(retry.max_backoff);
+    let deadline = limits.skip_when_later_than.map(|deadline| duration(Some(deadline))).unwrap_or_default();
     let retention = duration(limits.retention);
     let retention = tr!(
         cx,
@@ -338,6 +339,7 @@ fn setting_facts(cx: &Cx, topic: &Topic) -> Block {
         (cx.t("속도 제한", "Rate limit"), limit(rate, tr!(cx, "초당 {per_second}개", "{per_second} a second"))),
         (cx.t("동시 실행 제한", "Concurrency limit"), limit(concurrency, format_with_commas(concurrency))),
         (cx.t("허용 지연(목표)", "Lateness target"), Cell::Text(duration(topic.target))),
+        (cx.t("기본 기한", "Default deadline"), Cell::Text(deadline)),
         (cx.t("최대 시도 횟수", "Maximum attempts"), Cell::Text(format_with_commas(retry.max_attempts.into()))),
         (
             cx.t("재시도 간격", "Delay before a retry"),

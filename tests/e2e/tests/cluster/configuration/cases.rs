@@ -293,7 +293,50 @@ async fn an_omitted_retry_policy_stays_and_other_omitted_limits_are_reset() {
     server.json("topic update pay --max-attempts 9 --rate 5").await;
     assert_has(&server.expect(0, APPLY, PAYROLL).await, &["~ limits.ratePerSecond: 5 -> 0"]);
     assert_eq!(server.json("topic get pay").await["limits"]["retry"]["maxAttempts"], 9);
-    assert_has(&server.expect(0, "namespace export", "").await, &["maxAttempts = 9", "# If a Spring annotation sets"]);
+    assert_has(&server.expect(0, "namespace export", "").await, &["maxAttempts = 9"]);
+    server.json("topic update pay --default-retry").await;
+    assert_eq!(server.json("topic get pay").await["limits"]["retry"]["maxAttempts"], 36);
+    assert!(!server.expect(0, "namespace export", "").await.contains("retry"));
+}
+
+#[tokio::test]
+async fn a_removed_retry_line_restores_the_default() {
+    const TOPIC: &str = "[[topics]]\nname = 'mail'\n";
+    let server = Server::start("").await;
+    let retry = async || server.json("topic get mail").await["limits"]["retry"].clone();
+    let one_line = format!("{TOPIC}limits.retry.maxAttempts = 1\n");
+    server.expect(0, APPLY, &format!("{one_line}limits.retry.maxBackoff = '5s'")).await;
+    assert_has(&server.expect(0, APPLY, &one_line).await, &[r#"~ limits.retry.maxBackoff: "5s" -> "1h""#]);
+    assert_has(&server.expect(5, "apply shop.toml --check", TOPIC).await, &["~ limits.retry.maxAttempts: 1 -> 36"]);
+    server.expect(0, APPLY, TOPIC).await;
+    assert_eq!(retry().await["maxAttempts"], 36);
+
+    // A file takes over a policy that was set by hand, although no value changes.
+    server.json("topic update mail --max-attempts 1").await;
+    server.expect(0, "apply shop.toml --check", &one_line).await;
+    assert_eq!(server.json("topic get mail").await["retrySource"], "");
+    assert_has(
+        &server.expect(0, APPLY, &one_line).await,
+        &["keep topic mail", "+ source of limits.retry", "no changes"],
+    );
+    server.expect(0, APPLY, TOPIC).await;
+    assert_eq!(retry().await["maxAttempts"], 36);
+}
+
+#[tokio::test]
+async fn a_default_deadline_is_set_exported_and_removed() {
+    let server = Server::start("").await;
+    server.json("topic update pay --skip-when-later-than 3m").await;
+    assert_has(&server.expect(0, "topic get pay", "").await, &["SKIP WHEN LATER"]);
+    assert_has(&server.expect(0, "namespace export", "").await, &[r#"limits.skipWhenLaterThan = "3m""#]);
+    assert_has(&server.expect(0, APPLY, PAYROLL).await, &[r#"~ limits.skipWhenLaterThan: "3m" -> "0s""#]);
+    assert!(server.json("topic get pay").await["limits"]["skipWhenLaterThan"].is_null());
+
+    let built_in = "[[topics]]\nname = 'gift.send'\nlimits.skipWhenLaterThan = '1h'";
+    for line in [APPLY, "topic update gift.send --skip-when-later-than 1h"] {
+        assert_has(&server.expect(2, line, built_in).await, &["gift.send is built in"]);
+    }
+    server.expect(2, "topic update pay --skip-when-later-than 31d", "").await;
 }
 
 #[tokio::test]

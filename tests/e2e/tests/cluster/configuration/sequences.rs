@@ -119,7 +119,7 @@ async fn check_export(server: &Server) {
     let export = server.expect(0, "namespace export --with-payloads", "").await;
     server.expect(0, "apply shop.toml --check", &export).await;
     server.expect(0, "apply shop.toml -n copy --prune", "owner = 'billing'").await;
-    // An omitted `retry` or built-in calendar would stay as the previous round left it.
+    // An omitted built-in calendar would stay as the previous round left it.
     server.expect(0, "apply shop.toml -n copy", "calendars = [{ id = 'kr-holidays' }]").await;
     let copy = export.replacen("namespace = \"default\"", "namespace = \"copy\"", 1);
     server.expect(0, "apply shop.toml -n copy", &copy).await;
