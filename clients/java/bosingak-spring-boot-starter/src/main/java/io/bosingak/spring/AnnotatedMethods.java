@@ -34,6 +34,7 @@ final class AnnotatedMethods {
     final List<ClusterSettings.Definition> series = new ArrayList<>();
     final List<String> disabledSeries = new ArrayList<>();
     final List<TopicPolicy> policies = new ArrayList<>();
+    final List<TopicPolicy> emptyPolicies = new ArrayList<>();
 
     private final Map<String, Type> payloads = new HashMap<>();
     private final ApplicationContext context;
@@ -95,10 +96,12 @@ final class AnnotatedMethods {
                 retry(annotation.maxAttempts(), annotation.backoff(), annotation.multiplier(), annotation.maxBackoff());
         HandlerMethod method = method(found, 1);
         Handler handler = annotation.deduplicate() ? deduplicated(found, method) : method;
+        String application = ClusterSettings.application(context.getEnvironment());
+        TopicPolicy policy = new TopicPolicy(clients.forTopics(), topic, application, found.origin(), retry, problems);
         if (retry.isEmpty()) {
             add(new Route(topic, found.origin(), options, handler));
+            emptyPolicies.add(policy);
         } else {
-            TopicPolicy policy = new TopicPolicy(clients.forTopics(), topic, found.origin(), retry, problems);
             add(new Route(topic, found.origin(), options, policy.guard(handler)));
             policies.add(policy);
         }

@@ -7,6 +7,7 @@ import io.bosingak.error.InvalidException;
 import io.bosingak.internal.Request;
 import io.bosingak.model.Series;
 import java.util.List;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
@@ -42,6 +43,7 @@ final class ClusterSettings {
     private final List<Definition> definitions;
     private final List<String> disabled;
     private final List<TopicPolicy> policies;
+    private final List<TopicPolicy> emptyPolicies;
     private final HandlerProblems problems;
     private volatile boolean stored;
     private volatile boolean finished;
@@ -54,6 +56,7 @@ final class ClusterSettings {
         this.definitions = methods.series;
         this.disabled = methods.disabledSeries;
         this.policies = methods.policies;
+        this.emptyPolicies = methods.emptyPolicies;
         this.problems = problems;
     }
 
@@ -77,7 +80,7 @@ final class ClusterSettings {
     /** Throws if the server rejects a series. If the cluster is unavailable, it keeps trying in the background. */
     void start() {
         client.transport().beforeSend(request -> {});
-        if (finished || (application.isEmpty() && policies.isEmpty())) {
+        if (finished || (application.isEmpty() && policies.isEmpty() && emptyPolicies.isEmpty())) {
             return;
         }
         if (!checkAndPut()) {
@@ -103,15 +106,32 @@ final class ClusterSettings {
 
     private void finish() {
         try {
-            while (!(put() && (application.isEmpty() || reportOrphans()))) {
-                Thread.sleep(PAUSE_MS);
+            repeatUntilAnswered(this::put);
+            for (TopicPolicy policy : emptyPolicies) {
+                repeatUntilAnswered(policy::withdraw);
+            }
+            if (!application.isEmpty()) {
+                repeatUntilAnswered(this::reportOrphans);
             }
             finished = true;
+            if (!disabled.isEmpty()) {
+                Thread.sleep(DisabledSeries.DEPLOYMENT_TIME.toMillis());
+                for (String id : disabled) {
+                    repeatUntilAnswered(() -> DisabledSeries.unmarkIfHandled(client, id));
+                }
+            }
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         } catch (RuntimeException e) {
             LOG.error("A series was rejected", e);
             rejection = e;
+        }
+    }
+
+    /** Repeats a step that returns false while the cluster is unavailable. */
+    private static void repeatUntilAnswered(BooleanSupplier step) throws InterruptedException {
+        while (!step.getAsBoolean()) {
+            Thread.sleep(PAUSE_MS);
         }
     }
 
@@ -139,6 +159,8 @@ final class ClusterSettings {
             }
             // An operator's exclusion must not keep the application from starting.
             LOG.error("{}: the stored series stays as it is: {}", definition.subject(), e.getMessage());
+            DisabledSeries.unmark(client, definition.id());
+            DisabledSeries.abortStaleJob(client, client.getSeries(definition.id()));
             return;
         }
         series.status().warnings().forEach(text -> LOG.warn("{}: {}", definition.subject(), text));

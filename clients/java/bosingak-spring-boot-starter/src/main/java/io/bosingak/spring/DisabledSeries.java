@@ -10,6 +10,7 @@ import io.bosingak.model.Trigger;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Map;
+import java.util.function.Consumer;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -17,30 +18,60 @@ import org.slf4j.LoggerFactory;
  * Keeps a {@link Recurring} method from running an old occurrence when it is switched on again.
  *
  * <p>An instance that has the method off cannot pause the series, because others may have it on. So it only labels
- * the series' next jobs. That distinguishes them from a job that has waited through an outage, which must run.
+ * the series' next jobs. That distinguishes them from a job that has waited through an outage, which must run. If
+ * other instances still handle the series after the deployment, it removes the label again.
  */
 final class DisabledSeries {
     private static final Logger LOG = LoggerFactory.getLogger(DisabledSeries.class);
 
+    /** The time after which an instance that still has the method on is no longer one that a deployment replaces. */
+    static final Duration DEPLOYMENT_TIME = Duration.ofMinutes(10);
+
     private static final String LABEL = "method-disabled";
-    // A younger job may only have waited through an outage of the instances that have the method on.
-    private static final Duration WAIT_MAX = Duration.ofDays(1);
+    // Another instance may be about to start a younger job.
+    private static final Duration WAIT_MAX = Duration.ofMinutes(1);
 
     private DisabledSeries() {}
 
     /** Adds the label, which the next put removes. Returns false if the cluster is unavailable. */
     static boolean mark(Bosingak client, String id) {
+        return changeLabels(client, id, labels -> labels.put(LABEL, "true"));
+    }
+
+    /** Removes the label. Returns false if the cluster is unavailable. */
+    static boolean unmark(Bosingak client, String id) {
+        return changeLabels(client, id, labels -> labels.remove(LABEL));
+    }
+
+    /**
+     * Removes the label if other instances have the method on, as when only the web servers of an application have it
+     * off. Returns false if the cluster is unavailable.
+     */
+    static boolean unmarkIfHandled(Bosingak client, String id) {
+        try {
+            Map<String, Object> activity = client.call("GET", "topics/" + Checks.segment("id", id) + "/activity", null);
+            return Json.asObjects(activity.get("executors")).isEmpty() || unmark(client, id);
+        } catch (BosingakException e) {
+            LOG.debug("The workers of {} are unknown", id, e);
+            return !e.isTransient();
+        }
+    }
+
+    private static boolean changeLabels(Bosingak client, String id, Consumer<Map<String, Object>> change) {
         try {
             String path = "series/" + Checks.segment("id", id);
             Map<String, Object> series = client.call("GET", path, null);
             series.put("expectedVersion", Json.asObject(series.remove("status")).get("version"));
-            Map<String, Object> template = Json.asObject(series.get("trigger"));
-            if (Json.asObject(template.get("labels")).put(LABEL, "true") == null) {
+            Map<String, Object> labels =
+                    Json.asObject(Json.asObject(series.get("trigger")).get("labels"));
+            Map<String, Object> before = Map.copyOf(labels);
+            change.accept(labels);
+            if (!labels.equals(before)) {
                 client.call("PUT", path, series);
             }
             return true;
         } catch (BosingakException e) {
-            LOG.debug("The series {} is not marked as disabled", id, e);
+            LOG.debug("The labels of the series {} are not changed", id, e);
             return !e.isTransient();
         }
     }

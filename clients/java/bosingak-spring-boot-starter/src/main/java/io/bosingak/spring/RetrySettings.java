@@ -4,8 +4,6 @@ import io.bosingak.SeriesBuilder;
 import io.bosingak.internal.Checks;
 import io.bosingak.json.Json;
 import java.time.Duration;
-import java.util.Collections;
-import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import org.jspecify.annotations.Nullable;
@@ -13,7 +11,7 @@ import org.jspecify.annotations.Nullable;
 /** The retry elements of an annotation. One that is not set is 0 or null. */
 record RetrySettings(int maxAttempts, @Nullable Duration backoff, double multiplier, @Nullable Duration maxBackoff) {
     private static final Duration BACKOFF_DEFAULT = Duration.ofSeconds(1);
-    private static final Duration MAX_BACKOFF_DEFAULT = Duration.ofMinutes(1);
+    private static final Duration MAX_BACKOFF_DEFAULT = Duration.ofHours(1);
 
     /** Applies the server's limits, so that a wrong value also fails the start while the cluster is down. */
     RetrySettings {
@@ -38,19 +36,18 @@ record RetrySettings(int maxAttempts, @Nullable Duration backoff, double multipl
         }
         if (backoff != null || maxBackoff != null) {
             Duration first = Objects.requireNonNullElse(backoff, BACKOFF_DEFAULT);
-            Duration longestByDefault = Collections.max(List.of(first, MAX_BACKOFF_DEFAULT));
-            series.backoff(first, Objects.requireNonNullElse(maxBackoff, longestByDefault));
+            series.backoff(first, Objects.requireNonNullElse(maxBackoff, MAX_BACKOFF_DEFAULT));
         }
         if (multiplier != 0) {
             series.multiplierPercent(percent());
         }
     }
 
-    /** Returns the body of a topic's update. The server keeps every field that is absent or 0. */
-    Map<String, Object> topicUpdate() {
+    /** Returns the body of a topic's update. The server resets the fields that only an earlier declaration had. */
+    Map<String, Object> topicUpdate(String source) {
         Map<String, Object> retry = Json.object("maxAttempts", maxAttempts, "multiplierPercent", percent());
         retry.putAll(Json.object("initialBackoff", backoff, "maxBackoff", maxBackoff));
-        return Json.object("limits", Json.object("retry", retry));
+        return Json.object("limits", Json.object("retry", retry), "retrySource", source);
     }
 
     /** Returns the same update as options of {@code bosingak topic update}. */

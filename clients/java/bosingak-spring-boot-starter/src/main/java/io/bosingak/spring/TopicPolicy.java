@@ -5,11 +5,12 @@ import io.bosingak.error.BosingakException;
 import io.bosingak.error.PermissionDeniedException;
 import io.bosingak.error.UnauthenticatedException;
 import io.bosingak.worker.Handler;
+import java.util.Map;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Writes the retry policy of a {@link TriggerHandler} to its topic, once.
+ * Writes the retry policy of a {@link TriggerHandler} to its topic, once, or removes one that it no longer has.
  *
  * <p>A worker could not enforce it: the server counts the attempts, also those that end in a crash or a timeout.
  */
@@ -18,14 +19,22 @@ final class TopicPolicy {
 
     private final Bosingak client;
     private final String topic;
+    private final String source;
     private final String origin;
     private final RetrySettings settings;
     private final HandlerProblems problems;
     private volatile boolean answered;
 
-    TopicPolicy(Bosingak client, String topic, String origin, RetrySettings settings, HandlerProblems problems) {
+    TopicPolicy(
+            Bosingak client,
+            String topic,
+            String application,
+            String origin,
+            RetrySettings settings,
+            HandlerProblems problems) {
         this.client = client;
         this.topic = topic;
+        this.source = "spring:" + application;
         this.origin = origin;
         this.settings = settings;
         this.problems = problems;
@@ -37,7 +46,7 @@ final class TopicPolicy {
             return true;
         }
         try {
-            client.call("PATCH", "topics/" + topic, settings.topicUpdate());
+            client.call("PATCH", "topics/" + topic, settings.topicUpdate(source));
         } catch (PermissionDeniedException | UnauthenticatedException e) {
             // An executor's key cannot read the topic either, so an operator may well have set the policy.
             LOG.warn(
@@ -57,6 +66,25 @@ final class TopicPolicy {
         }
         answered = true;
         return true;
+    }
+
+    /**
+     * Restores the default policy if an earlier version of this application has set the topic's policy. Returns false
+     * if the cluster is unavailable.
+     */
+    boolean withdraw() {
+        try {
+            // An update would also create the topic, and give it a new version at each start.
+            if (source.equals(client.call("GET", "topics/" + topic, null).get("retrySource"))) {
+                client.call("PATCH", "topics/" + topic, Map.of("retrySource", source));
+                LOG.info("@TriggerHandler {} no longer has a retry policy, so {} has the default again", origin, topic);
+            }
+            return true;
+        } catch (BosingakException e) {
+            // The topic does not exist yet, or the application has only an executor's key.
+            LOG.debug("The retry policy of {} is not checked", topic, e);
+            return !e.isTransient();
+        }
     }
 
     /** After an outage, a job can fail before the policy is stored. The policy must reach the server first. */

@@ -13,7 +13,8 @@ import java.lang.annotation.Target;
  * completes when the method returns, and is retried when it throws. Delivery is at least once.
  *
  * <p>Each start writes the retry elements that are set to the topic, which needs a client key with the role {@code
- * service}. The topic keeps its other settings, and a trigger's own retry settings take precedence.
+ * service}. An element that you remove returns to its default. The topic keeps its other settings, and a trigger's own
+ * retry settings take precedence.
  */
 @Documented
 @Target(ElementType.METHOD)
@@ -28,7 +29,7 @@ public @interface TriggerHandler {
     /** The time after which the handler is interrupted and its attempt fails, such as "30s". Unlimited if empty. */
     String timeout() default "";
 
-    /** The number of attempts, from 1 to 100. With 0, the topic keeps its value, which is 5 by default. */
+    /** The number of attempts, from 1 to 100. A topic has 36 by default. */
     int maxAttempts() default 0;
 
     /** The delay before the second attempt, from "1ms" to "1h". A topic has "1s" by default. */
@@ -37,7 +38,7 @@ public @interface TriggerHandler {
     /** The factor by which the delay grows with each attempt, from 1 to 10. A topic has 2 by default. */
     double multiplier() default 0;
 
-    /** The longest delay, up to "24h". A topic has "1m" by default, which a longer {@link #backoff} raises. */
+    /** The longest delay, up to "24h". A topic has "1h" by default. */
     String maxBackoff() default "";
 
     /**

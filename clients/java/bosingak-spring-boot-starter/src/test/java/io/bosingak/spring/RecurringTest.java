@@ -294,7 +294,7 @@ class RecurringTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"true, 1500, 0", "true, 1380, 1", "false, 4000, 1"})
+    @CsvSource({"true, 1500, 0", "true, 540, 0", "true, 0, 1", "false, 4000, 1"})
     void aWaitingOccurrenceRunsUnlessItsMethodHasBeenOff(boolean wasOff, int minutesLate, int runs) {
         start(Job.class, "every=24h").close();
         if (wasOff) {
@@ -315,6 +315,21 @@ class RecurringTest {
         start(Job.class, "every=-");
         time.advance(ofHours(3));
         assertThat(RUNS).hasSize(3);
+    }
+
+    @Test
+    void aMethodThatOtherInstancesHaveOnRunsAfterTheirOutage() {
+        ConfigurableApplicationContext batch = start(Job.class, "every=24h");
+        start(Job.class, "every=-");
+        await().until(() -> {
+            DisabledSeries.unmarkIfHandled(bosingak, "shop.job");
+            return !bosingak.getSeries("shop.job").trigger().labels().containsKey("method-disabled");
+        });
+        batch.close();
+        time.advanceTo(bosingak.getSeries("shop.job").status().next().due().plus(ofHours(9)));
+        start(Job.class, "every=24h");
+        time.settle();
+        assertThat(RUNS).hasSize(1);
     }
 
     @Test

@@ -20,6 +20,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.BooleanSupplier;
 import java.util.stream.IntStream;
@@ -69,6 +70,11 @@ class RetryPolicyTest {
         }
     }
 
+    static class Plain {
+        @TriggerHandler(topic = "removed")
+        void work() {}
+    }
+
     @Test
     void thePolicyAppliesToWaitingTriggersAndKeepsTheOtherSettingsOfTheTopic() {
         bosingak.call(
@@ -90,7 +96,21 @@ class RetryPolicyTest {
 
         Apps.run(cluster, Once.class, "topic=pay").close();
         assertThat(limits("pay").toString())
-                .contains("maxAttempts=1", "initialBackoff=10s", "maxBackoff=300s", "multiplierPercent=300");
+                .contains("maxAttempts=1", "initialBackoff=1s", "maxBackoff=3600s", "multiplierPercent=200")
+                .contains("jitterPercent=0");
+    }
+
+    @Test
+    void aPolicyThatTheApplicationNoLongerHasReturnsToTheDefault() {
+        Apps.run(cluster, Once.class, "topic=removed").close();
+        runUntilStored(Plain.class, "spring.application.name=other");
+        assertThat(limits("removed").toString()).contains("maxAttempts=1,");
+        runUntilStored(Plain.class);
+        assertThat(limits("removed").toString()).contains("maxAttempts=36");
+
+        bosingak.call("PATCH", "topics/removed", Map.of("limits", Map.of("retry", Map.of("maxAttempts", 9))));
+        runUntilStored(Plain.class);
+        assertThat(limits("removed").toString()).contains("maxAttempts=9");
     }
 
     @Test
@@ -151,6 +171,14 @@ class RetryPolicyTest {
                             + " --initial-backoff 10000ms --multiplier 300 --max-backoff 300000ms")
                     .containsPattern("the retry policy is not applied.*the key is not known");
         }
+    }
+
+    private void runUntilStored(Class<?> bean, String... properties) {
+        Set<Thread> earlier = Thread.getAllStackTraces().keySet();
+        ConfigurableApplicationContext app = Apps.run(cluster, bean, properties);
+        await().until(() -> Thread.getAllStackTraces().keySet().stream()
+                .noneMatch(thread -> thread.getName().equals("bosingak-series") && !earlier.contains(thread)));
+        app.close();
     }
 
     /** The outage affects the client, and not the worker's polls. */
