@@ -265,6 +265,8 @@ async fn whole_days_and_moved_occurrences_can_be_excluded() {
     // It is Saturday the 13th. The run of the 12th is still ahead, and that of the 14th was on Friday.
     http.put(&path, rule(json!({ "cron": "0 9 12 * *", "dayOff": "DAY_OFF_NEXT", "weekend": "FRI,SAT" }))).await;
     assert_eq!(exclude("2027-02-12", false).await.json["localTime"], "2027-02-12");
+    // An edit would keep the run of the 12th.
+    http.send(http.request(Method::DELETE, &path)).await;
     http.put(&path, rule(json!({ "cron": "0 9 14 * *", "dayOff": "DAY_OFF_PREVIOUS" }))).await;
     assert_eq!(exclude("2027-02-14", false).await.status, 400);
     one.stop().await;

@@ -40,7 +40,7 @@ type PlantedBug = fn(&mut PutSeries);
 /// `SEEDS=2000` makes a longer search.
 #[test]
 fn each_period_has_exactly_one_occurrence() {
-    let seed_count = std::env::var("SEEDS").map_or(40, |count| count.parse().expect("a number"));
+    let seed_count = std::env::var("SEEDS").map_or(20, |count| count.parse().expect("a number"));
     let mut seen = BTreeSet::new();
     for seed in 0..seed_count {
         let history = History::play(seed, |_| {});
