@@ -72,7 +72,7 @@ pub use assign::{SHARDS, shard_of};
 pub use late::{
     FirstDelivery, LateCause, LateTrigger, LatenessEvents, cause_of_late_completion, cause_of_late_delivery,
 };
-pub use leases::{HandedOverLease, Handover, HandoverEnd};
+pub use leases::{HandedOverLease, Handover, HandoverEnd, Holding, TriggerGeneration};
 pub use readiness::Readiness;
 pub use status::{HeldBackSlots, LaneStatus, RunningAttempt, RunningTriggers, SessionStatus, SessionlessWork, Status};
 pub use types::{

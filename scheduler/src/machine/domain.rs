@@ -7,9 +7,10 @@ use bytes::Bytes;
 
 use crate::command::{Abort, Cancel, Drop, Reschedule, Schedule};
 use crate::keys;
-use crate::lane::Generation;
-use crate::record::encode_erasure_time;
+use crate::lane::{Generation, Position};
+use crate::record::{SERIES_WORK_ID_PREFIX, encode_erasure_time};
 use crate::reply::{Effect, Refusal, Reply, TriggerStatus};
+use crate::state::trigger_state::TriggerState;
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
 use crate::upgrade::ApplyRule;
@@ -50,6 +51,18 @@ pub trait Domain: Send + Sync + 'static {
         let _ = (cx, namespace, id);
         Ok(())
     }
+
+    /// Called after the commands of an entry, for each trigger of a series that they have created, moved or ended. Any
+    /// error halts the replica.
+    fn on_series_work_changed(
+        &self,
+        cx: &mut DomainContext<'_, '_, '_>,
+        namespace: &str,
+        id: &str,
+    ) -> Result<(), DomainError> {
+        let _ = (cx, namespace, id);
+        Ok(())
+    }
 }
 
 /// Lets a program choose its domain at startup.
@@ -74,6 +87,39 @@ impl Domain for &'static dyn Domain {
     fn on_dead_letter(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, id: &str) -> Result<(), DomainError> {
         (**self).on_dead_letter(cx, namespace, id)
     }
+
+    fn on_series_work_changed(
+        &self,
+        cx: &mut DomainContext<'_, '_, '_>,
+        namespace: &str,
+        id: &str,
+    ) -> Result<(), DomainError> {
+        (**self).on_series_work_changed(cx, namespace, id)
+    }
+}
+
+/// Calls [`Domain::on_series_work_changed`] for the changes of the current entry. An error is the reason for a halt.
+pub(super) fn report_series_work(domain: &dyn Domain, context: &mut ApplyContext<'_, '_>) -> Result<(), String> {
+    if !context.partition.has(ApplyRule::ReportSeriesWork) {
+        return Ok(());
+    }
+    let mut changed_work = Vec::new();
+    for effect in context.partition.effects() {
+        if let Effect::TriggerChanged { topic, id } = effect
+            && id.starts_with(SERIES_WORK_ID_PREFIX)
+            && let Some(topic) = context.partition.topics.topic(*topic)
+        {
+            changed_work.push((topic.namespace.clone(), id.clone()));
+        }
+    }
+    for (namespace, id) in changed_work {
+        match domain.on_series_work_changed(&mut DomainContext::new(context), &namespace, &id) {
+            Ok(()) => {}
+            Err(DomainError::Refused(_)) => return Err(format!("a business domain rejected the change of {id}")),
+            Err(DomainError::Halt(reason)) => return Err(reason),
+        }
+    }
+    Ok(())
 }
 
 /// The reason why a domain did not apply a command.
@@ -205,6 +251,16 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         Ok((receipt.outcome == TriggerStatus::Completed).then_some(elapsed))
     }
 
+    /// Returns the position of a trigger whose current attempt has fired, so that an executor may hold it.
+    pub fn deliverable_position(&self, namespace: &str, id: &str) -> Result<Option<Position>, DomainError> {
+        let partition = &self.context.partition;
+        let Some(lookup) = partition.look_up_id(keys::IdHash::of(namespace, id))? else { return Ok(None) };
+        let position = lookup.record.position;
+        let is_deliverable = matches!(lookup.state, TriggerState::Fired(_) | TriggerState::Retrying)
+            && partition.topics.lane_marks(lookup.record.lane).has_fired(position, partition.now);
+        Ok(is_deliverable.then_some(position))
+    }
+
     /// Schedules a trigger, as the Schedule command does.
     pub fn schedule(&mut self, command: Schedule) -> CommandResult {
         let hash = keys::IdHash::of(&command.namespace, &command.id);
@@ -242,6 +298,11 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     /// Returns whether a trigger is a dead letter that can still be requeued.
     pub fn is_dead_letter(&self, namespace: &str, id: &str) -> Result<bool, DomainError> {
         Ok(self.context.partition.is_dead_letter(namespace, id)?)
+    }
+
+    /// Makes a dead letter of a trigger that is due or waits for a retry. [`Domain::on_dead_letter`] is not called.
+    pub fn move_to_dead_letters(&mut self, namespace: &str, id: &str, error: &str) -> CommandResult {
+        into_command_result(self.context.dead_letter_without_attempt(namespace, id, error))
     }
 
     /// Drops a dead letter, as the Drop command does.

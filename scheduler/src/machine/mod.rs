@@ -249,6 +249,7 @@ impl<D: Domain> Machine<D> {
         sweep::continue_sweep(&mut partition, &mut self.meta, old_watermark, commands.len()).map_err(halt_reason)?;
         let mut context = ApplyContext::new(&mut partition);
         let replies = apply_commands(&self.domain, &mut context, &entry, commands, id_hashes)?;
+        domain::report_series_work(&self.domain, &mut context)?;
         context.run_follow_ups(&mut self.meta).map_err(halt_reason)?;
         context.campaign_changes.write(context.partition).map_err(halt_reason)?;
 

@@ -137,6 +137,11 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         self.effects.push(effect);
     }
 
+    /// Returns the effects of the entry so far.
+    pub(super) fn effects(&self) -> &[Effect] {
+        self.effects
+    }
+
     pub(super) fn reserve_effects(&mut self, count: usize) {
         self.effects.reserve(count);
     }

@@ -37,7 +37,9 @@ pub(crate) use meta::{
     decode_erasure_time, decode_fire_record_index, decode_released_range, encode_erasure_time, encode_fire_record,
     encode_released_range,
 };
-pub use namespace::{ALERT_TOPIC, EVERY_NAMESPACE, Namespace, SERIES_TIMER_TOPIC, namespace_pause_applies_to};
+pub use namespace::{
+    ALERT_TOPIC, EVERY_NAMESPACE, Namespace, SERIES_TIMER_TOPIC, SERIES_WORK_ID_PREFIX, namespace_pause_applies_to,
+};
 pub use receipt::StoredReceipt;
 pub(crate) use run::run_visible_until;
 pub use run::{Run, RunGroup};

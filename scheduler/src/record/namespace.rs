@@ -11,6 +11,8 @@ pub const EVERY_NAMESPACE: &str = "*";
 pub const ALERT_TOPIC: &str = "operator.alert";
 /// The topic of the timers of series.
 pub const SERIES_TIMER_TOPIC: &str = "bosingak.series";
+/// The prefix of the ids of the triggers that series schedule for executors.
+pub const SERIES_WORK_ID_PREFIX: &str = "bosingak.series.";
 
 /// The stored settings of a namespace. The row has the fields of the command that replaces it.
 pub type Namespace = SetNamespace;

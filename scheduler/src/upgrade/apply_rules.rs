@@ -115,6 +115,8 @@ crate::define_apply_rules! {
     }
 
     LEVEL_0_8 {
+        /// The domain is notified when the work of a series changes.
+        ReportSeriesWork,
         /// A topic records when the triggers expire that ended under its former settings, and a gap in its history
         /// lasts until then.
         RememberFormerRetention,

@@ -259,6 +259,8 @@ impl Store {
                     &DeliveryRef { attempt, ..DeliveryRef::default() },
                 ))
             }
+            // The business leaves the trigger as it is.
+            CommandKind::Business(_) => Reply::Business(Bytes::new()),
             other => panic!("the dispatcher proposed {other:?}"),
         }
     }

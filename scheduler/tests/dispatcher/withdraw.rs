@@ -1,6 +1,6 @@
-//! Only work that no executor can have received may be withdrawn.
+//! Only work that no executor can have received may be withdrawn, and only work that no executor holds may be replaced.
 
-use scheduler::dispatcher::{Config, Withdrawal, WorkResult};
+use scheduler::dispatcher::{Config, Holding, OutcomeReporterId, TriggerGeneration, Withdrawal, WorkResult};
 use scheduler::lane::{Class, Generation};
 
 use super::store::REFUSED;
@@ -62,4 +62,47 @@ fn work_whose_withdrawal_is_rejected_is_delivered() {
     w.settle();
     w.open("e", "shop", &["pay"], 4);
     assert_eq!(ids(&w.poll()), ["a"]);
+}
+
+fn trigger(generation: Generation) -> TriggerGeneration {
+    TriggerGeneration { namespace: "shop".into(), id: "a".into(), generation }
+}
+
+fn holding(w: &World, generation: Generation) -> Holding {
+    w.d.holding(w.now(), &trigger(generation), &w.store).unwrap()
+}
+
+fn replace(w: &mut World, generation: Generation) -> bool {
+    w.d.replace_unless_held(w.now(), OutcomeReporterId::Call(1), trigger(generation), "end".into(), &w.store).unwrap()
+}
+
+#[test]
+fn waiting_work_is_withheld_during_its_replacement_and_delivered_if_that_does_nothing() {
+    let (mut w, generation) = fired();
+    assert!(replace(&mut w, generation));
+    w.open("e", "shop", &["pay"], 4);
+    assert!(w.poll().is_empty());
+    assert_eq!(ids(&w.settle()), ["a"]);
+    assert_eq!(w.results[0].0, OutcomeReporterId::Call(1));
+}
+
+#[test]
+fn work_is_not_replaced_while_an_executor_holds_it() {
+    let (mut w, generation) = fired();
+    let session = w.open("e", "shop", &["pay"], 1);
+    let delivered = of(&w.poll(), session);
+    assert_eq!((holding(&w, generation), replace(&mut w, generation)), (Holding::Held, false));
+    w.report(session, &delivered, retry());
+    assert_eq!((holding(&w, generation), replace(&mut w, generation)), (Holding::Unknown, false));
+    w.settle();
+    assert!(replace(&mut w, generation));
+}
+
+#[test]
+fn a_new_leader_replaces_earlier_work_only_after_its_grace_period() {
+    let (mut w, generation) = fired();
+    w.new_term();
+    assert_eq!((holding(&w, generation), replace(&mut w, generation)), (Holding::Unknown, false));
+    w.wait(w.config.failover_grace.as_millis());
+    assert!(matches!(holding(&w, generation), Holding::AwaitsExecutor(_)));
 }

@@ -8,10 +8,12 @@
 //! ```
 
 mod handover;
+mod holder;
 mod table;
 mod take_back;
 
 pub use handover::{HandedOverLease, Handover, HandoverEnd};
+pub use holder::{Holding, TriggerGeneration};
 pub(super) use table::{Lease, LeasePhase, Leases};
 
 use super::Dispatcher;

@@ -230,6 +230,33 @@ impl ApplyContext<'_, '_> {
     pub(crate) fn skip_to_dead_letters(&mut self, command: SkipToDeadLetters) -> Result<Reply, CommandError> {
         let mut lookup = self.partition.require_trigger(&command.namespace, &command.id)?;
         require_generation(&lookup.record, command.generation)?;
+        self.treat_as_fired_if_due(&mut lookup)?;
+        if !self.partition.topic_of(lookup.record.lane)?.is_paused() {
+            // The second argument is what was expected.
+            return Err(invalid("topic", "paused"));
+        }
+        let fired_trigger = load_fired(self.partition, &lookup)?;
+        let failure = AttemptFailure::without_attempt("skipped by an operator");
+        self.move_to_dead_lane(&command.namespace, lookup, fired_trigger, failure).map(Reply::Ended)
+    }
+
+    /// Dead-letters a trigger that is due or waits for a retry, for a business.
+    pub(crate) fn dead_letter_without_attempt(
+        &mut self,
+        namespace: &str,
+        id: &str,
+        error: &str,
+    ) -> Result<Reply, CommandError> {
+        let mut lookup = self.partition.require_trigger(namespace, id)?;
+        self.treat_as_fired_if_due(&mut lookup)?;
+        let fired_trigger = load_fired(self.partition, &lookup)?;
+        let failure = AttemptFailure::without_attempt(error);
+        self.move_to_dead_lane(namespace, lookup, fired_trigger, failure).map(Reply::Ended)
+    }
+
+    /// Lets a due trigger that its lane holds back count as fired by this entry. Rejects the command if the trigger is
+    /// not due, or has ended.
+    fn treat_as_fired_if_due(&self, lookup: &mut IdRecordWithState) -> Result<(), CommandError> {
         match lookup.state {
             TriggerState::Fired(_) | TriggerState::Retrying => {}
             TriggerState::Scheduled
@@ -241,15 +268,9 @@ impl ApplyContext<'_, '_> {
                 lookup.state =
                     TriggerState::Fired(FiringEntry { time: self.partition.now, index: self.partition.log_index })
             }
-            _ => return Err(Refusal::AlreadyEnded(self.partition.receipt_of_current_state(&lookup)?).into()),
+            _ => return Err(Refusal::AlreadyEnded(self.partition.receipt_of_current_state(lookup)?).into()),
         }
-        if !self.partition.topic_of(lookup.record.lane)?.is_paused() {
-            // The second argument is what was expected.
-            return Err(invalid("topic", "paused"));
-        }
-        let fired_trigger = load_fired(self.partition, &lookup)?;
-        let failure = AttemptFailure::without_attempt("skipped by an operator");
-        self.move_to_dead_lane(&command.namespace, lookup, fired_trigger, failure).map(Reply::Ended)
+        Ok(())
     }
 
     /// Validates the delivery of an outcome, and removes what the feature level does not keep.

@@ -45,12 +45,12 @@ impl DispatchLoop {
                 self.send_to_session(session, SessionMessage::Deliveries(deliveries));
             }
             // The proposer outlives this dispatcher, so a late command could enter the log in a later term of this
-            // node. Three kinds are unsafe there, and are dropped once the term has ended. An abort, or a withdrawal
-            // (which applies a business command in place of fired work), may rely on its trigger being undelivered, but
-            // the next dispatcher may have delivered it. `SetShare` may give away a share that the next dispatcher
-            // uses.
+            // node. Some kinds are unsafe there, and are dropped once the term has ended. An abort, a replacement
+            // (`Business`) or a withdrawal (which applies a business command in place of fired work) may rely on its
+            // trigger being undelivered, but the next dispatcher may have delivered it. `SetShare` may give away a
+            // share that the next dispatcher uses.
             Action::Propose { command, .. }
-                if (matches!(command, CommandKind::Abort(_) | CommandKind::SetShare(_))
+                if (matches!(command, CommandKind::Abort(_) | CommandKind::Business(_) | CommandKind::SetShare(_))
                     || Withdrawal::is_withdrawal_command(&command))
                     && !self.still_leads_in_term() => {}
             Action::Propose { ticket, command } => {

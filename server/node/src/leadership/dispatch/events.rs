@@ -19,7 +19,7 @@ use super::{
 /// A call without a stream that waits for the results of its outcomes, or of an abort, which stops a trigger even if it
 /// has fired.
 pub(super) struct PendingCall {
-    /// False for an abort, which the metrics of outcomes do not count.
+    /// False for an abort or a replacement, which the metrics of outcomes do not count.
     is_outcome_report: bool,
     missing_results: usize,
     results: Vec<OutcomeResult>,
@@ -112,6 +112,20 @@ impl DispatchLoop {
                     generation,
                     &StoreAsRowSource(&StoreReadAdapter(&rows)),
                 )?;
+            }
+            DispatchEvent::Holding(trigger, reply) => {
+                let snapshot = self.store()?.snapshot();
+                let rows = StoreAsRowSource(&StoreReadAdapter(&snapshot));
+                let _ = reply.send(self.driver.dispatcher.holding(now, &trigger, &rows)?);
+            }
+            DispatchEvent::ReplaceUnlessHeld { trigger, business_command, reply } => {
+                let call = PendingCall { is_outcome_report: false, missing_results: 1, results: Vec::new(), reply };
+                let caller = self.register_call(call);
+                let snapshot = self.store()?.snapshot();
+                let rows = StoreAsRowSource(&StoreReadAdapter(&snapshot));
+                if !self.driver.dispatcher.replace_unless_held(now, caller, trigger, business_command, &rows)? {
+                    self.calls_awaiting_results.remove(&self.last_call_number);
+                }
             }
             DispatchEvent::Activity(request) => self.answer_activity(request),
             DispatchEvent::Status(reply) => self.status_requests.push(reply),

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use proto::v1;
 use scheduler::command::Abort;
 use scheduler::dispatcher::{
-    Delivery, ExecutorLeaseRef, ExtendResult, Handover, Hello, IdleDemand, MinuteActivity, Occupancy, OutcomeResult,
-    ReportedOutcome, RunningAttempt, RunningTriggers, SessionId, Topic, Welcome,
+    Delivery, ExecutorLeaseRef, ExtendResult, Handover, Hello, Holding, IdleDemand, MinuteActivity, Occupancy,
+    OutcomeResult, ReportedOutcome, RunningAttempt, RunningTriggers, SessionId, Topic, TriggerGeneration, Welcome,
 };
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
 use scheduler::shares::{ShareAssignment, ShareReport};
@@ -120,6 +121,15 @@ pub enum DispatchEvent {
         /// The trigger's generation as the caller read it.
         generation: Generation,
         /// Receives one result.
+        reply: oneshot::Sender<Vec<OutcomeResult>>,
+    },
+    /// Asks whether an executor holds a trigger.
+    Holding(TriggerGeneration, oneshot::Sender<Holding>),
+    /// Applies a business command that ends a trigger, unless an executor may hold that trigger.
+    ReplaceUnlessHeld {
+        trigger: TriggerGeneration,
+        business_command: Bytes,
+        /// Receives one result. It is dropped if the command is not proposed.
         reply: oneshot::Sender<Vec<OutcomeResult>>,
     },
     /// Requests the dispatcher's status.
