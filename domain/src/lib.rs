@@ -66,4 +66,8 @@ impl Domain for SchedulingBusinesses {
     fn on_dead_letter(&self, cx: &mut DomainContext, namespace: &str, id: &str) -> Result<(), DomainError> {
         series::replace_dead_lettered_timer(&mut Context::for_dead_letter(cx, namespace), id)
     }
+
+    fn on_series_work_changed(&self, cx: &mut DomainContext, namespace: &str, id: &str) -> Result<(), DomainError> {
+        series::handle_changed_work(&mut Context::new(cx, namespace), id)
+    }
 }

@@ -242,7 +242,7 @@ SERIES = [
     graph(
         "Series that keep skipping",
         "short",
-        """Series that skipped three or more occurrences in a row, because earlier work has not ended. Normal is 0.
+        """Series that missed three or more occurrences in a row, because their jobs hang, wait or fail. Normal is 0.
         `bosingak cluster status` names them; see BosingakSeriesSkipping.""",
         query(f"sum by (namespace) (bosingak_series_skipping{{{NODES}}})", "{{namespace}}"),
         width=12,

@@ -518,7 +518,7 @@ groups:
           severity: warning
         annotations:
           summary: A series of namespace {{ $labels.namespace }} keeps skipping in cluster {{ $labels.cluster }}
-          description: "{{ $value }} series skipped three or more occurrences in a row, because earlier work has not ended."
+          description: "{{ $value }} series missed three or more occurrences in a row, because their jobs hang, wait or fail."
           runbook_url: docs/runbooks/BosingakSeriesSkipping.md
 
       - alert: BosingakOverloaded

@@ -18,9 +18,9 @@ const SETTINGS = {
   /** The local time from which the rule counts, such as `2030-03-01T09:00`. */
   start: check.text,
   clockChange,
-  /** The policy for occurrences that are over a minute late. The default is `latest`. */
+  /** The policy for occurrences during an outage of the cluster or the workers. The default is `latest`. */
   missed: check.oneOf('latest', 'none', 'all'),
-  /** The policy for occurrences that are due while earlier work has not ended. The default is `skip`. */
+  /** The policy for occurrences that are due while a worker runs the previous job. The default is `skip`. */
   overlap: check.oneOf('skip', 'buffer_one', 'allow'),
   /** The ids of calendars with days off, such as `kr-holidays`. */
   calendars: check.list(check.id),

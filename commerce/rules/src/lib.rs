@@ -127,6 +127,10 @@ impl Domain for AllBusinesses {
             ) => Ok(()),
         }
     }
+
+    fn on_series_work_changed(&self, cx: &mut DomainContext, namespace: &str, id: &str) -> Result<(), DomainError> {
+        series::handle_changed_work(&mut Context::new(cx, namespace), id)
+    }
 }
 
 fn decode_command(namespace: &str, body: &Bytes) -> Result<CommandKind, DomainError> {

@@ -45,5 +45,8 @@ scheduler::define_apply_rules! {
         CreateSeriesPaused,
         /// A debounce round aborts the previous one if that waits for a retry.
         DebounceAbortsWaitingRetry,
+        /// A series' overlap policy concerns only work that an executor holds, and its policy for missed dates every
+        /// other delay. A dropped date of a daily or rarer series becomes a dead letter.
+        MissedCoversEveryDelay,
     }
 }

@@ -4,9 +4,9 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use prost::Message;
-use scheduler::command::{Abort, Cancel, Drop, Reschedule, Schedule};
+use scheduler::command::{Abort, Cancel, Drop, Reschedule, Schedule, When};
 use scheduler::domain::{DomainContext, DomainError};
-use scheduler::lane::Generation;
+use scheduler::lane::{Generation, Position};
 use scheduler::reply::{Receipt, Refusal as SchedulerRefusal, Reply};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
@@ -213,6 +213,18 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         self.cx.is_dead_letter(self.namespace, id)
     }
 
+    /// Returns the position of a trigger whose current attempt has fired, so that an executor may hold it.
+    pub fn deliverable_position(&self, id: &str) -> Result<Option<Position>, DomainError> {
+        self.cx.deliverable_position(self.namespace, id)
+    }
+
+    /// Makes a dead letter of a trigger that is due or waits for a retry, and leaves any other as it is. Needs feature
+    /// level 8.
+    pub fn move_to_dead_letters(&mut self, id: &str, error: &str) -> Result<(), DomainError> {
+        let _ = self.cx.move_to_dead_letters(self.namespace, id, error)?;
+        Ok(())
+    }
+
     /// Drops a trigger from the dead letters, if it is there.
     pub fn drop_dead_letter(&mut self, id: &str) -> Result<(), DomainError> {
         let command = Drop { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Drop::default() };
@@ -250,6 +262,14 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     /// feature level 4.
     pub fn redact_trigger_payload(&mut self, id: &str, payload: Bytes) -> Result<bool, DomainError> {
         self.cx.redact(self.namespace, id, payload)
+    }
+
+    /// Makes a trigger due now, unless it has fired or the log entry has no generation left.
+    pub fn make_due_now_if_possible(&mut self, id: &str) -> Result<(), DomainError> {
+        let namespace = self.namespace.to_owned();
+        let when = Some(When::After(0));
+        let _ = self.cx.reschedule(Reschedule { namespace, id: id.to_owned(), when, ..Reschedule::default() })?;
+        Ok(())
     }
 
     /// Moves a trigger and returns its receipt. If it is too late, the inner error holds the receipt that shows why.

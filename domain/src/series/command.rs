@@ -10,7 +10,7 @@ pub struct Command {
     /// The id of the series.
     #[prost(string, tag = "1")]
     pub series: String,
-    #[prost(oneof = "CommandKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "CommandKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub kind: Option<CommandKind>,
 }
 
@@ -44,6 +44,40 @@ pub enum CommandKind {
     /// Deletes the series unless it has another version. Since feature level 7.
     #[prost(uint64, tag = "10")]
     DeleteVersion(u64),
+    /// Ends its latest work, which no executor holds, to make way for a later run. Since feature level 8.
+    #[prost(message, tag = "11")]
+    ReplaceWork(ReplaceWork),
+}
+
+/// Ends the latest work of a series. Does nothing if the series has changed since it was read, or if an executor may
+/// have received the work.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct ReplaceWork {
+    #[prost(string, tag = "1")]
+    pub work_id: String,
+    /// The revision that was read.
+    #[prost(uint64, tag = "2")]
+    pub dates_revision: u64,
+    #[prost(enumeration = "Replacement", tag = "3")]
+    pub replacement: i32,
+    /// The due time of the attempt that the leader keeps from delivery; 0 if none had fired.
+    #[prost(uint64, tag = "4")]
+    pub withheld_due_ms: u64,
+    /// The generation of that attempt, or 0.
+    #[prost(uint64, tag = "5")]
+    pub withheld_generation: u64,
+}
+
+/// The way in which replaced work ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum Replacement {
+    /// It is aborted, because the series is frequent.
+    Abort = 0,
+    /// It becomes a dead letter, because the series is daily or rarer.
+    DeadLetter = 1,
+    /// It becomes a dead letter, because the series has another topic now.
+    FormerTopic = 2,
 }
 
 /// Runs the work of a series once.
@@ -151,6 +185,19 @@ pub struct AdvanceSeries {
     /// As in [`PutSeries::calendar_change_count`].
     #[prost(uint64, tag = "8")]
     pub calendar_change_count: u64,
+    /// True if the rule cannot have two dates in a day. Ignored below feature level 8, like the fields after it.
+    #[prost(bool, tag = "9")]
+    pub is_daily_or_rarer: bool,
+    /// The missed dates that become dead letters. They are also in `newest_not_run_dates`.
+    #[prost(message, repeated, tag = "10")]
+    pub dates_to_dead_letter: Vec<Date>,
+    /// The id of the latest work, if it has not ended and no executor holds it. Otherwise empty.
+    #[prost(string, tag = "11")]
+    pub waiting_work_id: String,
+    /// With the policy that runs all missed dates: the number of due dates from `date_to_run` on, counted up to
+    /// [`SKIPS_BEFORE_WARNING`](super::SKIPS_BEFORE_WARNING).
+    #[prost(uint32, tag = "12")]
+    pub due_date_count: u32,
 }
 
 /// Ends a pause.

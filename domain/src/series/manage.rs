@@ -109,6 +109,8 @@ pub(super) fn resume(cx: &mut Context, id: &str, resume: Resume) -> CommandResul
             occurrence::record_not_run(cx, &mut series, date, NotRunReason::Missed)?;
         }
         previous_rules::ignore_dates_until(&mut series, cx.now().as_millis());
+    } else if cx.has(ApplyRule::MissedCoversEveryDelay) {
+        series.resumed_at = cx.now().as_millis();
     }
     series.set_state(State::Active);
     // The timer is due at once, and the leader calculates the next date.

@@ -25,6 +25,7 @@ mod consecutive_skips;
 mod manage;
 mod occurrence;
 mod previous_rules;
+mod previous_work;
 mod read;
 mod record;
 mod run_now;
@@ -33,21 +34,23 @@ mod verify;
 mod work;
 
 pub use command::{
-    AdvanceSeries, Answer, Command, CommandKind, Exclude, Handover, MoveNextDate, PutSeries, Resume, RuleChange, RunNow,
+    AdvanceSeries, Answer, Command, CommandKind, Exclude, Handover, MoveNextDate, PutSeries, ReplaceWork, Replacement,
+    Resume, RuleChange, RunNow,
 };
 pub use consecutive_skips::{SKIPS_BEFORE_WARNING, for_each_series_that_keeps_skipping, unfinished_run_start};
 pub use manage::check_id;
 pub use previous_rules::{differ_only_in_days_off, ignore_dates_until, switch_dates};
+pub use previous_work::handle_changed_work;
 pub use read::{for_each, get, list, not_run_count};
 pub use record::{
     Date, DateCountsByResult, DaysOff, ManualRun, ManualRunResult, MissedDatePolicy, NotRunDate, NotRunReason,
     OverlapPolicy, Rule, Series, Settings, State, WorkTemplate,
 };
-pub use scheduler::record::SERIES_TIMER_TOPIC as TIMER_TOPIC;
+pub use scheduler::record::{SERIES_TIMER_TOPIC as TIMER_TOPIC, SERIES_WORK_ID_PREFIX as WORK_ID_PREFIX};
 pub use timer::replace_dead_lettered_timer;
 pub use timer::series_id_of_timer;
 pub use verify::verify;
-pub use work::{SERIES_LABEL_KEY, WORK_ID_PREFIX, work_schedule_command};
+pub use work::{MISSED_AFTER_MS, SERIES_LABEL_KEY, work_schedule_command};
 
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_2;
@@ -92,7 +95,10 @@ impl Business for SeriesBusiness {
             }
             Some(CommandKind::MoveNextDate(command)) => manage::move_next_date(cx, id, command),
             Some(CommandKind::RunNow(command)) if cx.has(ApplyRule::RunSeriesNow) => run_now::run_now(cx, id, command),
-            Some(CommandKind::RunNow(_) | CommandKind::DeleteVersion(_)) | None => {
+            Some(CommandKind::ReplaceWork(command)) if cx.has(ApplyRule::MissedCoversEveryDelay) => {
+                previous_work::replace(cx, id, command).map(|()| CommandOutcome::applied(Answer::default()))
+            }
+            Some(CommandKind::RunNow(_) | CommandKind::DeleteVersion(_) | CommandKind::ReplaceWork(_)) | None => {
                 Err(DomainError::Halt("a command about series that this build does not know".into()))
             }
         }

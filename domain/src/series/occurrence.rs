@@ -1,17 +1,21 @@
 //! Advances a series from one occurrence to the next. The leader decides which dates were missed or excluded; apply
 //! decides about overlap.
 //!
-//! A date *overlaps* if it is due while the previous work has not ended. A *buffered* date is an overlapping one that
-//! waits for that end. A *catch-up* is a missed date that must still run; it waits too, and later dates wait for it.
+//! A date *overlaps* if it is due while an executor holds the previous work. A *buffered* date is an overlapping one
+//! that waits for the end of that work. A *catch-up* is a missed date that must still run; it waits too, and later
+//! dates wait for it. A date that is *dropped* never runs. In a daily or rarer series, it leaves a dead letter.
 
+use scheduler::command::Schedule;
 use scheduler::domain::DomainError;
 
 use super::command::AdvanceSeries;
-use super::record::{Date, NotRunDate, NotRunReason, OverlapPolicy, Series, State};
+use super::previous_work::PreviousWork;
+use super::record::{Date, MissedDatePolicy, NotRunDate, NotRunReason, OverlapPolicy, Series, State};
 use super::{
-    NOT_RUN_LIST_MAX, consecutive_skips, get, have_calendars_changed, previous_rules, save, timer,
+    MISSED_AFTER_MS, NOT_RUN_LIST_MAX, consecutive_skips, get, have_calendars_changed, previous_rules, save, timer,
     work_schedule_command,
 };
+use crate::base::apply_rules::ApplyRule;
 use crate::base::context::Context;
 use crate::base::keys;
 
@@ -20,6 +24,8 @@ const DAY_MS: u64 = 86_400_000;
 const ENDED_RETENTION_MS: u64 = 7 * DAY_MS;
 /// How long an exclusion is kept after its timestamp. In another zone its local time may come more than a day later.
 const EXCLUSION_RETENTION_MS: u64 = 2 * DAY_MS;
+/// The longest time from a trigger's due time to its deadline.
+const LATENESS_MS_MAX: u64 = 30 * DAY_MS;
 /// The length of the day at the start of a date's name, such as `2027-02-14`.
 const DAY_CHARS: usize = 10;
 
@@ -50,31 +56,47 @@ pub(super) fn apply_advance(cx: &mut Context, id: &str, advance: AdvanceSeries) 
 /// Handles the dates, and returns when the next timer is due.
 fn handle_dates(cx: &mut Context, series: &mut Series, mut dates: AdvanceSeries) -> Result<u64, DomainError> {
     let now = cx.now().as_millis();
+    if !cx.has(ApplyRule::MissedCoversEveryDelay) {
+        dates.is_daily_or_rarer = false;
+        dates.dates_to_dead_letter.clear();
+        dates.waiting_work_id.clear();
+        dates.due_date_count = 0;
+    }
     if series.date_awaiting_previous_work.is_some()
-        && overlap_policy_allows_start(cx, series)?
+        && PreviousWork::read(cx, series, &dates)?.allows_start(series)
         && let Some(date) = series.date_awaiting_previous_work.take()
     {
-        start_work(cx, series, date)?;
+        // The overlap policy has asked for this wait, so the date is not missed because of it.
+        let waited_ms = now.saturating_sub(date.due_ms);
+        start_work(cx, series, &dates, date, waited_ms)?;
     }
     for reason in NotRunReason::ALL {
         count_not_run(cx, series, reason, *dates.not_run_counts.counter_mut(reason))?;
     }
-    for not_run in dates.newest_not_run_dates {
+    for not_run in std::mem::take(&mut dates.newest_not_run_dates) {
         mark_handled(series, &not_run.date);
         add_to_not_run_list(series, not_run);
     }
-    if let Some(date) = dates.date_to_run {
-        let can_start = overlap_policy_allows_start(cx, series)?;
-        if dates.is_catch_up && !can_start {
+    for date in &dates.dates_to_dead_letter {
+        create_dead_letter(cx, series, date, "missed: the cluster reached it too late")?;
+    }
+
+    if let Some(date) = dates.date_to_run.take() {
+        let previous_work = PreviousWork::read(cx, series, &dates)?;
+        let can_start = previous_work.allows_start(series);
+        let drops_no_date =
+            cx.has(ApplyRule::MissedCoversEveryDelay) && series.settings.missed() == MissedDatePolicy::All;
+        if !can_start && (dates.is_catch_up || drops_no_date) {
             series.next_date = Some(date);
+            consecutive_skips::record_waiting_dates(cx, series, dates.due_date_count)?;
             return Ok(next_overlap_check_at(series, now));
         }
         mark_handled(series, &date);
         series.catch_up_runs_in_a_row = series.catch_up_runs_in_a_row.saturating_add(dates.is_catch_up.into());
-        match series.settings.overlap() {
-            _ if can_start => start_work(cx, series, date)?,
-            OverlapPolicy::BufferOne => buffer_overlapping_date(cx, series, date)?,
-            OverlapPolicy::Skip | OverlapPolicy::Allow => skip_overlapping_date(cx, series, date)?,
+        if can_start {
+            start_work(cx, series, &dates, date, 0)?;
+        } else {
+            buffer_or_drop(cx, series, &dates, date, previous_work)?;
         }
     }
     series.next_date = dates.next_date;
@@ -108,16 +130,8 @@ fn clean_up_after_dates(series: &mut Series, now: u64) -> u64 {
     })
 }
 
-/// Returns whether the overlap policy allows new work to start.
-pub(super) fn overlap_policy_allows_start(cx: &Context, series: &Series) -> Result<bool, DomainError> {
-    if series.settings.overlap() == OverlapPolicy::Allow || series.latest_work_trigger_id.is_empty() {
-        return Ok(true);
-    }
-    // `None` means that the trigger is no longer stored, so it has ended too.
-    Ok(cx.has_trigger_ended_or_is_dead(&series.latest_work_trigger_id)? != Some(false))
-}
-
-/// Returns when to check next whether the work has ended: the longer it has taken, the less often.
+/// Returns when to look at the unfinished work again: the longer it has taken, the less often. Its end makes the timer
+/// due at once, so this only notices other changes, such as a failure.
 fn next_overlap_check_at(series: &mut Series, now: u64) -> u64 {
     if series.overlap_wait_started_at == 0 {
         series.overlap_wait_started_at = now;
@@ -134,13 +148,21 @@ fn mark_handled(series: &mut Series, date: &Date) {
     }
 }
 
-fn start_work(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {
+/// Schedules the work of a date. `buffered_ms` of its delay do not count towards its deadline.
+fn start_work(
+    cx: &mut Context,
+    series: &mut Series,
+    dates: &AdvanceSeries,
+    date: Date,
+    buffered_ms: u64,
+) -> Result<(), DomainError> {
     series.overlap_wait_started_at = 0;
-    let mut work = work_schedule_command(cx.namespace(), series, &date);
-    // The work's id contains the local time, which can come a second time after a change of the zone. Any `Some` means
-    // that a trigger already has this id, so make the id unique.
-    if cx.has_trigger_ended_or_is_dead(&work.id)?.is_some() {
-        work.id = format!("{}~{}", work.id, cx.generation().number());
+    let mut work = work_with_unused_id(cx, series, &date)?;
+    if cx.has(ApplyRule::MissedCoversEveryDelay) {
+        work.is_dead_letter_when_late = dates.is_daily_or_rarer || date.is_manual();
+        if series.settings.missed() == MissedDatePolicy::Never && !date.is_manual() {
+            work.dead_letter_lateness_ms = LATENESS_MS_MAX.min(MISSED_AFTER_MS + buffered_ms);
+        }
     }
     let id = work.id.clone();
     if !cx.try_schedule_with_caller_limits(work)? {
@@ -150,14 +172,60 @@ fn start_work(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), D
     consecutive_skips::record_new_run(cx, series, id)
 }
 
-fn buffer_overlapping_date(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {
-    series.overlap_wait_started_at = 0;
-    series.date_awaiting_previous_work.replace(date).map_or(Ok(()), |older| skip_overlapping_date(cx, series, older))
+fn work_with_unused_id(cx: &Context, series: &Series, date: &Date) -> Result<Schedule, DomainError> {
+    let mut work = work_schedule_command(cx.namespace(), series, date);
+    // The work's id contains the local time, which can come a second time after a change of the zone. Any `Some` means
+    // that a trigger already has this id, so make the id unique.
+    if cx.has_trigger_ended_or_is_dead(&work.id)?.is_some() {
+        work.id = format!("{}~{}", work.id, cx.generation().number());
+    }
+    Ok(work)
 }
 
-fn skip_overlapping_date(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {
+/// Handles a date that cannot start because of the previous work.
+fn buffer_or_drop(
+    cx: &mut Context,
+    series: &mut Series,
+    dates: &AdvanceSeries,
+    date: Date,
+    previous_work: PreviousWork,
+) -> Result<(), DomainError> {
+    // A date that is buffered already gives way to a newer one, whatever the work does by now.
+    let is_buffered = series.settings.overlap() == OverlapPolicy::BufferOne
+        && (previous_work == PreviousWork::Held || series.date_awaiting_previous_work.is_some());
+    let dropped_date = if is_buffered {
+        series.overlap_wait_started_at = 0;
+        series.date_awaiting_previous_work.replace(date)
+    } else {
+        Some(date)
+    };
+    let Some(dropped_date) = dropped_date else { return Ok(()) };
+
+    let (reason, error) = if previous_work == PreviousWork::Waiting {
+        (NotRunReason::Missed, "missed: the previous job was still waiting")
+    } else {
+        (NotRunReason::Overlap, "overlap: the previous job was still running")
+    };
+    if dates.is_daily_or_rarer && !dropped_date.is_manual() {
+        create_dead_letter(cx, series, &dropped_date, error)?;
+    }
     consecutive_skips::count_skip(cx, series)?;
-    record_not_run(cx, series, date, NotRunReason::Overlap)
+    record_not_run(cx, series, dropped_date, reason)
+}
+
+/// Stores the work of a dropped date as a dead letter, which an operator can requeue.
+fn create_dead_letter(cx: &mut Context, series: &Series, date: &Date, error: &str) -> Result<(), DomainError> {
+    let mut work = work_with_unused_id(cx, series, date)?;
+    work.is_dead_letter_when_late = true;
+    if series.settings.missed() == MissedDatePolicy::Never {
+        // The deadline keeps a bulk requeue from sending a message that is wrong when it is late.
+        work.dead_letter_lateness_ms = MISSED_AFTER_MS;
+    }
+    let id = work.id.clone();
+    if cx.try_schedule_with_caller_limits(work)? {
+        cx.move_to_dead_letters(&id, error)?;
+    }
+    Ok(())
 }
 
 /// Records that a date does not run.
@@ -179,7 +247,7 @@ fn add_to_not_run_list(series: &mut Series, not_run: NotRunDate) {
     }
 }
 
-fn count_not_run(
+pub(super) fn count_not_run(
     cx: &mut Context,
     series: &mut Series,
     reason: NotRunReason,

@@ -76,7 +76,7 @@ pub struct Series {
     /// carries it.
     #[prost(string, tag = "19")]
     pub traceparent: String,
-    /// Occurrences that the overlap policy has skipped since the last run. Since feature level 3.
+    /// Occurrences that were dropped since the last run, because that had not ended. Since feature level 3.
     #[prost(uint32, tag = "20")]
     pub skipped_in_a_row: u32,
     /// The last manual runs that had a request id, the newest last. Since feature level 3.
@@ -85,6 +85,16 @@ pub struct Series {
     /// The durations of its last completed runs, including their waits, the newest last. Since feature level 6.
     #[prost(uint64, repeated, tag = "22")]
     pub recent_run_ms: Vec<u64>,
+    /// The number of times that its work was replaced since the last success. Since feature level 8.
+    #[prost(uint32, tag = "30")]
+    pub replaced_in_a_row: u32,
+    /// The dates that wait for the latest work under [`MissedDatePolicy::All`], counted up to
+    /// [`SKIPS_BEFORE_WARNING`](super::SKIPS_BEFORE_WARNING). Since feature level 8.
+    #[prost(uint32, tag = "31")]
+    pub waiting_date_count: u32,
+    /// The time of its last resume with a catch-up. Earlier dates make no dead letters. Since feature level 8.
+    #[prost(uint64, tag = "32")]
+    pub resumed_at: u64,
 }
 
 /// A request to run a series now, and its result.
@@ -202,19 +212,19 @@ impl Rule {
     }
 }
 
-/// The policy for a date that the leader handles too late, for example after an outage.
+/// The policy for a date that is delayed by anything but running work, such as an outage of the cluster or the workers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum MissedDatePolicy {
     /// It runs unless a later one is due.
     Latest = 0,
-    /// It does not run.
+    /// Like `Latest`, but no attempt starts more than a minute late.
     Never = 1,
-    /// It runs.
+    /// It runs, after the previous work unless that may overlap.
     All = 2,
 }
 
-/// The policy for a date that comes while the newest work has not ended.
+/// The policy for a date that comes while an executor holds the newest work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum OverlapPolicy {
@@ -280,9 +290,9 @@ pub struct NotRunDate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum NotRunReason {
-    /// The leader handled it too late, and the [`MissedDatePolicy`] skipped it.
+    /// The [`MissedDatePolicy`] dropped it, or replaced its work.
     Missed = 0,
-    /// The previous work had not ended.
+    /// The previous work was still running.
     Overlap = 1,
     /// A caller excluded it.
     Excluded = 2,
@@ -320,7 +330,7 @@ impl NotRunReason {
 /// The number of occurrences by result.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct DateCountsByResult {
-    /// Occurrences whose work was scheduled.
+    /// Occurrences whose work was scheduled, and not replaced.
     #[prost(uint64, tag = "1")]
     pub ran: u64,
     /// [`NotRunReason::Missed`].

@@ -1,14 +1,17 @@
 //! A manual run of a series. It follows the overlap policy and leaves the schedule as it is.
 //!
 //! Here, a *run* is an extra occurrence ([`Date`]). The *overlap policy* decides what happens to it while the previous
-//! work has not ended: for example, it is skipped, or *buffered* to start afterwards.
+//! work has not ended: for example, it is skipped, or *buffered* to start afterwards. Unlike a date of the rule, it
+//! does not replace work that waits, or a second request would make a dead letter of the first.
 
 use bytes::Bytes;
+use scheduler::command::Schedule;
 use scheduler::domain::DomainError;
 
 use super::command::{Answer, RunNow};
 use super::record::{Date, ManualRun, ManualRunResult, OverlapPolicy, Series, State};
-use super::{consecutive_skips, manage, occurrence, save, timer, work_schedule_command};
+use super::work::MANUAL_NAME_PREFIX;
+use super::{consecutive_skips, manage, previous_work, save, timer, work_schedule_command};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 
@@ -38,10 +41,11 @@ pub(super) fn run_now(cx: &mut Context, id: &str, command: RunNow) -> Result<Com
 }
 
 fn start_or_buffer(cx: &mut Context, series: &mut Series) -> Result<ManualRunResult, DomainError> {
-    let name = format!("manual-{}", cx.generation().number());
+    let name = format!("{MANUAL_NAME_PREFIX}{}", cx.generation().number());
     let date = Date { local_time: name, due_ms: cx.now().as_millis(), ..Date::default() };
-    if occurrence::overlap_policy_allows_start(cx, series)? {
-        let work = work_schedule_command(cx.namespace(), series, &date);
+    if series.settings.overlap() == OverlapPolicy::Allow || previous_work::has_ended(cx, series)? {
+        // A caller waits for this run, so it must not expire quietly.
+        let work = Schedule { is_dead_letter_when_late: true, ..work_schedule_command(cx.namespace(), series, &date) };
         consecutive_skips::record_new_run(cx, series, work.id.clone())?;
         cx.schedule_with_caller_limits(work)?;
         return Ok(ManualRunResult::Started);

@@ -199,7 +199,7 @@ tests:
           - exp_labels: {cluster: 'c', namespace: 'shop', severity: 'warning'}
             exp_annotations:
               summary: 'A series of namespace shop keeps skipping in cluster c'
-              description: '2 series skipped three or more occurrences in a row, because earlier work has not ended.'
+              description: '2 series missed three or more occurrences in a row, because their jobs hang, wait or fail.'
               runbook_url: 'docs/runbooks/BosingakSeriesSkipping.md'
       - eval_time: 25m
         alertname: BosingakSeriesSkipping

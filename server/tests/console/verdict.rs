@@ -273,16 +273,16 @@ async fn a_stuck_series_links_to_its_run_and_only_work_past_its_target_is_late()
     shop.schedule("overdue", 1, json!({ "topic": "mail", "when": { "after": "0s" } })).await;
     shop.schedule("timely", 1, json!({ "topic": "mail", "when": { "after": "230s" } })).await;
     shop.api("PUT topics/mail/target", json!({ "target": "2m" })).await;
-    shop.api("PUT series/sync", json!({ "every": "60s", "trigger": { "topic": "sync" } })).await;
+    shop.api("PUT series/sync", json!({ "every": "60s", "missed": "all", "trigger": { "topic": "sync" } })).await;
     for outcome in [json!({ "success": {} }), json!({ "retry": { "error": "locked", "retryAfter": "1h" } })] {
         shop.api("POST series/sync/run-now", json!({})).await;
         shop.work("sync", 1, outcome).await;
     }
     shop.world.advance(250).await;
     shop.work("mail", 2, json!({ "success": {} })).await;
-    assert_eq!(findings(&shop, "problems").await, ["default/sync STUCK_SERIES 4"]);
+    assert_eq!(findings(&shop, "problems").await, ["default/sync STUCK_SERIES 3"]);
     kim.until_shows("tonight", "overdue-0").await.assert_shows(&[], &["timely-0"]);
-    let page = kim.until_shows("tonight", "its series has not run 4 of its occurrences").await;
+    let page = kim.until_shows("tonight", "its series has not run 3 of its occurrences").await;
     assert!(page.href("Show trigger").contains("manual-"));
-    kim.open("tonight?lang=ko").await.assert_shows(&["시리즈가 4회 실행되지 못했습니다"], &["has not ended"]);
+    kim.open("tonight?lang=ko").await.assert_shows(&["시리즈가 3회 실행되지 못했습니다"], &["has not ended"]);
 }

@@ -140,6 +140,8 @@ async fn a_series_that_keeps_skipping_is_reported_and_its_work_can_be_aborted() 
     let work = skipped["triggerId"].as_str().expect("an id");
     assert_eq!(doubt["triggerId"], work);
 
+    // The next occurrence would replace a job that waits for a retry.
+    assert_eq!(http.post(&format!("{path}/pause"), json!({})).await.status, 200);
     report(&http, &job, "retry", json!({"retryAfter": "1h"})).await;
     let deleted = http.send(http.request(Method::DELETE, &format!("{path}?abortPending=true"))).await.json;
     assert_eq!((&deleted["deleted"], &deleted["aborted"]), (&json!(true), &json!(1)));

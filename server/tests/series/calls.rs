@@ -36,7 +36,9 @@ pub async fn work(client: &Client, series: &str) -> Vec<Trigger> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_series_runs_every_second_and_continues_after_a_restart() {
     let (one, client, _) = start().await;
-    client.send(put(v1::Series { overlap: v1::Overlap::Allow.into(), ..job("every 1", "") })).await.expect("put");
+    let series =
+        v1::Series { overlap: v1::Overlap::Allow.into(), missed: v1::Missed::All.into(), ..job("every 1", "") };
+    client.send(put(series)).await.expect("put");
     // The clock does not wait for a topic that has no executor.
     advance_clock(&one.channel, 1).await;
     until(async || (work(&client, "job").await.len() == 1).then_some(())).await;
@@ -62,8 +64,10 @@ async fn work_has_the_trace_of_the_last_put_that_changed_the_series() {
     let (one, client, _) = start().await;
     let trace = |number: usize| format!("00-{number:032x}-{number:016x}-01");
     // The second put has the same content as the first.
-    for (count, missed, expected) in [(1, v1::Missed::All, 1), (2, v1::Missed::All, 1), (3, v1::Missed::Latest, 3)] {
-        let series = v1::Series { overlap: v1::Overlap::Allow.into(), missed: missed.into(), ..job("every 1", "") };
+    for (count, payload, expected) in [(1, "first", 1), (2, "first", 1), (3, "second", 3)] {
+        let mut series =
+            v1::Series { overlap: v1::Overlap::Allow.into(), missed: v1::Missed::All.into(), ..job("every 1", "") };
+        series.trigger.get_or_insert_default().payload = payload.into();
         client.send(PutSeriesRequest { traceparent: trace(count), ..put(series) }).await.expect("put");
         advance_clock(&one.channel, 1).await;
         let newest = until(async || work(&client, "job").await.into_iter().nth(count - 1)).await;
@@ -100,8 +104,8 @@ async fn a_series_is_managed_over_http() {
     until(async || (http.get(&path).await.json["status"]["counts"]["excluded"] == 1).then_some(())).await;
     advance_clock(&one.channel, 2 * 86_400).await;
     let status = http.get(&path).await.json["status"].clone();
-    let id = "bosingak.series.{nightly}.2027-02-15T00:00";
-    assert_eq!((&status["lastTriggerId"], &status["counts"]["overlap"]), (&json!(id), &json!(1)), "{status}");
+    let id = "bosingak.series.{nightly}.2027-02-16T00:00";
+    assert_eq!((&status["lastTriggerId"], &status["counts"]["missed"]), (&json!(id), &json!(1)), "{status}");
     client.send(CancelRequest { id: id.into(), ..Default::default() }).await.expect("cancelled");
     let forged = ScheduleRequest { id: format!("{id}0"), ..after("", "settle", std::time::Duration::ZERO) };
     assert_eq!(refused(client.send(forged).await), "INVALID_FIELD");
@@ -109,8 +113,7 @@ async fn a_series_is_managed_over_http() {
     assert_eq!(refused(client.send(timer).await), "INVALID_FIELD");
     let host = one.host(one.partition_of("nightly").number());
     let metrics = page(host.addresses().client, "/metrics").await;
-    let is_counted =
-        |line: &str| line.starts_with("bosingak_series_not_run_total{") && line.ends_with("\"overlap\"} 1");
+    let is_counted = |line: &str| line.starts_with("bosingak_series_not_run_total{") && line.ends_with("\"missed\"} 1");
     assert!(metrics.lines().any(is_counted), "{metrics}");
 
     let partition = &one.partition_of("nightly").local_replica().expect("a replica");

@@ -3,8 +3,8 @@
 use domain::calendar::{self, Calendar, CalendarBusiness};
 use domain::series::{
     AdvanceSeries, Answer, Command, CommandKind, Date, DateCountsByResult, DaysOff, Exclude, Handover, ManualRun,
-    ManualRunResult, MissedDatePolicy, MoveNextDate, NotRunDate, NotRunReason, OverlapPolicy, PutSeries, Resume, Rule,
-    RuleChange, RunNow, Series, SeriesBusiness, Settings, State, WorkTemplate,
+    ManualRunResult, MissedDatePolicy, MoveNextDate, NotRunDate, NotRunReason, OverlapPolicy, PutSeries, ReplaceWork,
+    Replacement, Resume, Rule, RuleChange, RunNow, Series, SeriesBusiness, Settings, State, WorkTemplate,
 };
 use domain::{BusinessCommand, keys, stored};
 use golden::Golden;
@@ -108,7 +108,7 @@ fn golden_bytes_of_series() {
         date_to_run: run,
         is_catch_up: true,
         next_date: next,
-        calendar_change_count: 0,
+        ..AdvanceSeries::default()
     };
     for (name, kind) in [
         ("put", CommandKind::Put(Box::new(put))),
@@ -139,6 +139,7 @@ fn golden_bytes_of_series() {
     }
     edits(&mut golden);
     days_off(&mut golden);
+    waiting_work(&mut golden);
     calendars(&mut golden);
     golden.assert_all_files_used();
 }
@@ -163,6 +164,29 @@ fn edits(golden: &mut Golden) {
     golden.assert_matches_and_read("put-with-rule-change", &put.encode_to_vec());
     let exclude = Exclude { series_version: 2, ..Exclude::default() };
     golden.assert_matches_and_read("exclude-with-version", &exclude.encode_to_vec());
+}
+
+fn waiting_work(golden: &mut Golden) {
+    let series =
+        Series { replaced_in_a_row: 3, waiting_date_count: 2, resumed_at: date(14).due_ms, ..Series::default() };
+    golden.assert_matches_and_read("series-with-waiting-work", &stored::encode(&series));
+    let advance = AdvanceSeries {
+        is_daily_or_rarer: true,
+        dates_to_dead_letter: vec![date(14)],
+        waiting_work_id: "w".into(),
+        due_date_count: 2,
+        ..AdvanceSeries::default()
+    };
+    golden.assert_matches_and_read("occur-with-waiting-work", &advance.encode_to_vec());
+    let replace = ReplaceWork {
+        work_id: "w".into(),
+        dates_revision: 3,
+        replacement: Replacement::FormerTopic.into(),
+        withheld_due_ms: date(14).due_ms,
+        withheld_generation: 8_192,
+    };
+    let command = Command { series: "nightly".into(), kind: Some(CommandKind::ReplaceWork(replace)) };
+    golden.assert_matches_and_read("command-replace-work", &command.encode_to_vec());
 }
 
 fn days_off(golden: &mut Golden) {

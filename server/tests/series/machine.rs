@@ -154,7 +154,7 @@ fn overlap_skips_buffers_or_allows() {
         assert_eq!(world.ran(), minutes(ran), "{overlap:?}");
         assert_eq!(world.not_run(NotRunReason::Overlap), minutes(skipped), "{overlap:?}");
         if overlap == Overlap::BufferOne {
-            assert!(world.starts().windows(2).all(|two| (130_000..=134_000).contains(&(two[1] - two[0]))));
+            assert!(world.starts().windows(2).all(|two| two[1] - two[0] == 130_000));
         }
     }
 }
@@ -280,7 +280,7 @@ fn long_work_is_polled_rarely() {
     world.work_s = 25 * 3_600;
     world.until("16T12:00");
     assert_eq!(world.ran(), ["15T00:00", "16T00:00"]);
-    assert!((at("16T01:00")..at("16T01:07")).contains(&world.starts()[1]) && world.timers < 80, "{}", world.timers);
+    assert!(world.starts()[1] == at("16T01:00") && world.timers < 80, "{}", world.timers);
 }
 
 #[test]

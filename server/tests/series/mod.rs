@@ -9,6 +9,7 @@ mod days_off;
 mod edits;
 mod golden;
 mod machine;
+mod outages;
 mod random_edits;
 mod world;
 

@@ -49,7 +49,10 @@ fn each_period_has_exactly_one_occurrence() {
         }
         seen.extend(history.outcomes.into_values());
     }
-    assert!(seen.is_superset(&[Outcome::Excluded, Outcome::Paused, Outcome::DayOff].into()), "{seen:?}");
+    assert!(
+        seen.is_superset(&[Outcome::Excluded, Outcome::Paused, Outcome::DayOff, Outcome::DeadLetter].into()),
+        "{seen:?}"
+    );
 }
 
 #[test]
@@ -134,6 +137,12 @@ impl History {
                 // The next step comes before the leader has handled the due dates.
                 self.world.now += 3 * duration_ms;
                 self.log("an outage ends");
+            }
+            8 => {
+                self.world.has_workers = false;
+                self.run_for(3 * duration_ms);
+                self.world.start_workers();
+                self.log("an outage of the workers ends");
             }
             _ => self.run_for(duration_ms),
         }
@@ -233,7 +242,7 @@ impl History {
             let is_right = match occurrences[..] {
                 [(_, Outcome::Paused)] => true,
                 [(_, Outcome::Excluded)] => is_excluded,
-                [(_, Outcome::Ran | Outcome::DayOff | Outcome::DeadLetter | Outcome::Lost)] => !is_excluded,
+                [(_, Outcome::Ran | Outcome::DayOff | Outcome::DeadLetter)] => !is_excluded,
                 _ => false,
             };
             if !is_right {

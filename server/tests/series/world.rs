@@ -4,7 +4,8 @@ use commerce_rules::AllBusinesses;
 use domain::Refusal;
 use domain::calendar::{self, CalendarBusiness};
 use domain::series::{
-    self, AdvanceSeries, Command, CommandKind, Date, Exclude, NotRunReason, PutSeries, Rule, Series, SeriesBusiness,
+    self, AdvanceSeries, Command, CommandKind, Date, Exclude, NotRunReason, PutSeries, ReplaceWork, Replacement, Rule,
+    Series, SeriesBusiness,
 };
 use node::error::Error;
 use node::time::zones::TimeZones;
@@ -14,8 +15,11 @@ use scheduler::command::{self, Business, CommandKind as Proposed, Complete, Deli
 use scheduler::machine::{FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, TriggerView};
-use scheduler::reply::{Refusal as Refused, Reply};
-use scheduling::series::{CalendarSnapshot, RuleWithDaysOff, edit, parse_settings, plan};
+use scheduler::reply::{Refusal as Refused, Reply, TriggerStatus};
+use scheduler::upgrade::LEVEL_0_8;
+use scheduling::series::{
+    CalendarSnapshot, RuleWithDaysOff, depends_on_previous_job, edit, parse_settings, plan, replacement_by_date,
+};
 
 use super::ms;
 
@@ -32,6 +36,8 @@ pub struct World {
     pub runs: Vec<TriggerView>,
     /// The running jobs, each with its end time.
     running: Vec<(u64, TriggerView)>,
+    /// False while no worker takes new jobs.
+    pub has_workers: bool,
     /// The number of completed timers.
     pub timers: u32,
     /// The calendars as the leader's build sees them, if its built-in holidays differ from this build's.
@@ -63,8 +69,18 @@ impl World {
     pub fn at_level(feature_level: u32, series: v1::Series, time: &str) -> World {
         let (machine, store, now) = (Machine::new(AllBusinesses), MemoryStore::default(), at(time));
         let (runs, running) = (Vec::new(), Vec::new());
-        let mut world =
-            World { machine, feature_level, store, now, work_s: 10, runs, running, timers: 0, leader_calendars: None };
+        let mut world = World {
+            machine,
+            feature_level,
+            store,
+            now,
+            work_s: 10,
+            runs,
+            running,
+            has_workers: true,
+            timers: 0,
+            leader_calendars: None,
+        };
         world.put(series);
         world
     }
@@ -186,6 +202,51 @@ impl World {
         })
     }
 
+    /// Handles the timer as a leader does: it first replaces a previous job that only waits.
+    fn fire_timer(&mut self) {
+        let series = self.series();
+        let mut advance = plan::advance_command(&series, &self.calendar(&series.settings.rule), self.now);
+        if self.feature_level >= LEVEL_0_8
+            && depends_on_previous_job(&series, &advance)
+            && let Some(job) = self.waiting_job()
+        {
+            match replacement_by_date(&series, &advance, &job, self.now) {
+                Some(replacement) => {
+                    self.ask(CommandKind::ReplaceWork(self.replacing(&job, replacement))).expect("replaced");
+                }
+                None => advance.waiting_work_id = job.id,
+            }
+        }
+        self.complete(self.completion_with(advance));
+    }
+
+    /// Returns the latest job if it has not ended, and no worker runs it.
+    pub fn waiting_job(&self) -> Option<TriggerView> {
+        let job = self.trigger(&self.series().latest_work_trigger_id)?;
+        let is_running = self.running.iter().any(|(_, running)| running.id == job.id);
+        let has_ended = !matches!(job.state, TriggerStatus::Scheduled | TriggerStatus::Fired | TriggerStatus::Retrying);
+        (!is_running && !has_ended).then_some(job)
+    }
+
+    /// Returns the command of a leader that withholds this job.
+    pub fn replacing(&self, job: &TriggerView, replacement: Replacement) -> ReplaceWork {
+        ReplaceWork {
+            work_id: job.id.clone(),
+            dates_revision: self.series().dates_revision,
+            replacement: replacement.into(),
+            withheld_due_ms: job.position.due.as_millis(),
+            withheld_generation: job.position.generation.number(),
+        }
+    }
+
+    /// Lets workers take the waiting job, and all later ones.
+    pub fn start_workers(&mut self) {
+        self.has_workers = true;
+        if let Some(job) = self.waiting_job() {
+            self.running.push((self.now + self.work_s * 1_000, job));
+        }
+    }
+
     /// Applies the completion of a timer, and starts the job that it scheduled.
     pub fn complete(&mut self, completion: Proposed) {
         let before = self.series().latest_work_trigger_id;
@@ -197,7 +258,9 @@ impl World {
             .filter(|series| series.latest_work_trigger_id != before)
             .and_then(|it| self.trigger(&it.latest_work_trigger_id))
         {
-            self.running.push((self.now + self.work_s * 1_000, work.clone()));
+            if self.has_workers {
+                self.running.push((self.now + self.work_s * 1_000, work.clone()));
+            }
             self.runs.push(work);
         }
     }
@@ -217,7 +280,7 @@ impl World {
                 let report = report(&self.running.remove(0).1);
                 self.apply(Some(Proposed::Complete(Complete { delivery: report, ..Complete::default() })));
             } else {
-                self.complete(self.completion());
+                self.fire_timer();
             }
         }
         self.now = end;

@@ -198,8 +198,8 @@ class SeriesCalls:
     ) -> Series:
         """Creates or changes a series. The call is idempotent, so it can run at every deployment.
 
-        `missed` is the policy for occurrences that are over a minute late. `overlap` is the policy for those that are
-        due while earlier work has not ended.
+        `missed` is the policy for occurrences during an outage of the cluster or the workers. `overlap` is the policy
+        for those that are due while a worker runs the previous job.
         """
         template = {name: value for name, value in settings.items() if name not in Rule.__annotations__}
         body = {

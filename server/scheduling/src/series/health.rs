@@ -1,5 +1,5 @@
-//! Metrics about series. A series *keeps skipping* if it has skipped three or more occurrences in a row, because the
-//! trigger of an earlier occurrence has not ended in its usual time.
+//! Metrics about series. A series *keeps skipping* if three or more occurrences in a row were skipped or wait, because
+//! the trigger of an earlier occurrence has not ended in its usual time, or if three were replaced without a success.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +33,7 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica], default_t
     }
     page.begin_gauge(
         SKIPPING_METRIC,
-        "Series that skipped 3 or more occurrences in a row because a run is stuck. Labels: namespace, partition.",
+        "Series with 3 or more occurrences in a row that are held up by a stuck run, or were replaced. Labels: namespace, partition.",
     );
     for replica in led_replicas {
         let mut counts: BTreeMap<String, u32> =

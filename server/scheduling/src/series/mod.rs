@@ -11,7 +11,7 @@
 //!   `calendar_expiry` warns when a series is about to outlast its calendar.
 //! - [`plan`] builds the leader's commands from a series and its calendar, and `timers` completes the timers.
 //! - `manage` creates, updates, reads, pauses and deletes a series. `backfill` schedules its past dates, and `work`
-//!   runs it manually and aborts its pending triggers.
+//!   runs it manually, and replaces or aborts its pending triggers.
 //! - [`edit`] decides which dates and exclusions survive a change of the rule, and excludes a date or a day.
 //! - `configuration` compares wanted settings and series with the stored ones.
 //! - `health` counts the series that keep skipping dates, because an earlier trigger has not ended.
@@ -49,6 +49,7 @@ pub use days_off::CalendarSnapshot;
 pub use health::write_metrics;
 pub use timers::move_next_date_if_outdated;
 pub(crate) use timers::run_timers;
+pub use work::previous::{depends_on_previous_job, replacement_by_date};
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {

@@ -7,20 +7,22 @@
 //! the number of changes of the namespace's calendars. So an outdated command can be recognized.
 
 use domain::series::{
-    AdvanceSeries, Date, MissedDatePolicy, MoveNextDate, NOT_RUN_LIST_MAX, NotRunDate, NotRunReason, PutSeries, Series,
-    Settings, State,
+    AdvanceSeries, Date, MISSED_AFTER_MS, MissedDatePolicy, MoveNextDate, NOT_RUN_LIST_MAX, NotRunDate, NotRunReason,
+    PutSeries, SKIPS_BEFORE_WARNING, Series, Settings, State,
 };
 use scheduler::machine::SCHEDULING_HORIZON;
 
 use super::calendar::{Occurrence, RuleWithDaysOff};
 
-/// A date counts as missed if it is handled more than this long after its due time.
-const MISSED_AFTER_MS: u64 = 60_000;
 /// The maximum number of missed dates that run in a row under the policy that runs them all, [`MissedDatePolicy::All`].
 /// Of the rest, only the newest runs.
 const CATCH_UP_RUNS_MAX: u32 = 1_000;
 /// The maximum number of dates that one command skips. The next command continues from there.
 const SKIPPED_DATES_MAX: usize = 1_000;
+/// The number of missed dates of one outage that become dead letters. They are the newest.
+const DEAD_LETTERS_PER_OUTAGE_MAX: usize = 32;
+/// The maximum number of them in one command, which may schedule seven triggers. The next command continues from there.
+const DEAD_LETTERS_PER_COMMAND_MAX: usize = 4;
 
 /// Returns the latest timestamp that is searched for dates.
 pub(super) fn date_search_horizon(now: u64) -> u64 {
@@ -49,6 +51,7 @@ pub fn advance_command(series: &Series, calendar: &RuleWithDaysOff, now: u64) ->
         timer_id: series.timer_id.clone(),
         dates_revision: series.dates_revision,
         calendar_change_count: calendar.calendar_change_count(),
+        is_daily_or_rarer: !calendar.is_frequent(),
         ..AdvanceSeries::default()
     };
     let policy = match series.settings.missed() {
@@ -59,28 +62,52 @@ pub fn advance_command(series: &Series, calendar: &RuleWithDaysOff, now: u64) ->
     advance.next_date = dates.next();
     while advance.date_to_run.is_none()
         && advance.newest_not_run_dates.len() < SKIPPED_DATES_MAX
+        && advance.dates_to_dead_letter.len() < DEAD_LETTERS_PER_COMMAND_MAX
         && let Some(date) = advance.next_date.take_if(|date| date.due_ms <= now)
     {
         let is_missed = now - date.due_ms > MISSED_AFTER_MS;
-        let has_newer_due_date =
-            || dates.clone().take_while(|later| later.due_ms <= now).any(|later| will_run(series, calendar, &later));
+        let newer_due_dates =
+            || dates.clone().take_while(|later| later.due_ms <= now).filter(|later| will_run(series, calendar, later));
+        let has_newer_due_date = || newer_due_dates().next().is_some();
         // The policy names the missed dates that still run: none, only the latest, or all.
         let is_dropped = is_missed
             && (policy == MissedDatePolicy::Never || (policy == MissedDatePolicy::Latest && has_newer_due_date()));
         match skip_reason(exclusions(series), calendar, &date).or(is_dropped.then_some(NotRunReason::Missed)) {
             Some(reason) => {
+                if reason == NotRunReason::Missed
+                    && advance.is_daily_or_rarer
+                    && date.due_ms > series.resumed_at
+                    && is_among_newest_dropped(newer_due_dates(), policy, now)
+                {
+                    advance.dates_to_dead_letter.push(date.clone());
+                }
                 *advance.not_run_counts.counter_mut(reason) += 1;
                 advance.newest_not_run_dates.push(NotRunDate { date, why: reason.into() });
             }
             None => {
                 advance.date_to_run = Some(date);
                 advance.is_catch_up = is_missed && policy == MissedDatePolicy::All;
+                if series.settings.missed() == MissedDatePolicy::All {
+                    advance.due_date_count =
+                        1 + newer_due_dates().take(SKIPS_BEFORE_WARNING as usize - 1).count() as u32;
+                }
             }
         }
         advance.next_date = dates.next();
     }
     advance.newest_not_run_dates.drain(..advance.newest_not_run_dates.len().saturating_sub(NOT_RUN_LIST_MAX));
     advance
+}
+
+/// Returns whether a dropped date is one of the newest [`DEAD_LETTERS_PER_OUTAGE_MAX`].
+fn is_among_newest_dropped(newer_due_dates: impl Iterator<Item = Date>, policy: MissedDatePolicy, now: u64) -> bool {
+    let newer_dates = newer_due_dates.take(DEAD_LETTERS_PER_OUTAGE_MAX + 1);
+    let newer_dropped_count = match policy {
+        MissedDatePolicy::Never => newer_dates.filter(|date| now - date.due_ms > MISSED_AFTER_MS).count(),
+        // The newest date runs.
+        MissedDatePolicy::Latest | MissedDatePolicy::All => newer_dates.skip(1).count(),
+    };
+    newer_dropped_count < DEAD_LETTERS_PER_OUTAGE_MAX
 }
 
 /// Returns the command that moves the timer of a series, if this calendar's next date differs from the stored one.

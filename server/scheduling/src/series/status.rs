@@ -18,8 +18,8 @@ pub(super) fn series_status(series: &Series, rule: Option<&RuleWithDaysOff>, now
         State::Paused => v1::SeriesState::Paused,
         State::Ended => v1::SeriesState::Ended,
     };
-    // A date is `missed` if it was found too late, an `overlap` if earlier work had not ended, and `refused` if its
-    // work could not be scheduled.
+    // A date is `missed` if an outage kept it from running, an `overlap` if earlier work was still running, and
+    // `refused` if its work could not be scheduled.
     let series::DateCountsByResult { ran, missed, overlap, excluded, clock_change, refused, day_off } = series.counts;
     let future_exclusions = series.excluded_dates.iter().filter(|date| date.due_ms > series.handled_until);
     let mut status = v1::SeriesStatus {
@@ -35,6 +35,7 @@ pub(super) fn series_status(series: &Series, rule: Option<&RuleWithDaysOff>, now
             .collect(),
         excluded: future_exclusions.map(|date| date.local_time.clone()).collect(),
         skipped_in_a_row: series.skipped_in_a_row,
+        replaced_in_a_row: series.replaced_in_a_row,
         description: rule.map(RuleWithDaysOff::describe).unwrap_or_default(),
         warnings: rule.map(|calendar| calendar.warnings(now)).unwrap_or_default(),
         ..v1::SeriesStatus::default()

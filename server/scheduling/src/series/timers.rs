@@ -12,14 +12,19 @@ use node::partition::{Partition, Replica, commands};
 use node::{Node, validate};
 use parking_lot::Mutex;
 use prost::Message;
-use scheduler::dispatcher::WorkResult;
+use scheduler::dispatcher::{RetryHints, WorkResult};
+use scheduler::read::TriggerView;
+use scheduler::time::Delay;
 
 use super::calendar::RuleWithDaysOff;
 use super::days_off::CalendarSnapshot;
 use super::plan;
+use super::work::previous::{self, PreviousJob};
 
 /// The limit on the sum of [`RuleWithDaysOff::size_bytes`] in the cache of one partition.
 const CACHE_BYTES_MAX: usize = 8 << 20;
+/// The time after which a timer asks again whether a worker holds the previous job.
+const RECHECK_DELAY: Delay = Delay::from_millis(250);
 
 /// Completes the timers of a partition whenever this node leads it, until dropped.
 pub(crate) async fn run_timers(node: Node, partition: Partition) {
@@ -34,7 +39,7 @@ pub(crate) async fn run_timers(node: Node, partition: Partition) {
             let Some(replica) = partition.local_replica() else {
                 return WorkResult::retry("the replica has been closed".into());
             };
-            complete_timer(node, &replica, &mut cache.lock(), &namespace, timer_id)
+            complete_timer(node, &replica, cache, &namespace, timer_id).await
         }
     };
     partition.run_built_in_executor(TIMER_TOPIC, handle_timer).await;
@@ -42,10 +47,10 @@ pub(crate) async fn run_timers(node: Node, partition: Partition) {
 
 /// Returns the result of a fired timer. On success it carries an [`AdvanceSeries`] command, with the skipped dates, at
 /// most one date to run, and the next date.
-fn complete_timer(
+async fn complete_timer(
     node: &Node,
     replica: &Replica,
-    cache: &mut ParsedRuleCache,
+    cache: &Mutex<ParsedRuleCache>,
     namespace: &str,
     timer_id: String,
 ) -> WorkResult {
@@ -54,18 +59,37 @@ fn complete_timer(
         Ok(stored) => stored.filter(|series| series.timer_id == timer_id && series.state() == State::Active),
         Err(error) => return WorkResult::retry(validate::truncate_error(error.to_string())),
     };
-    let advance = match stored {
+    let Some(series) = stored else {
         // There is nothing to calculate. Apply decides whether the timer was replaced or the series must be removed.
-        None => AdvanceSeries { timer_id, ..AdvanceSeries::default() },
-        Some(series) => match cache.get_or_load(node, replica, namespace, &series.settings.rule) {
-            Ok(parsed_rule) => plan::advance_command(&series, parsed_rule, replica.current_time().as_millis()),
-            Err(error) => {
-                // `Fail` dead-letters this timer, and apply then schedules a new one.
-                tracing::error!(namespace, series = id, %error, "cannot calculate the dates of a series; next try in a minute");
-                return WorkResult::Fail { error: validate::truncate_error(error.to_string()) };
-            }
-        },
+        return success_with(id, AdvanceSeries { timer_id, ..AdvanceSeries::default() });
     };
+
+    let now = replica.current_time().as_millis();
+    let mut advance = match cache.lock().get_or_load(node, replica, namespace, &series.settings.rule) {
+        Ok(parsed_rule) => plan::advance_command(&series, parsed_rule, now),
+        Err(error) => {
+            // `Fail` dead-letters this timer, and apply then schedules a new one.
+            tracing::error!(namespace, series = id, %error, "cannot calculate the dates of a series; next try in a minute");
+            return WorkResult::Fail { error: validate::truncate_error(error.to_string()) };
+        }
+    };
+
+    if previous::depends_on_previous_job(&series, &advance) {
+        let choose_replacement = |job: &TriggerView| previous::replacement_by_date(&series, &advance, job, now);
+        match previous::replace_if_waiting(replica, namespace, &series, choose_replacement).await {
+            Ok(PreviousJob::EndedOrHeld) => {}
+            Ok(PreviousJob::Waiting) => advance.waiting_work_id = series.latest_work_trigger_id,
+            Ok(PreviousJob::Unknown) => {
+                let reason = "the state of the previous job is not known yet".to_owned();
+                return WorkResult::Snooze { reason, after: RECHECK_DELAY, hints: RetryHints::default() };
+            }
+            Err(error) => return WorkResult::retry(validate::truncate_error(error.to_string())),
+        }
+    }
+    success_with(id, advance)
+}
+
+fn success_with(id: String, advance: AdvanceSeries) -> WorkResult {
     let command = Command { series: id, kind: Some(CommandKind::Advance(Box::new(advance))) };
     WorkResult::success(commands::encode_business_command::<SeriesBusiness>(&command))
 }

@@ -15,7 +15,7 @@ const RUNS_READ_MAX: usize = 1_000;
 pub(super) struct BlockingRun {
     #[prost(string, tag = "1")]
     pub trigger_id: String,
-    /// The occurrences that were skipped because of it, or 1 if one only waits for it.
+    /// The occurrences that were skipped because of it, that wait for it, or that were replaced before it.
     #[prost(uint32, tag = "2")]
     pub held_occurrences: u32,
     /// See [`Series::stuck_after_ms`].
@@ -31,15 +31,17 @@ pub(super) struct Candidates(Vec<(NamespacedTopic, BlockingRun)>);
 
 impl Candidates {
     pub fn consider(&mut self, namespace: &str, series: &Series) {
-        if series.skipped_in_a_row > 0 || series.overlap_wait_started_at > 0 {
-            let run = BlockingRun {
-                trigger_id: series.latest_work_trigger_id.clone(),
-                held_occurrences: series.skipped_in_a_row.max(1),
-                stuck_after_ms: series.stuck_after_ms(),
-                lasted_ms: 0,
-            };
-            self.0.push(((namespace.to_owned(), series.settings.template.topic.clone()), run));
-        }
+        let (held_occurrences, stuck_after_ms) = if series.keeps_replacing() {
+            // Each of its runs is young, but those before it have not succeeded either.
+            (series.replaced_in_a_row, Some(0))
+        } else if series.skipped_in_a_row > 0 || series.overlap_wait_started_at > 0 {
+            (series.held_up_date_count().max(1), series.stuck_after_ms())
+        } else {
+            return;
+        };
+        let trigger_id = series.latest_work_trigger_id.clone();
+        let run = BlockingRun { trigger_id, held_occurrences, stuck_after_ms, lasted_ms: 0 };
+        self.0.push(((namespace.to_owned(), series.settings.template.topic.clone()), run));
     }
 
     /// Adds those that have not ended to the evidence of their topics.

@@ -89,7 +89,7 @@ enum ClockChangePolicy {
 enum MissedPolicy {
     /// Only the latest runs.
     Latest,
-    /// None runs.
+    /// No attempt starts more than 60 s late.
     None,
     /// All run, oldest first, up to 1,000 in a row.
     All,
@@ -132,10 +132,10 @@ pub struct PutOptions {
     topic: String,
     #[command(flatten)]
     rule: RuleOptions,
-    /// The policy for occurrences that are more than 60 s late, as after an outage.
+    /// The policy for occurrences during an outage of the cluster or the workers.
     #[arg(long, value_enum, value_name = "POLICY", ignore_case = true, default_value_t = MissedPolicy::Latest)]
     missed: MissedPolicy,
-    /// The policy for an occurrence that is due before the previous run has ended.
+    /// The policy for an occurrence that is due while a worker runs the previous job.
     #[arg(long, value_enum, value_name = "POLICY", ignore_case = true, default_value_t = OverlapPolicy::Skip)]
     overlap: OverlapPolicy,
     /// The payload for the executor, as text.

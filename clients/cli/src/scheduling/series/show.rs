@@ -92,6 +92,10 @@ pub async fn print_details(context: &mut Context, series: &Series) -> Result<(),
         0 => String::new(),
         count => format!("{count} in a row, because earlier work had not ended"),
     };
+    let replaced = match status.replaced_in_a_row {
+        0 => String::new(),
+        count => format!("{count} since the last success"),
+    };
     let last_result = match status.last_trigger_id.as_str() {
         "" => String::new(),
         id => history::fetch_result(client, id.to_owned()).await,
@@ -136,6 +140,7 @@ pub async fn print_details(context: &mut Context, series: &Series) -> Result<(),
         ("RAN", status.counts.unwrap_or_default().ran.to_string()),
         ("DID NOT RUN", describe_not_run_counts(status.counts.unwrap_or_default())),
         ("SKIPPED", skipped),
+        ("REPLACED", replaced),
     ];
     // 13 is the width of the column of labels.
     out.write_fields(13, &rows.map(|(label, text)| (label, escape_controls(&text))))?;

@@ -86,7 +86,10 @@ fn results(cx: &Cx, series: &Series, runs: &TriggerPage) -> Vec<DateResult> {
     let has_older_runs = !runs.next_page_token.is_empty();
     let oldest_shown = results.last().and_then(|result| result.due).filter(|_| has_older_runs);
     let skipped = series.status.iter().flat_map(|status| &status.not_run).map(|date| skipped_result(cx, date));
-    results.extend(skipped.filter(|result| result.due >= oldest_shown));
+    // A date that was dropped may also have a dead letter, whose row gives the reason.
+    let run_dates: Vec<_> =
+        runs.triggers.iter().filter(|run| !run.id.contains('+')).map(|run| date_in_id(series, &run.id)).collect();
+    results.extend(skipped.filter(|result| result.due >= oldest_shown && !run_dates.contains(&result.due)));
     results.sort_by_key(|result| std::cmp::Reverse(result.due));
     results
 }

@@ -94,12 +94,12 @@ public final class SeriesBuilder extends ContentBuilder<SeriesBuilder> {
         return set(body, "clockChange", policy == ClockChange.UNSPECIFIED ? null : policy);
     }
 
-    /** Sets the policy for occurrences that are over a minute late. The default is LATEST. */
+    /** Sets the policy for occurrences during an outage of the cluster or the workers. The default is LATEST. */
     public SeriesBuilder missed(Series.Missed missed) {
         return set(body, "missed", missed);
     }
 
-    /** Sets the policy for occurrences that are due while earlier work has not ended. The default is SKIP. */
+    /** Sets the policy for occurrences that are due while a worker runs the previous job. The default is SKIP. */
     public SeriesBuilder overlap(Series.Overlap overlap) {
         return set(body, "overlap", overlap);
     }

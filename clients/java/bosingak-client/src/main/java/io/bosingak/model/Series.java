@@ -37,7 +37,7 @@ public record Series(
         UNRECOGNIZED
     }
 
-    /** The occurrences that still run when they are over a minute late. */
+    /** The occurrences that still run after an outage of the cluster or the workers. */
     public enum Missed {
         UNSPECIFIED,
         LATEST,
@@ -46,7 +46,7 @@ public record Series(
         UNRECOGNIZED
     }
 
-    /** The policy for an occurrence that is due while earlier work has not ended. */
+    /** The policy for an occurrence that is due while a worker runs the previous job. */
     public enum Overlap {
         UNSPECIFIED,
         SKIP,

@@ -10,8 +10,8 @@ import java.lang.annotation.Target;
 /**
  * Runs a method of a singleton bean on a schedule, on one instance of the application at a time.
  *
- * <p>The method returns nothing, and may take the {@code Delivery}. An occurrence is skipped while the previous run has
- * not ended. Exactly one of {@link #cron} and {@link #every} is required. All strings may contain placeholders.
+ * <p>The method returns nothing, and may take the {@code Delivery}. An occurrence is skipped while the previous run is
+ * in progress. Exactly one of {@link #cron} and {@link #every} is required. All strings may contain placeholders.
  *
  * <p>Unlike {@code @Scheduled}, a method that throws is retried: by default for about a day.
  */

@@ -194,13 +194,13 @@ class RecurringTest {
     }
 
     @Test
-    void anOccurrenceIsSkippedWhileThePreviousRunHasAttemptsLeft() {
+    void anOccurrenceReplacesARunThatWaitsForARetry() {
         start(Failing.class);
         Instant first = bosingak.getSeries("shop.failing").status().next().due();
         time.advanceTo(first.plus(ofHours(2)));
-        assertThat(RUNS).map(Delivery::attempt).containsExactly(1, 2, 1);
-        assertThat(bosingak.getSeries("shop.failing").status().counts().overlap())
-                .isEqualTo(1);
+        assertThat(RUNS).map(Delivery::attempt).containsExactly(1, 1, 1);
+        assertThat(bosingak.getSeries("shop.failing").status().counts().missed())
+                .isEqualTo(2);
     }
 
     @ParameterizedTest

@@ -72,6 +72,7 @@ class RecordsTest {
                             + " seats spentWon startsAtLocal validDays validUntil validUntilLocal"),
             Map.entry(Sale.Seats.class, "blocks etag seats"),
             Map.entry(Scheduled.class, "localTime namespace"),
+            Map.entry(Series.Status.class, "replacedInARow"),
             Map.entry(Series.Template.class, "payloadJson payloadText"),
             Map.entry(
                     Trigger.class,

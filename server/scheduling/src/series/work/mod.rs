@@ -1,6 +1,8 @@
 //! Runs a series manually, and aborts its pending *work*: the triggers that it has created for its occurrences. An
 //! abort cancels a trigger even if it has fired.
 
+pub(super) mod previous;
+
 use domain::series::{self, Command, CommandKind, ManualRunResult, RunNow, SeriesBusiness};
 use node::Node;
 use node::admission::NamespaceAdmission;
@@ -31,7 +33,8 @@ impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
         let is_new_request =
             |series: &series::Series| series.manual_runs.iter().all(|run| run.request_id != request_id);
         let stored = leader.replica.read_few_rows_local(|rows| series::get(rows, leader.namespace, &message.id))?;
-        if let Some(series) = stored.filter(is_new_request) {
+        let stored = stored.filter(is_new_request);
+        if let Some(series) = &stored {
             admission.check_topic_not_reserved("series.trigger.topic", &series.settings.template.topic).await?;
         }
         // A new request counts as one trigger in the namespace's quota, and a retry as none.
@@ -40,6 +43,11 @@ impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
                 Ok(series::get(rows, leader.namespace, &message.id)?.as_ref().is_some_and(is_new_request).into())
             })
             .await?;
+        if let Some(series) = &stored {
+            let now = leader.replica.current_time().as_millis();
+            let in_former_topic = |job: &read::TriggerView| previous::replacement_in_former_topic(series, job, now);
+            previous::replace_if_waiting(leader.replica, leader.namespace, series, in_former_topic).await?;
+        }
         let command = Command { series: message.id, kind: Some(CommandKind::RunNow(RunNow { request_id })) };
         let outcome = leader.replica.commit_business_command::<SeriesBusiness>(leader.namespace, command).await?;
         let run = outcome.answer.manual_run.ok_or_else(|| Error::Internal("a manual run has no result".into()))?;
