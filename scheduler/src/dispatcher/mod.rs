@@ -119,8 +119,8 @@ pub struct Dispatcher {
     leases: Leases,
     /// The namespaces and tokens of earlier leaders' leases that were released before this one knew them.
     unknown_releases: BTreeSet<(Arc<str>, FencingToken)>,
-    /// The earlier terms whose handovers have arrived whole, with their [`HandoverEnd::fully_known_topic_ids`].
-    fully_known_topics_by_term: BTreeMap<u64, Vec<u32>>,
+    /// The earlier terms whose handovers have arrived whole, with the times from their [`HandoverEnd`].
+    unknown_lease_expiries_by_term: BTreeMap<u64, Vec<(TopicId, Uptime)>>,
     proposals: Proposals,
     shares: ShareTracker,
     floors: FloorRaiser,
@@ -251,7 +251,7 @@ impl Dispatcher {
             sessions: Sessions::default(),
             leases: Leases::default(),
             unknown_releases: BTreeSet::new(),
-            fully_known_topics_by_term: BTreeMap::new(),
+            unknown_lease_expiries_by_term: BTreeMap::new(),
             proposals: Proposals::default(),
             shares: ShareTracker::default(),
             floors: FloorRaiser::default(),

@@ -508,7 +508,7 @@ fn handover(golden: &mut Golden) {
         remaining_ms: 19_500,
         delivered_at_ms: Some(5_000),
     };
-    let end = Some(HandoverEnd { term: 2, fully_known_topic_ids: vec![0, 7] });
+    let end = Some(HandoverEnd { term: 2, unknown_leases_remaining_ms: [(0, 0), (7, 1_500)].into() });
     let handover = Handover { leases: vec![lease.clone()], end };
     golden.value("handover", handover, Handover::encode_to_vec, |kept: Bytes| Handover::decode(kept).unwrap());
     golden.value("handed-over-lease", lease, HandedOverLease::encode_to_vec, |kept: Bytes| {

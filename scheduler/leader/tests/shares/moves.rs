@@ -81,6 +81,19 @@ fn slots_stay_held_back_for_a_lease_if_any_leader_of_the_series_crashed() {
 }
 
 #[test]
+fn a_move_after_a_crash_does_not_lengthen_the_wait() {
+    let mut world = backlog_of_stopped_worker(1, 1);
+    world.change_leader(0, 0);
+    world.run(LEASE_MS - 200);
+    world.move_leader(0, 10);
+    (world.has_poller, world.job_ms) = (true, LONG_JOB_MS);
+    world.run(100);
+    assert_eq!((world.running(), world.held_back_slots()), (0, LIMIT));
+    world.run(1_000);
+    assert_eq!((world.running(), world.held_back_slots()), (LIMIT as usize, 0));
+}
+
+#[test]
 fn a_late_handover_does_not_free_the_slot_of_a_job_that_was_delivered_again() {
     let mut world = World::new(1, 1);
     (world.has_stream, world.has_poller, world.job_ms) = (false, true, LONG_JOB_MS);

@@ -4,9 +4,10 @@
 //! The list can be late, incomplete or lost, so the grace periods still apply. It can also name a delivery that never
 //! arrived. So a lease from it is *unconfirmed* until its executor renews or lists it, and its expiry uses no attempt.
 //!
-//! A handover also names the topics of which nothing else runs. Without that, the new leader would hold back the other
-//! slots of their concurrency limits for a whole lease.
+//! A handover also says for each topic how long anything else may still run. Without that, the new leader would hold
+//! back the other slots of a concurrency limit for a whole lease.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Dispatcher, Lease};
@@ -37,15 +38,16 @@ pub struct Handover {
 pub struct HandoverEnd {
     #[prost(uint64, tag = "1")]
     pub term: u64,
-    /// The topics with a concurrency limit for which that term's leader also knew all leases of earlier terms.
-    #[prost(uint32, repeated, tag = "2")]
-    pub fully_known_topic_ids: Vec<u32>,
+    /// By the id of a topic with a concurrency limit, the time until the leases of earlier terms expire that this
+    /// term's leader did not know. It is 0 if there are none.
+    #[prost(btree_map = "uint32, uint64", tag = "2")]
+    pub unknown_leases_remaining_ms: BTreeMap<u32, u64>,
 }
 
 impl Handover {
     /// Returns the handover of a term that ended before its dispatcher started.
     pub fn of_term_without_deliveries(term: u64) -> Handover {
-        Handover { leases: Vec::new(), end: Some(HandoverEnd { term, fully_known_topic_ids: Vec::new() }) }
+        Handover { leases: Vec::new(), end: Some(HandoverEnd { term, unknown_leases_remaining_ms: BTreeMap::new() }) }
     }
 
     /// Splits it into parts of at most `leases_max` leases. Send each only after the previous one has been adopted.
@@ -110,17 +112,18 @@ impl Dispatcher {
     pub fn handover(&self, now: Now) -> Option<Handover> {
         let leases = self.leases_to_hand_over(now);
         let mut has_limited_topic = false;
-        let mut fully_known_topic_ids = Vec::new();
+        let mut unknown_leases_remaining_ms = BTreeMap::new();
         for topic in self.topics.values().filter(|topic| topic.info.settings.concurrency_total > 0) {
             has_limited_topic = true;
-            if topic.unknown_lease_count() == 0 {
-                fully_known_topic_ids.push(topic.info.id.0);
+            let expiry = topic.limit_share.as_ref().map_or(Some(now.uptime), |it| it.unknown_leases.final_expiry());
+            if let Some(expiry) = expiry {
+                unknown_leases_remaining_ms.insert(topic.info.id.0, expiry.saturating_since(now.uptime).as_millis());
             }
         }
         if leases.is_empty() && !has_limited_topic {
             return None;
         }
-        Some(Handover { leases, end: Some(HandoverEnd { term: self.term.term, fully_known_topic_ids }) })
+        Some(Handover { leases, end: Some(HandoverEnd { term: self.term.term, unknown_leases_remaining_ms }) })
     }
 
     /// Returns the leases for the next leader. Those with an undecided outcome are included, because their executors
@@ -177,20 +180,24 @@ impl Dispatcher {
             }
         }
         if let Some(end) = handover.end {
-            self.fully_known_topics_by_term.insert(end.term, end.fully_known_topic_ids);
-            self.free_slots_of_fully_known_topics();
+            let mut expiries = Vec::new();
+            for (id, remaining_ms) in end.unknown_leases_remaining_ms {
+                expiries.push((TopicId(id), now.uptime.after(Delay::from_millis(remaining_ms))));
+            }
+            self.unknown_lease_expiries_by_term.insert(end.term, expiries);
+            self.adopt_expiries_of_unknown_leases(now.uptime);
         }
         Ok(adopted_count)
     }
 
-    /// Nothing unknown runs in a topic if an earlier leader knew all its leases, and every leader since then has handed
-    /// its own over. After two quick moves, the second leader may not have received the handover of the first.
-    fn free_slots_of_fully_known_topics(&mut self) {
+    /// An earlier leader's expiry holds if every leader since then has handed its own leases over. After two quick
+    /// moves, the second leader may not have received the handover of the first.
+    fn adopt_expiries_of_unknown_leases(&mut self, now: Uptime) {
         for term in (0..self.term.term).rev() {
-            let Some(topic_ids) = self.fully_known_topics_by_term.get(&term) else { return };
-            for &id in topic_ids {
-                if let Some(limit_share) = self.topics.get_mut(&TopicId(id)).and_then(|it| it.limit_share.as_mut()) {
-                    limit_share.unknown_leases.record_all_leases_handed_over();
+            let Some(expiries) = self.unknown_lease_expiries_by_term.get(&term) else { return };
+            for (id, expiry) in expiries {
+                if let Some(limit_share) = self.topics.get_mut(id).and_then(|it| it.limit_share.as_mut()) {
+                    limit_share.unknown_leases.record_handover(now, *expiry);
                 }
             }
         }

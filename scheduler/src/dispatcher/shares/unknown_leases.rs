@@ -3,7 +3,7 @@
 //!
 //! A new leader assumes that every slot of its share is occupied. The count falls as executors reconnect: the *hello*
 //! that opens an executor's session lists its leases. The stored share lists the executors that may hold leases, so the
-//! count is zero when all of them have sent a hello, or when the earlier leader has handed all leases over, and at the
+//! count is zero when all of them have sent a hello, or at the time that the earlier leader has handed over, and at the
 //! latest after one lease duration.
 
 use std::collections::BTreeSet;
@@ -27,6 +27,8 @@ pub struct UnknownLeases {
     count: u32,
     /// When the last of them expires.
     expires_at: Uptime,
+    /// Replaces `expires_at`, which counts from the start of this term.
+    expiry_from_handover: Option<Uptime>,
     /// The executors that the share lists, and that have sent no hello in this term.
     absent_executors: BTreeSet<String>,
     /// Whether executors that the share does not list, such as polling workers, may hold leases too.
@@ -58,7 +60,13 @@ impl UnknownLeases {
     }
 
     pub fn expires_at(&self) -> Option<Uptime> {
-        (self.count > 0).then_some(self.expires_at)
+        (self.count > 0).then_some(self.expiry_from_handover.unwrap_or(self.expires_at))
+    }
+
+    /// Returns a time at which none of them is left, unless the scan of the lanes may still postpone that.
+    pub fn final_expiry(&self) -> Option<Uptime> {
+        let is_final = self.count == 0 || self.has_scanned_lanes || self.expiry_from_handover.is_some();
+        is_final.then(|| self.expires_at().unwrap_or_default())
     }
 
     /// Returns the executors that may hold unknown leases, and whether unlisted ones may too.
@@ -76,11 +84,16 @@ impl UnknownLeases {
         self.may_have_redelivered = true;
     }
 
-    /// Records that earlier leaders have handed over all their leases. If one of those jobs was delivered again, its
-    /// lease was not adopted and its first attempt may still run, so the count stays.
-    pub fn record_all_leases_handed_over(&mut self) {
-        if !self.may_have_redelivered {
+    /// Records that earlier leaders have handed over all their leases, and that any others end at `expiry`. If one of
+    /// those jobs was delivered again, its lease was not adopted and its first attempt may still run, so nothing changes.
+    pub fn record_handover(&mut self, now: Uptime, expiry: Uptime) {
+        if self.may_have_redelivered {
+            return;
+        }
+        if expiry <= now {
             *self = UnknownLeases::default();
+        } else if self.expiry_from_handover.is_none_or(|known| expiry < known) {
+            self.expiry_from_handover = Some(expiry);
         }
     }
 
@@ -134,7 +147,7 @@ impl UnknownLeases {
             self.count = unended_rows.min(count_max) as u32;
             self.has_scanned_lanes = true;
         }
-        if now >= self.expires_at {
+        if self.expires_at().is_some_and(|expiry| now >= expiry) {
             self.count = 0;
         }
         self.clear_if_all_known();
