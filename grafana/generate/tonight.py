@@ -174,6 +174,15 @@ PANELS = [
         "name",
         width=12,
     ),
+    bars(
+        "Expired",
+        "locale",
+        """Triggers that were aborted in the selected time range, because they waited past their deadlines. Normal is 0,
+        unless a topic was paused or had no workers.""",
+        by_topic(growth(f"bosingak_topic_expired_total{{{CLUSTER}}}")),
+        "name",
+        width=24,
+    ),
     row("Over time"),
     graph(
         "Backlog",
