@@ -23,8 +23,9 @@ const ANY_RESPONSE: &[&str] =
 const UNSTABLE_FIELDS: &[(&str, &[&[u32]])] = &[
     // The lag and the term of a replica, the free disk space, the sizes of the replicas, and the recent usage.
     ("s", &[&[2, 4], &[2, 6], &[76], &[77], &[100, 1]]),
-    // Whether the leader is new.
-    ("verdict.part", &[&[1, 2]]),
+    // Whether the leader is new. Also the attempts and the maximum backoff of a topic, whose defaults depend on the
+    // feature level: these nodes raise it, unlike those in a rolling upgrade.
+    ("verdict.part", &[&[1, 2], &[1, 1, 3, 3, 1], &[1, 1, 3, 3, 3]]),
     // The random cursor, and the topics, which `has_same_topics` compares.
     (CHANGES_QUERY, &[&[1, 1], &[1, 3]]),
 ];
