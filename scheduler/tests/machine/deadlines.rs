@@ -100,7 +100,7 @@ fn a_deadline_hides_no_failure() {
 #[test]
 fn a_job_that_others_rely_on_becomes_a_dead_letter() {
     let keyed = |strict| {
-        let concurrency = Some(Concurrency { key: "k".into(), limit: 1, strict });
+        let concurrency = Some(Concurrency { key: "a".into(), limit: 1, strict });
         Schedule { links: Some(Box::new(Links { concurrency, ..Links::default() })), ..job() }
     };
     let occurrence = Schedule { is_dead_letter_when_late: true, ..job() };

@@ -80,6 +80,7 @@ struct Bulk {
     counted: u64,
     kept: u64,
     left_pending: u64,
+    past_deadline: u64,
 }
 
 impl Bulk {
@@ -94,14 +95,16 @@ impl Bulk {
         let mut request = v1::PreviewBulkRequest { change: change.clone(), ..Default::default() };
         let (mut counted, mut kept) = (0, 0);
         let mut left_pending = 0;
+        let mut past_deadline = 0;
         loop {
             let page = client.preview_bulk(request.clone()).await.unwrap().into_inner();
             counted += page.topics.values().sum::<u64>();
             kept += page.kept;
             left_pending += page.left_pending;
+            past_deadline += page.past_deadline;
             if page.next_page_token.is_empty() {
                 let request = v1::ApplyBulkRequest { change, token: page.token, ..Default::default() };
-                return Bulk { client, request, counted, kept, left_pending };
+                return Bulk { client, request, counted, kept, left_pending, past_deadline };
             }
             request.page_token = page.next_page_token;
         }
@@ -285,6 +288,26 @@ async fn retry_now_ends_the_previewed_backoffs_once_and_no_snooze() {
     assert_eq!(retry_now.apply().await, (2, Some(2)));
     assert_eq!(report(one, 2, Outcome::Retry(failure)).await, ["t0", "t2"]);
     assert_eq!(retry_now.apply().await.0, 0, "they have failed again since the preview");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_requeue_leaves_out_the_dead_letters_that_are_past_their_deadlines() {
+    let world = start().await;
+    let one = &world.one;
+    let job = |(id, lateness_s): (&str, i64)| v1::ScheduleRequest {
+        late: Some(v1::LatePolicy { skip_when_later_than: Some(seconds(lateness_s)) }),
+        ..after(id, TOPIC, Duration::ZERO)
+    };
+    let items = [("before-preview", 10), ("before-apply", 30), ("in-time", 50)].map(job).into();
+    one.scheduler().batch_schedule(v1::BatchScheduleRequest { items }).await.unwrap();
+    make_dead_letters(one, 0..1).await;
+
+    world.advance(20).await;
+    let mut requeue = Bulk::preview(one, BulkAction::Requeue, of_topic(TOPIC)).await;
+    assert_eq!((requeue.counted, requeue.past_deadline), (3, 1));
+    world.advance(20).await;
+    assert_eq!(requeue.apply().await, (2, Some(2)));
+    assert_eq!(dead_letters(one).await, ["before-apply", "before-preview"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

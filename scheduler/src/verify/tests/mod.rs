@@ -262,7 +262,7 @@ fn inconsistent_rows_are_reported() {
         (meta(&|meta| meta.epoch = 0), "impossible applied index or epoch"),
         (put(&[keys::META, 7], ""), "longer than one byte"),
         (put(&[0x07, 1], ""), "unknown tag 0x07"),
-        (put(&[0x27, 1], ""), "unknown tag 0x27"),
+        (put(&[0x7f, 1], ""), "unknown tag 0x7f"),
         (put(&keys::erasure(1), ""), "cannot be read"),
         (put(&keys::highest_deleted_topic_version(), ""), "cannot be read"),
         (deleted(0), "triggers have not ended"),
