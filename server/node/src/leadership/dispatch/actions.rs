@@ -45,14 +45,8 @@ impl DispatchLoop {
                 self.send_to_session(session, SessionMessage::Deliveries(deliveries));
             }
             // The proposer outlives this dispatcher, so a late command could enter the log in a later term of this
-            // node. Some kinds are unsafe there, and are dropped once the term has ended. An abort, a replacement
-            // (`Business`) or a withdrawal (which applies a business command in place of fired work) may rely on its
-            // trigger being undelivered, but the next dispatcher may have delivered it. `SetShare` may give away a
-            // share that the next dispatcher uses.
-            Action::Propose { command, .. }
-                if (matches!(command, CommandKind::Abort(_) | CommandKind::Business(_) | CommandKind::SetShare(_))
-                    || Withdrawal::is_withdrawal_command(&command))
-                    && !self.still_leads_in_term() => {}
+            // node.
+            Action::Propose { command, .. } if is_unsafe_in_later_term(&command) && !self.still_leads_in_term() => {}
             Action::Propose { ticket, command } => {
                 if let CommandKind::Retry(Retry { delivery: Some(report), .. }) = &command {
                     self.pollers.record_unsuccessful_job(&report.namespace, &report.executor);
@@ -139,5 +133,14 @@ mod tests {
         let too_large = refused(raft::ProposeError::TooLarge { bytes: 9, limit: 8 }).await;
         assert!(matches!(too_large, ProposalResult::Applied { reply: Reply::Refused(_), .. }), "{too_large:?}");
         assert_eq!(refused(raft::ProposeError::NoQuorum).await, ProposalResult::ProposeAgain);
+    }
+}
+
+/// An abort, a skip, a replacement (`Business`) or a withdrawal may rely on its trigger being undelivered, but the next
+/// dispatcher may have delivered it. `SetShare` may give away a share that the next dispatcher uses.
+fn is_unsafe_in_later_term(command: &CommandKind) -> bool {
+    match command {
+        CommandKind::Abort(_) | CommandKind::SkipLate(_) | CommandKind::Business(_) | CommandKind::SetShare(_) => true,
+        _ => Withdrawal::is_withdrawal_command(command),
     }
 }
