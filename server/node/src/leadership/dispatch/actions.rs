@@ -121,6 +121,15 @@ async fn await_decision(proposed: Result<crate::leadership::proposer::PendingRep
     }
 }
 
+/// An abort, a skip, a replacement (`Business`) or a withdrawal may rely on its trigger being undelivered, but the next
+/// dispatcher may have delivered it. `SetShare` may give away a share that the next dispatcher uses.
+fn is_unsafe_in_later_term(command: &CommandKind) -> bool {
+    match command {
+        CommandKind::Abort(_) | CommandKind::SkipLate(_) | CommandKind::Business(_) | CommandKind::SetShare(_) => true,
+        _ => Withdrawal::is_withdrawal_command(command),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -133,14 +142,5 @@ mod tests {
         let too_large = refused(raft::ProposeError::TooLarge { bytes: 9, limit: 8 }).await;
         assert!(matches!(too_large, ProposalResult::Applied { reply: Reply::Refused(_), .. }), "{too_large:?}");
         assert_eq!(refused(raft::ProposeError::NoQuorum).await, ProposalResult::ProposeAgain);
-    }
-}
-
-/// An abort, a skip, a replacement (`Business`) or a withdrawal may rely on its trigger being undelivered, but the next
-/// dispatcher may have delivered it. `SetShare` may give away a share that the next dispatcher uses.
-fn is_unsafe_in_later_term(command: &CommandKind) -> bool {
-    match command {
-        CommandKind::Abort(_) | CommandKind::SkipLate(_) | CommandKind::Business(_) | CommandKind::SetShare(_) => true,
-        _ => Withdrawal::is_withdrawal_command(command),
     }
 }
