@@ -12,6 +12,7 @@ use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_8;
 
 use crate::world::World;
+use crate::world::workloads::links;
 
 /// The promise that [`World::check_deadline`] checks.
 pub const PROMISE: &str = "nothing is delivered after its deadline";
@@ -62,6 +63,10 @@ impl World {
             return;
         }
         self.coverage.expired += 1;
+        // The history has no calls about linked triggers. Their own model sees this abort.
+        if trigger.id.starts_with(links::PREFIX) {
+            return;
+        }
         self.record(Event::Operation(Operation {
             client: u64::MAX - generation,
             trigger,

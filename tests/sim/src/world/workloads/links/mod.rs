@@ -26,7 +26,7 @@ use crate::world::{About, Rpc, World};
 pub use observe::{child_counts, dependencies};
 
 /// The start of the ids of this workload.
-const PREFIX: &str = "link-";
+pub const PREFIX: &str = "link-";
 /// The end of an id whose handler often fails permanently, so that a requeue may succeed.
 pub const FRAGILE: &str = "-fragile";
 /// The number of the newest fitting triggers among which a target is chosen.
