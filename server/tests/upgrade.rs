@@ -10,6 +10,7 @@ use futures::future::join_all;
 use node::config::Config;
 use node::error::Error;
 use node::partition::commands::require_feature_level;
+use node::peers::settings_sync::SettingsChange;
 use node::replica::feed::PublishedState;
 use node::replica::machine::PartitionMachine;
 use node::replica::recount::Recounter;
@@ -20,8 +21,9 @@ use proto::admin::v1::{AddNodeRequest, StatusRequest, StatusResponse};
 use proto::v1;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::topic_service_client::TopicServiceClient;
-use scheduler::command::{Command, CommandKind, Entry, Schedule, When};
-use scheduler::upgrade::{FEATURE_LEVEL, PREVIOUS_RELEASE_LEVEL, RELEASE_PREVIOUS};
+use scheduler::command::{Command, CommandKind, Entry, Schedule, SetTopic, TopicSettings, When};
+use scheduler::record::{default_retry_policy, default_topic_settings};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_7, PREVIOUS_RELEASE_LEVEL, RELEASE_PREVIOUS};
 use server::start::{Listeners, Server};
 
 use crate::ports::Ports;
@@ -263,7 +265,7 @@ async fn the_features_of_the_previous_release_work_on_older_data_while_a_member_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_topic_that_is_paused_during_the_upgrade_is_named_until_it_gets_the_default_retry_policy() {
+async fn a_topic_with_the_former_default_retry_policy_is_named_until_it_is_reset() {
     let site = Site::new();
     join_all(site.start_old_cluster().await.map(Old::stop)).await;
     let first = site.start(site.config(1)).await.unwrap();
@@ -278,15 +280,23 @@ async fn a_topic_that_is_paused_during_the_upgrade_is_named_until_it_gets_the_de
     let deadline = Some(v1::TopicLimits { skip_when_later_than, ..Default::default() });
     let is_named = |status: &StatusResponse| status.warnings.iter().any(|text| text.contains("default/ads"));
 
-    // The first change of a topic stores the new default at once. Only a pause keeps the former one.
+    // The first change of a topic stores the new default at once.
     let used = v1::GetRequest { id: "first".into(), ..Default::default() };
     let scheduler = SchedulerServiceClient::new(channel(&first.addresses().client.to_string()));
     let used = until(async || scheduler.clone().get(used.clone()).await.ok()?.into_inner().trigger).await;
     let limit = v1::UpdateTopicRequest { name: used.topic, limits: rate, ..Default::default() };
     let limited = until(async || topics.clone().update_topic(limit.clone()).await.ok()?.into_inner().topic).await;
     assert_eq!(limited.limits.unwrap().retry.unwrap().max_attempts, 36);
-    let pause = v1::PauseTopicRequest { name: "ads".into(), ..Default::default() };
-    until(async || topics.clone().pause_topic(pause.clone()).await.ok()).await;
+
+    // This is how 0.7.0 stores a change.
+    let settings = Some(TopicSettings { retry: Some(default_retry_policy(LEVEL_0_7)), ..default_topic_settings() });
+    let change =
+        SettingsChange::Topic(SetTopic { namespace: "default".into(), topic: "ads".into(), version: 1, settings });
+    until(async || {
+        let leader = [&first, &second].iter().find_map(|server| server.node().led_replicas().pop())?;
+        change.clone().propose(&leader).ok()?.wait().await.ok()
+    })
+    .await;
     until(async || update(deadline, false).await.err().filter(|error| error.message().contains("upgrade"))).await;
     until_status(&first, |status| !is_named(status)).await;
 
