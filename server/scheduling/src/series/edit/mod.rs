@@ -13,7 +13,7 @@ mod exclude;
 mod moved_exclusions;
 
 use std::cmp::Ordering;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use domain::series::{self, Date, Handover, PutSeries, RuleChange, Series};
 use jiff::civil;
@@ -161,11 +161,14 @@ impl Edit<'_> {
         handover: &mut Handover,
         warnings: &mut Vec<String>,
     ) {
-        let mut lost_dates = self.dates_of_new_rule_around(self.now, PERIOD_MS_MAX);
-        lost_dates.retain(|date| self.new_rule.day_named_by(&date.local_time) < first_day);
+        let mut lost_by_period = BTreeMap::new();
+        for new in self.dates_of_new_rule_around(self.now) {
+            if self.new_rule.day_named_by(&new.local_time) < first_day {
+                lost_by_period.insert(period.of(self.new_rule, &new), new);
+            }
+        }
         for old in self.future_old_dates() {
-            let old_period = period.of(self.old_rule, &old);
-            if let Some(lost) = lost_dates.iter().rfind(|new| period.of(self.new_rule, new) == old_period) {
+            if let Some(lost) = lost_by_period.get(&period.of(self.old_rule, &old)) {
                 warnings.push(format!(
                     "{} of the previous rule stays once, because it is too late for {} of the new rule",
                     old.local_time, lost.local_time
@@ -192,8 +195,9 @@ impl Edit<'_> {
         dates.take_while(move |date| date.due_ms <= self.now + PERIOD_MS_MAX)
     }
 
-    fn dates_of_new_rule_around(&self, at: u64, distance_ms: u64) -> Vec<Date> {
-        let occurrences = self.new_rule.occurrences_after(at.saturating_sub(distance_ms), at + distance_ms);
-        occurrences.map(|occurrence| occurrence.date).collect()
+    /// Returns the new dates that can share a period with a date that is due at this time.
+    fn dates_of_new_rule_around(&self, at: u64) -> impl Iterator<Item = Date> {
+        let occurrences = self.new_rule.occurrences_after(at.saturating_sub(PERIOD_MS_MAX), at + PERIOD_MS_MAX);
+        occurrences.map(|occurrence| occurrence.date)
     }
 }

@@ -7,7 +7,7 @@ use domain::series::Date;
 use jiff::civil;
 use node::error::Error;
 
-use super::{Edit, PERIOD_MS_MAX, exclude};
+use super::{Edit, exclude};
 use crate::series::calendar::{Period, RuleWithDaysOff};
 use crate::series::times;
 
@@ -51,8 +51,7 @@ fn new_date_for(edit: &Edit<'_>, period: Period, exclusion: &Date) -> Option<Dat
         None => (Period::Day, exclusion.clone()),
     };
     let wanted_period = period.of(edit.old_rule, &excluded_date);
-    let mut nearby = edit.dates_of_new_rule_around(exclusion.due_ms, PERIOD_MS_MAX).into_iter();
-    nearby.find(|new| period.of(edit.new_rule, new) == wanted_period)
+    edit.dates_of_new_rule_around(exclusion.due_ms).find(|new| period.of(edit.new_rule, new) == wanted_period)
 }
 
 /// Rejects an edit without a period if a future exclusion would no longer exclude anything.
