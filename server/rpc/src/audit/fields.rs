@@ -10,7 +10,7 @@ pub(super) const TEXT_CHARS_MAX: usize = 256;
 #[rustfmt::skip]
 const SHOWN_FIELDS: &[&str] = &[
     "namespace", "id", "id_prefix", "topic", "topics", "approval_topic", "endpoint", "peer_endpoint", "digest",
-    "depends_on", "parent",
+    "depends_on", "parent", "retry_source",
     // Times and schedules.
     "date", "date_time", "time_zone", "local_time", "from_time", "to_time", "start", "cron", "rrule", "calendars",
     "weekend", "remove", "removed",

@@ -393,7 +393,10 @@ mod tests {
             let retry = Some(v1::RetryPolicy { initial_backoff, ..Default::default() });
             updated_topic_settings(before, &v1::TopicLimits { retry, ..Default::default() })
         };
-        let raised = update(&scheduler::record::default_topic_settings(), 300).unwrap();
+        let default = scheduler::record::default_topic_settings();
+        assert!(update(&default, 3_600).is_ok());
+        let retry = Some(scheduler::record::default_retry_policy(scheduler::upgrade::LEVEL_0_7));
+        let raised = update(&TopicSettings { retry, ..default }, 300).unwrap();
         assert_eq!(raised.retry.unwrap().max_backoff_ms, 300_000);
         assert!(update(&raised, 301).is_err());
     }
