@@ -1,6 +1,7 @@
 """Sends requests to any node, and retries failed ones at the next node."""
 
 import json
+import math
 import os
 import random
 import ssl
@@ -217,7 +218,7 @@ class Transport:
                 retries=False,
                 redirect=False,
                 timeout=urllib3.Timeout(connect=min(patience, _CONNECT_S), read=patience + wait),
-                pool_timeout=patience,
+                pool_timeout=math.ceil(patience),
                 preload_content=not stream,
             )
             kind = response.headers.get("Content-Type", "")
