@@ -9,6 +9,9 @@ use super::Scope;
 use crate::configuration::file::WantedSeries;
 use crate::configuration::stored_series;
 
+/// If runs are closer than this, one may well pass between the reads of the old and the new series.
+const COMPARED_GAP_S_MIN: i64 = 3_600;
+
 /// A series that the plan creates.
 pub struct NewSeries<'a> {
     /// Its path in the file, such as `series[2]`.
@@ -16,6 +19,8 @@ pub struct NewSeries<'a> {
     pub wanted: &'a WantedSeries,
     /// Its form once it is stored, without the payload.
     pub normalized: Series,
+    /// The Unix times of its first few runs.
+    pub first_runs_s: Vec<i64>,
 }
 
 /// Returns the new series that replaces an unlisted one: it has the same topic and payload.
@@ -39,6 +44,9 @@ pub fn describe_harm(old: &Series, new: &NewSeries<'_>, scope: Scope) -> Option<
         "would run its excluded dates: keep the old id until they have passed"
     } else if !has_same_rule(old, &new.normalized) {
         "with a new rule could repeat or lose a run: apply one of these changes at a time"
+    } else if has_another_next_run(old, new) {
+        "would repeat or lose a run, because its rule was changed lately or it is behind: keep the old id until it has \
+         run as planned"
     } else if !scope.prunes {
         "without --prune would run both"
     } else {
@@ -53,6 +61,16 @@ pub fn describe_harm_without_owner(old: &Series, new: &NewSeries<'_>) -> Option<
     let new = &new.normalized;
     has_same_rule(old, new)
         .then(|| format!("{} has the topic, payload and rule of {}, which has no owner and would stay", new.id, old.id))
+}
+
+/// Returns whether the old series does not follow its rule yet: an edit has kept or left out a run, or runs are overdue.
+fn has_another_next_run(old: &Series, new: &NewSeries<'_>) -> bool {
+    let Some(old_next) = old.status.as_ref().and_then(|status| status.next.as_ref()?.due) else { return false };
+    match new.first_runs_s[..] {
+        [] => false,
+        [first, second, ..] if second - first < COMPARED_GAP_S_MIN => false,
+        [first, ..] => first != old_next.seconds,
+    }
 }
 
 fn has_same_rule(old: &Series, new: &Series) -> bool {

@@ -73,7 +73,9 @@ pub async fn steps(
             unrequested_deletions.push(violation(&path, conflict));
         }
         if let Some(wanted) = wanted.filter(|_| step.action == Action::Create) {
-            created.push(NewSeries { path, wanted, normalized: preview.wanted.unwrap_or_default() });
+            let runs = preview.run_changes.iter().filter_map(|change| change.after.as_ref()?.due);
+            let first_runs_s = runs.map(|due| due.seconds).collect();
+            created.push(NewSeries { path, wanted, normalized: preview.wanted.unwrap_or_default(), first_runs_s });
         }
         steps.push(step);
     }

@@ -233,6 +233,22 @@ async fn a_rename_is_rejected_if_it_would_repeat_a_run_or_lose_a_pause_or_an_exc
 }
 
 #[tokio::test]
+async fn a_rename_waits_while_an_edit_keeps_or_leaves_out_a_run() {
+    // The run of 25 February stays in the first case, and has passed in the second.
+    for (wait, rule) in [("14d", "0 9 10"), ("24d12h", "0 9 26")] {
+        let server = Server::start("").await;
+        server.expect(0, APPLY, PAYROLL).await;
+        server.json(&format!("clock advance {wait}")).await;
+        let edited = PAYROLL.replace("0 9 25", rule);
+        server.expect(0, APPLY, &edited).await;
+        let renamed = edited.replace("payroll", "salary");
+        assert_has(&server.expect(4, "apply shop.toml --prune", &renamed).await, &["would repeat or lose a run"]);
+        server.json("clock advance 12d").await;
+        server.expect(0, "apply shop.toml --prune", &renamed).await;
+    }
+}
+
+#[tokio::test]
 async fn a_rename_is_rejected_if_the_old_series_has_no_owner() {
     let server = Server::start("").await;
     let without_owner = PAYROLL.replace("owner = \"billing\"", "");
