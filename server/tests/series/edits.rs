@@ -49,6 +49,42 @@ fn a_period_has_one_run_after_any_edits() {
 }
 
 #[test]
+fn a_change_of_zone_across_midnight_neither_repeats_nor_loses_a_run() {
+    let utc = |rule| job(rule, "UTC");
+    for (old, new, expected) in [
+        (utc("0 18 * * *"), seoul("0 4 * * *"), &["26T03:00", "27T04:00", "28T04:00"][..]),
+        (utc("0 18 * * *"), seoul("0 3 * * *"), &["26T03:00", "27T03:00", "28T03:00"]),
+        (seoul("0 3 * * *"), utc("0 18 * * *"), &["26T03:00", "27T03:00", "28T03:00"]),
+    ] {
+        let mut world = World::with(old, "26T00:00");
+        world.until("26T12:00");
+        world.put(new.clone());
+        world.until("28T23:00");
+        assert_eq!(world.starts(), Vec::from_iter(expected.iter().map(|time| at(time))), "{:?}", new.rule);
+    }
+}
+
+#[test]
+fn an_exclusion_follows_its_night_to_another_zone() {
+    let mut world = World::with(job("0 18 * * *", "UTC"), "15T00:00");
+    let date = Date { local_time: "2027-02-20T18:00".into(), due_ms: at("21T03:00"), ..Date::default() };
+    world.ask(CommandKind::Exclude(Exclude { date, ..Exclude::default() })).expect("excluded");
+    world.put(seoul("0 4 * * *"));
+    assert_eq!(exclusions(&world), ["2027-02-21T04:00"]);
+}
+
+#[test]
+fn a_start_in_a_later_period_leaves_the_current_run() {
+    let monthly = |start: &str| Series { start: start.into(), ..seoul("FREQ=MONTHLY") };
+    for (start, expected) in [("2027-03-05T09:00", "25T09:00"), ("2027-02-20T09:00", "20T09:00")] {
+        let mut world = World::with(monthly("2027-01-25T09:00"), "10T00:00");
+        world.put(monthly(start));
+        world.until("28T23:00");
+        assert_eq!(world.ran(), [expected], "{start}");
+    }
+}
+
+#[test]
 fn the_runs_of_a_daily_rule_do_not_count_for_a_later_edit_of_a_monthly_one() {
     let mut world = World::with(seoul("0 9 * * *"), "22T00:00");
     world.until("22T12:00");
@@ -101,7 +137,10 @@ fn a_run_stays_if_new_days_off_would_move_it_into_the_past() {
     // The 14th is a Sunday.
     let mut world = World::with(seoul("0 9 14 * *"), "01T00:00");
     world.until("13T12:00");
-    world.put(Series { day_off: DayOff::Previous.into(), ..seoul("0 9 14 * *") });
+    let with_days_off = Series { day_off: DayOff::Previous.into(), ..seoul("0 9 14 * *") };
+    let warnings = warnings(&world, with_days_off.clone());
+    assert!(matches!(&warnings[..], [only] if only.contains("stays once")), "{warnings:?}");
+    world.put(with_days_off);
     world.until("28T00:00");
     assert_eq!((world.starts(), world.series().recent_not_run_dates), (vec![at("14T09:00")], vec![]));
 }

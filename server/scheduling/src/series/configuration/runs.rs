@@ -36,8 +36,8 @@ pub(super) fn starting_at_once(before: &Schedule, after: &Schedule, now: u64) ->
 pub(super) fn changes(before: Option<&Schedule>, after: &Schedule, starting: &[Date], now: u64) -> Vec<v1::RunChange> {
     let edited = before.filter(|before| before.series.settings.rule != after.series.settings.rule);
     let period = edited.and_then(|before| before.rule.period_shared_with(&after.rule));
-    let dates_before = before.map(|before| NextDates::of(before, period, &[], now)).unwrap_or_default();
-    let dates_after = NextDates::of(after, period, starting, now);
+    let dates_before = before.map(|before| NextDates::of(before, period, &after.rule, &[], now)).unwrap_or_default();
+    let dates_after = NextDates::of(after, period, &after.rule, starting, now);
     let compared_until_ms = dates_before.complete_until_ms.min(dates_after.complete_until_ms);
     let mut changes = dates_before.changes_to(&dates_after, compared_until_ms);
     if let Some(before) = before.filter(|_| changes.len() < LISTED_CHANGES_MAX) {
@@ -117,7 +117,13 @@ impl Default for NextDates {
 }
 
 impl NextDates {
-    fn of(Schedule { series, rule }: &Schedule, period: Option<Period>, starting: &[Date], now: u64) -> NextDates {
+    fn of(
+        Schedule { series, rule }: &Schedule,
+        period: Option<Period>,
+        new_rule: &RuleWithDaysOff,
+        starting: &[Date],
+        now: u64,
+    ) -> NextDates {
         let mut next = NextDates { complete_until_ms: now + YEAR_MS, ..NextDates::default() };
         for date in plan::all_unhandled_dates(series, rule, now) {
             turns::wait_if_due();
@@ -130,7 +136,7 @@ impl NextDates {
             }
             if date.due_ms > now || starting.contains(&date) {
                 let run = plan::will_run(series, rule, &date).then(|| to_proto(series, rule, &date));
-                let period_name = period.map(|period| period.of(rule, &date).to_string());
+                let period_name = period.map(|period| period.in_zone_of(new_rule, rule, &date).to_string());
                 // A date of a previous rule can share its period with another date.
                 let name = period_name.filter(|name| !next.by_name.contains_key(name)).unwrap_or(date.local_time);
                 let Date { due_ms, day_off_note, .. } = date;

@@ -3,7 +3,7 @@
 //! - A period whose date has passed gets no date of the new rule, whether that date ran or not. Moving a payroll from
 //!   the 25th to the 27th, on the 26th, changes only later months.
 //! - A date of the old rule stays if the new rule's date in its period does not count. Moving 18:00 to 08:00, at noon,
-//!   still runs at 18:00 today.
+//!   still runs at 18:00 today. The date of the current period also stays if the new rule starts only later.
 //! - The due dates of the old rule stay, unless that rule is frequent.
 //!
 //! `moved_exclusions` lets the exclusions follow their runs, and `exclude` handles the call that adds one. Nothing else
@@ -93,11 +93,12 @@ impl Edit<'_> {
             due_dates.push_back(date);
         }
         passed_names.extend(due_dates.iter().map(|date| date.local_time.clone()));
+        let last_name = passed_names.into_iter().max().unwrap_or_default();
         Handover {
             read_handled_until: self.series.handled_until,
             read_previous_date_count: self.series.dates_of_previous_rules.len() as u64,
             dates: due_dates.into(),
-            last_date_name: passed_names.into_iter().max().unwrap_or_default(),
+            last_date_name: self.old_rule.name_in_zone_of(self.new_rule, &last_name),
             excluded_dates: self.series.excluded_dates.clone(),
         }
     }
@@ -133,7 +134,12 @@ impl Edit<'_> {
             } else {
                 return day;
             };
-            warnings.push(format!("{} does not run, because {reason}", date.local_time));
+            // Days off may move a date under the old rule too. It has then run, or stays.
+            let is_old_date = date.local_time == *passed_name
+                || self.future_old_dates().any(|old| old.local_time == date.local_time && !old.is_day_off);
+            if !is_old_date {
+                warnings.push(format!("{} does not run, because {reason}", date.local_time));
+            }
             first_day = day.tomorrow().unwrap_or(day);
         }
         first_day
@@ -144,16 +150,17 @@ impl Edit<'_> {
         if passed_name.is_empty() {
             return false;
         }
-        let passed_period = period.first_day(self.old_rule.day_named_by(passed_name));
+        let passed_period = period.first_day(self.new_rule.day_named_by(passed_name));
         match period.first_day(day).cmp(&passed_period) {
             Ordering::Less => true,
             // That date may be of an earlier rule with a shorter period, so that the old rule's own is still to come.
-            Ordering::Equal => self.future_old_dates().all(|date| period.of(self.old_rule, &date) != passed_period),
+            Ordering::Equal => self.future_old_dates().all(|date| self.period_of_old(period, &date) != passed_period),
             Ordering::Greater => false,
         }
     }
 
-    /// Adds the future dates of the old rule in whose period the new rule has a date before `first_day`.
+    /// Adds the future dates of the old rule in whose period the new rule has a date before `first_day`, and that of
+    /// the current period if the new rule starts too late for it.
     fn keep_dates_without_replacement(
         &self,
         period: Period,
@@ -167,15 +174,26 @@ impl Edit<'_> {
                 lost_by_period.insert(period.of(self.new_rule, &new), new);
             }
         }
+        let today = self.new_rule.day_of(self.now);
+        let starts_in_later_period =
+            self.new_rule.start_day() >= today && period.first_day(first_day) > period.first_day(today);
+
         for old in self.future_old_dates() {
-            if let Some(lost) = lost_by_period.get(&period.of(self.old_rule, &old)) {
-                warnings.push(format!(
-                    "{} of the previous rule stays once, because it is too late for {} of the new rule",
-                    old.local_time, lost.local_time
-                ));
-                handover.dates.push(old);
+            let old_period = self.period_of_old(period, &old);
+            let reason = match lost_by_period.get(&old_period) {
+                Some(lost) => format!("it is too late for {} of the new rule", lost.local_time),
+                None if starts_in_later_period && old_period <= today => format!("the new rule begins on {first_day}"),
+                None => continue,
+            };
+            if plan::will_run(self.series, self.old_rule, &old) {
+                warnings.push(format!("{} of the previous rule stays once, because {reason}", old.local_time));
             }
+            handover.dates.push(old);
         }
+    }
+
+    fn period_of_old(&self, period: Period, date: &Date) -> civil::Date {
+        period.in_zone_of(self.new_rule, self.old_rule, date)
     }
 
     fn unhandled_old_dates(&self) -> impl Iterator<Item = Date> {

@@ -50,7 +50,7 @@ fn new_date_for(edit: &Edit<'_>, period: Period, exclusion: &Date) -> Option<Dat
         // The old rule has no run here, so the exclusion must not take the run of another day.
         None => (Period::Day, exclusion.clone()),
     };
-    let wanted_period = period.of(edit.old_rule, &excluded_date);
+    let wanted_period = edit.period_of_old(period, &excluded_date);
     edit.dates_of_new_rule_around(exclusion.due_ms).find(|new| period.of(edit.new_rule, new) == wanted_period)
 }
 
