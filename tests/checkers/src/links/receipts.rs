@@ -39,6 +39,18 @@ impl Life {
             self.has_ended() && receipt.log_index <= other.fired() && other.deliveries.iter().all(is_later)
         })
     }
+
+    /// Returns whether its first attempt may have failed, or been snoozed, before the other fired. The records do not
+    /// have the index of that entry, but a first attempt that was delivered after the other had not ended by then.
+    fn may_have_failed_before(&self, other: &Life) -> bool {
+        let is_first_attempt = |delivery: &v1::Delivery| delivery.attempt <= 1 && delivery.snoozes() == 0;
+        let follows_other = |delivery: &v1::Delivery| {
+            other.deliveries.iter().any(|sent| token(sent.token.as_ref()) < token(delivery.token.as_ref()))
+        };
+        let was_retried = self.end.receipt.as_ref().is_some_and(|receipt| receipt.attempt > 1)
+            || !self.deliveries.iter().all(is_first_attempt);
+        was_retried && !self.deliveries.iter().any(|delivery| is_first_attempt(delivery) && follows_other(delivery))
+    }
 }
 
 /// Checks the triggers, which must be in the order of their arrival.
@@ -79,7 +91,11 @@ pub fn check(lives: &[Life]) -> Vec<Violation> {
 
         if let Some(concurrency) = &request.concurrency {
             let earlier = keys.entry(&concurrency.key).or_default();
-            let holders = earlier.iter().filter(|other| !other.precedes(life)).count();
+            // In a key with several slots, a failure frees the slot. The model checks the slots of the retries.
+            let failure_frees_slot = concurrency.limit > 1 && !concurrency.strict;
+            let has_left =
+                |other: &Life| other.precedes(life) || failure_frees_slot && other.may_have_failed_before(life);
+            let holders = earlier.iter().filter(|other| !has_left(other)).count();
             require(holders < concurrency.limit.max(1) as usize, LIMIT, "it fired without a free slot");
             require(earlier.iter().all(|other| other.fired() <= life.fired()), LIMIT, "it passed an earlier trigger");
             earlier.push(life);

@@ -138,3 +138,22 @@ fn receipts_show_each_wrong_history() {
         assert_eq!(promises(&receipts::check(&lives)), expected, "case {number}");
     }
 }
+
+#[test]
+fn receipts_let_a_failure_free_one_of_several_slots() {
+    for (limit, retry_of_first, first_token, expected) in
+        [(2, false, 10, &[LIMIT][..]), (2, true, 10, &[]), (2, true, 35, &[LIMIT]), (1, true, 10, &[LIMIT])]
+    {
+        let concurrency = Some(v1::Concurrency { key: "k".into(), limit, strict: false });
+        let keyed =
+            |id: &str| v1::ScheduleRequest { id: id.into(), concurrency: concurrency.clone(), ..Default::default() };
+        let mut lives = [("a", 10), ("b", 20), ("c", 30)].map(|(id, index)| completed(keyed(id), index));
+        // The first two triggers end only after the third has fired.
+        for life in &mut lives[..2] {
+            life.end.receipt.as_mut().unwrap().log_index = 40;
+        }
+        lives[0].end.receipt.as_mut().unwrap().attempt = 1 + u32::from(retry_of_first);
+        lives[0].deliveries[0].token = Some(v1::FencingToken { counter: first_token, ..Default::default() });
+        assert_eq!(promises(&receipts::check(&lives)), expected, "{limit}, {retry_of_first}, {first_token}");
+    }
+}
