@@ -19,9 +19,7 @@ pub async fn fill(world: &World) -> Result<()> {
         labels: [("campaign".to_owned(), "new-year".to_owned())].into(),
         ..Default::default()
     };
-    for result in world.client().batch_schedule((0..1_000).map(coupon).collect()).await? {
-        result?;
-    }
+    world.client().batch_schedule((0..1_000).map(coupon).collect()).await?;
     // The worker has run each of its topics before, and the partner's hook works again.
     for topic in ["cart.reminder", "points.expire", "partner.webhook", "report.daily"] {
         let when = Some(When { when: Some(when::When::After(prost_types::Duration::default())) });

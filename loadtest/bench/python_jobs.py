@@ -51,10 +51,8 @@ def with_bosingak(step: str, addresses: str, count: int) -> dict[str, Any]:
     ran, completed = Tally(count), Tally(count)
     began = time.time()
     if step == "schedule":
-        results = client.schedule_many(bosingak.Schedule(TOPIC, after=0, payload=PAYLOAD) for _ in range(count))
+        client.schedule_many(bosingak.Schedule(TOPIC, after=0, payload=PAYLOAD) for _ in range(count))
         seconds = time.time() - began
-        if errors := [result for result in results if isinstance(result, Exception)]:
-            raise errors[0]
         began = time.time()
         for _ in range(LOOP_COUNT):
             client.schedule(TOPIC, after="1h", payload=PAYLOAD)

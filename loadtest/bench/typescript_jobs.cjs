@@ -83,8 +83,7 @@ async function withBosingak(step, addresses, count) {
   if (step === 'schedule') {
     const many = async () => {
       const items = Array.from({ length: count }, () => ({ topic: TOPIC, after: '0s', json: PAYLOAD }));
-      const error = (await client.scheduleMany(items)).find((result) => result instanceof Error);
-      if (error) throw error;
+      await client.scheduleMany(items);
     };
     return scheduleFigures(count, many, () => client.schedule(TOPIC, { after: '1h', json: PAYLOAD }));
   }

@@ -1,6 +1,7 @@
 """`schedule_many`: its limits, its retries, and the result of each item."""
 
 import asyncio
+import pickle
 import threading
 import unittest
 from unittest import mock
@@ -8,6 +9,7 @@ from unittest import mock
 from bosingak import (
     AlreadyExistsError,
     AsyncClient,
+    BatchError,
     Client,
     InvalidError,
     PermissionDeniedError,
@@ -31,6 +33,15 @@ def item(id=None, **more):
 
 def kinds(results):
     return [type(result) for result in results]
+
+
+def batch_error(client, items):
+    """Returns the error of a batch that must fail."""
+    try:
+        client.schedule_many(items)
+    except BatchError as error:
+        return error
+    raise AssertionError("the batch has succeeded")
 
 
 def answering(node, answer):
@@ -65,11 +76,13 @@ class Batches(unittest.TestCase):
             item(labels={str(number): "" for number in range(41_000)}),
             item(shard_key="\udcff"),
         ]
-        with self.assertLogs("bosingak") as logs:
-            results = client.schedule_many(one for wrong in bad for one in (item(), wrong))
-        self.assertEqual(kinds(results), [Scheduled, InvalidError] * len(bad))
-        self.assertIn("topic", results[1].fields)
-        self.assertIn("5 of 10", logs.output[0])
+        error = batch_error(client, (one for wrong in bad for one in (item(), wrong)))
+        self.assertEqual(kinds(error.results), [Scheduled, InvalidError] * len(bad))
+        self.assertIn("topic", error.results[1].fields)
+        self.assertIs(error.__cause__, error.results[1])
+        self.assertEqual(str(error), f"5 of 10 items failed, first item 1: {error.results[1]}")
+        # A pool of processes returns an exception in this way.
+        self.assertEqual(kinds(pickle.loads(pickle.dumps(error)).results), kinds(error.results))
 
     def test_items_of_one_id_apply_in_order(self):
         items = [
@@ -77,8 +90,7 @@ class Batches(unittest.TestCase):
             item("twice", payload="2"),
             item("twice", payload="3", if_exists="replace"),
         ]
-        with self.assertLogs("bosingak"):
-            self.assertEqual(kinds(client.schedule_many(items)), [Scheduled, AlreadyExistsError, Scheduled])
+        self.assertEqual(kinds(batch_error(client, items).results), [Scheduled, AlreadyExistsError, Scheduled])
         self.assertEqual(client.get("twice").text, "3")
 
     def test_lost_responses_and_a_second_call_change_nothing(self):
@@ -90,8 +102,7 @@ class Batches(unittest.TestCase):
         self.assertEqual([one.generation for one in again], [one.generation for one in first])
 
     def test_a_wrong_key_fails_every_item(self):
-        with self.assertLogs("bosingak"):
-            results = Client(api_key="unknown." + "a" * 43).schedule_many([item(), item()])
+        results = batch_error(Client(api_key="unknown." + "a" * 43), [item(), item()]).results
         self.assertEqual(kinds(results), [UnauthenticatedError] * 2)
 
     def test_the_async_client_reads_the_items_in_the_thread_of_its_caller(self):
@@ -120,9 +131,9 @@ class Failures(unittest.TestCase):
     @mock.patch("bosingak._batch._ITEMS_MAX", 2)
     def test_after_an_outage_each_item_tells_whether_it_may_be_stored(self):
         later = {"problem": {**NO_QUORUM["problem"], "retryAfter": "3600s"}}
-        with Node() as node, self.assertLogs("bosingak"):
+        with Node() as node:
             answering(node, lambda id, call: None if call == 1 else STORED if id == "a" else later)
-            stored, *failed = node.client().schedule_many(map(item, "abc"))
+            stored, *failed = batch_error(node.client(), map(item, "abc")).results
         self.assertEqual((stored.id, kinds(failed)), ("a", [UnavailableError] * 2))
         self.assertEqual([(one.request_id, one.outcome_unknown) for one in failed], [("b", True), ("c", False)])
 
@@ -133,9 +144,9 @@ class Failures(unittest.TestCase):
         quota = {"problem": {"status": 429, "reason": "QUOTA_EXCEEDED", "detail": "used", "retryAfter": "60s"}}
         soon = {"problem": {**quota["problem"], "retryAfter": "1s"}}
         stored = [("a", 1), ("b", 2), ("c", 4)]
-        with Node() as node, self.assertLogs("bosingak"):
+        with Node() as node:
             answering(node, lambda id, call: STORED if (id, call) in stored else soon if id == "c" else quota)
-            results = node.client().schedule_many(map(item, "abcd"))
+            results = batch_error(node.client(), map(item, "abcd")).results
         self.assertEqual((kinds(results), time.monotonic()), ([*[Scheduled] * 3, UnavailableError], 180))
 
     def test_a_forbidden_topic_fails_alone(self):
@@ -144,6 +155,6 @@ class Failures(unittest.TestCase):
                 raise PermissionDeniedError("not this topic")
             return 0, {"results": [STORED] * body.count(b"many")}
 
-        with mock.patch.object(client._transport, "post_once", post), self.assertLogs("bosingak"):
-            results = client.schedule_many([item(), Schedule("secret", after=0), item()])
+        with mock.patch.object(client._transport, "post_once", post):
+            results = batch_error(client, [item(), Schedule("secret", after=0), item()]).results
         self.assertEqual(kinds(results), [Scheduled, PermissionDeniedError, Scheduled])

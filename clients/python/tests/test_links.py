@@ -8,6 +8,7 @@ from unittest import mock
 
 from bosingak import (
     AsyncClient,
+    BatchError,
     Client,
     InvalidError,
     PermissionDeniedError,
@@ -98,7 +99,7 @@ class Batches(unittest.TestCase):
             stored.extend(item["topic"] for item in items)
             return 0, {"results": [STORED] * len(items)}
 
-        with mock.patch.object(client._transport, "post_once", post), self.assertLogs("bosingak"):
+        with mock.patch.object(client._transport, "post_once", post), self.assertRaises(BatchError):
             client.schedule_many(Schedule(topic, concurrency_key="k") for topic in ["a", "b", "secret", "a"])
         self.assertEqual(stored, ["a", "b", "a"])
 

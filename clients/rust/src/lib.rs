@@ -71,6 +71,7 @@ pub use call::ids::new_id;
 pub use commerce::record_watch::{GiftWatch, OrderWatch, RecordWatch, WatchRecord};
 pub use error::{DisconnectCause, Error, FieldViolation, Reason, Refusal, Repeat};
 pub use proto;
+pub use scheduling::batch::BatchError;
 pub use scheduling::links::id_for;
 pub use scheduling::schedule::Schedule;
 pub use scheduling::stream::{StreamOptions, StreamScheduler};

@@ -113,10 +113,28 @@ async fn items_of_a_batch_are_repeated_alone() {
     net.truth.lock().overloaded_once = vec!["b".into()];
     let items = ["a", "b", "c"].map(request).to_vec();
     let results = client.batch_schedule(items).await.unwrap();
-    let ids: Vec<String> = results.into_iter().map(|r| r.unwrap().id).collect();
+    let ids: Vec<String> = results.into_iter().map(|made| made.id).collect();
     assert_eq!(ids, ["a", "b", "c"]);
     assert_eq!(net.calls("batch_schedule").len(), 2);
     assert_eq!(net.ids(), ["a", "b", "c"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_with_a_failed_item_is_an_error_with_all_results() {
+    let (net, client) = Net::with_client(&["a:1"]);
+    let client = client.with_policy(client::retry::Policy { attempts_max: 1, ..client.policy() });
+    net.truth.lock().overloaded_once = vec!["b".into()];
+    let error = client.batch_schedule(["a", "b", "c"].map(request).to_vec()).await.unwrap_err();
+    assert_eq!(error.results().iter().map(Result::is_ok).collect::<Vec<_>>(), [true, false, true]);
+    assert!(error.to_string().starts_with("1 of 3 items failed, first item 1: "), "{error}");
+    assert_eq!(Error::from(error).reason(), Some(&client::Reason::Overloaded));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_fails_every_item_of_a_batch() {
+    let client = Net::default().client(&["a:1"]).connect_lazy().unwrap();
+    let error = client.batch_schedule(["a", "b"].map(request).to_vec()).await.unwrap_err();
+    assert!(matches!(error.results(), [Err(Error::Disconnected { .. }), Err(Error::Disconnected { .. })]), "{error}");
 }
 
 /// Fails if `Watch::next` does not keep the cursor of the event that it returns.
@@ -206,7 +224,7 @@ async fn a_generated_id_has_the_tag_of_its_links() {
     let made = [
         (client.schedule("t", "").parent("report-{c9}").send().await, "{c9}-"),
         (stream.schedule("t", "").strict().concurrency("shop-3", 5).send().await, "{shop-3}-"),
-        (batch.await.unwrap().remove(0), "{o7}-"),
+        (Ok(batch.await.unwrap().remove(0)), "{o7}-"),
         (client.schedule("t", "").wait_for_dead_letters().children().send().await, ""),
     ];
     let ids = made.map(|(made, prefix)| {

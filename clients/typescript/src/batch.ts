@@ -2,7 +2,7 @@
 
 import type { Calls } from './calls.js';
 import * as check from './checks.js';
-import { BosingakError, InvalidError, ofProblem, type Problem, UnavailableError } from './errors.js';
+import { BatchError, BosingakError, InvalidError, ofProblem, type Problem, UnavailableError } from './errors.js';
 import { type Call, onlyTopic } from './interceptor.js';
 import type { Scheduled } from './models.js';
 import type { Schedule } from './options.js';
@@ -34,9 +34,8 @@ export async function scheduleMany<Result>(calls: Calls, given: Iterable<object>
     for (const { body } of valid) body.traceparent ||= call.traceparent;
     for (const batch of batches(valid)) if (!(await decide(calls.transport, batch, signal))) break;
     const results = items.map(finalResult);
-    const errors = results.filter((result) => result instanceof BosingakError);
-    if (errors[0]) calls.log.warn(`${errors.length} of ${items.length} schedules failed, first: ${errors[0].message}`);
-    return results as (Result | BosingakError)[];
+    if (results.some((result) => result instanceof BosingakError)) throw new BatchError(results);
+    return results as Result[];
   });
 }
 

@@ -7,7 +7,7 @@ import { scheduleMany } from './batch.js';
 import { Calls } from './calls.js';
 import * as check from './checks.js';
 import { DeadLetterCalls } from './dead-letters.js';
-import { type BosingakError, IncompleteListError } from './errors.js';
+import { IncompleteListError } from './errors.js';
 import { type Interceptor, onlyTopic } from './interceptor.js';
 import type { ChildCounts, Debounced, Receipt, Rescheduled, Scheduled, Transacted, Trigger } from './models.js';
 import type * as given from './options.js';
@@ -63,11 +63,14 @@ export class Client {
     return this.calls.send(call, 'POST', 'triggers', { ...body, requestId: body.requestId ?? body.id });
   }
 
-  /** Schedules any number of triggers with few calls, and returns the result or the error of each, in order. */
+  /**
+   * Schedules any number of triggers with few calls, and returns their results in order. Each succeeds or fails by
+   * itself. If one fails, it throws a `BatchError`, whose `results` have the result or the error of each item.
+   */
   async scheduleMany<Payload = unknown, Output = unknown>(
     items: Iterable<given.Schedule<Payload, Output>>,
     options: given.CallOptions = {},
-  ): Promise<(Scheduled<Payload, Output> | BosingakError)[]> {
+  ): Promise<Scheduled<Payload, Output>[]> {
     return scheduleMany(this.calls, items, check.fields(CALL, options).signal);
   }
 

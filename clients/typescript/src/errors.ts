@@ -1,6 +1,6 @@
 /** The errors with which calls fail. */
 
-import type { HistoryGap, Receipt, Trigger } from './models.js';
+import type { HistoryGap, Receipt, Scheduled, Trigger } from './models.js';
 import { read } from './responses.js';
 
 /** An error response in the format `application/problem+json`. */
@@ -76,6 +76,21 @@ export class WaitTimeoutError extends BosingakError {
   trigger: Trigger | undefined;
 }
 
+/** At least one item of a batch has failed. The other items have taken effect. The `cause` is the first error. */
+export class BatchError extends BosingakError {
+  /** The result or the error of each item, in the order of the items. */
+  declare readonly results: readonly (Scheduled | BosingakError)[];
+
+  constructor(results: readonly (Scheduled | BosingakError)[]) {
+    const errors = results.filter((result) => result instanceof BosingakError);
+    const index = results.findIndex((result) => result instanceof BosingakError);
+    const message = `${errors.length} of ${results.length} items failed, first item ${index}: ${errors[0]?.message}`;
+    super(message, {}, { cause: errors[0] });
+    // Loggers print the enumerable properties of an error, and a batch may have thousands of results.
+    Object.defineProperty(this, 'results', { value: results, enumerable: false });
+  }
+}
+
 /** A list has yielded all the triggers that it found, but others may match. */
 export class IncompleteListError extends BosingakError {
   /**
@@ -116,7 +131,7 @@ export function brand(classes: Record<string, { prototype: Error }>): void {
 brand({
   BosingakError, ConfigurationError, InvalidError, UnauthenticatedError, PermissionDeniedError, NotFoundError,
   ConflictError, AlreadyExistsError, AlreadyFiredError, AlreadyEndedError, VersionMismatchError, QuotaExceededError,
-  UnavailableError, WaitTimeoutError, IncompleteListError,
+  UnavailableError, WaitTimeoutError, BatchError, IncompleteListError,
 });
 
 /** The class for a reason, or else for a status. */

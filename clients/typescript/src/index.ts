@@ -3,9 +3,9 @@
 export type { Logger } from './checks.js';
 export { Client, type ClientOptions } from './client.js';
 export {
-  AlreadyEndedError, AlreadyExistsError, AlreadyFiredError, BosingakError, ConfigurationError, ConflictError,
-  IncompleteListError, InvalidError, NotFoundError, PermissionDeniedError, QuotaExceededError, UnauthenticatedError,
-  UnavailableError, VersionMismatchError, WaitTimeoutError,
+  AlreadyEndedError, AlreadyExistsError, AlreadyFiredError, BatchError, BosingakError, ConfigurationError,
+  ConflictError, IncompleteListError, InvalidError, NotFoundError, PermissionDeniedError, QuotaExceededError,
+  UnauthenticatedError, UnavailableError, VersionMismatchError, WaitTimeoutError,
 } from './errors.js';
 export type { Call, Interceptor } from './interceptor.js';
 export type * from './models.js';

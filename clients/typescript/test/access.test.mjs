@@ -104,7 +104,7 @@ test('printed objects, errors and logs have no secret', async (t) => {
   const worker = new Worker(client).handle('t', () => {});
   const failing = new Client({ addresses: broken.address, apiKey, logger, timeout: '1ms' });
   const errors = [await client.get('absent').catch((error) => error), await probe(failing).catch((error) => error)];
-  errors.push(...(await failing.scheduleMany([{ topic: 't', after: '1s' }])));
-  assert.deepEqual(errors.map(({ name }) => name), ['NotFoundError', 'UnavailableError', 'UnavailableError']);
+  errors.push(await failing.scheduleMany([{ topic: 't', after: '1s' }]).catch((error) => error));
+  assert.deepEqual(errors.map(({ name }) => name), ['NotFoundError', 'UnavailableError', 'BatchError']);
   assertNoSecret([client, worker, failing, errors, logger.lines, JSON.stringify([client, worker, errors])]);
 });

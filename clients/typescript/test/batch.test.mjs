@@ -2,24 +2,27 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { inspect } from 'node:util';
 
-import { Client } from 'bosingak';
+import { BatchError, Client } from 'bosingak';
 
-import { fake, HANG_UP, problem, recorder } from './support.mjs';
+import { fake, HANG_UP, problem } from './support.mjs';
 
 const item = (id, more) => ({ topic: 't', id, after: '1h', ...more });
 const accept = ({ id }) => ({ response: { id } });
 const busy = (more) => ({ problem: { status: 503, reason: 'NO_LEADER', ...more } });
 
-/** Returns the results, the ids in each request, and the log. `respond` gets a request's items and its number. */
+/** Returns the results, any error, and the ids in each request. `respond` gets a request's items and its number. */
 async function run(t, items, respond = (sent) => sent.map(accept), timeout = '10s') {
   const node = await fake(t, ({ body }) => {
     const answer = respond(body.items, node.requests.length - 1);
     return Array.isArray(answer) ? { results: answer } : answer;
   });
-  const logger = recorder();
-  const results = await new Client({ addresses: node.address, logger, timeout }).scheduleMany(items);
-  return { results, sent: node.requests.map(({ body }) => body.items.map(({ id }) => id)), log: logger.lines };
+  const outcome = await new Client({ addresses: node.address, timeout }).scheduleMany(items).then(
+    (results) => ({ results }),
+    (error) => ({ results: error.results, error }),
+  );
+  return { ...outcome, sent: node.requests.map(({ body }) => body.items.map(({ id }) => id)) };
 }
 
 test('items are cut by count and by bytes', async (t) => {
@@ -35,17 +38,25 @@ test('items are cut by count and by bytes', async (t) => {
 test('only undecided items are sent again, before later ones of their ids and tags', async (t) => {
   const items = ['a{1}', 'b', 'a{1}', 'c{1}', 'd'].map((id) => item(id));
   const respond = (sent, call) => sent.map((one) => (call === 0 && one.id === 'a{1}' ? busy() : accept(one)));
-  const { results, sent, log } = await run(t, items, respond);
+  const { results, sent, error } = await run(t, items, respond);
   assert.deepEqual(sent, [['a{1}', 'b', 'd'], ['a{1}'], ['a{1}', 'c{1}']]);
-  assert.deepEqual([results.map(({ id }) => id), log], [items.map(({ id }) => id), []]);
+  assert.deepEqual([results.map(({ id }) => id), error], [items.map(({ id }) => id), undefined]);
 });
 
 test('after an outage, each item shows whether it may be stored', async (t) => {
   const items = [item('a'), item('a', { ifExists: 'replace', requestId: 'r' })];
-  const { results, log } = await run(t, items, (_, call) => (call === 0 ? HANG_UP : [busy({ retryAfter: '3600s' })]));
+  const { results } = await run(t, items, (_, call) => (call === 0 ? HANG_UP : [busy({ retryAfter: '3600s' })]));
   const shown = results.map(({ name, outcomeUnknown, requestId }) => [name, outcomeUnknown, requestId]);
   assert.deepEqual(shown, [['UnavailableError', true, 'a'], ['UnavailableError', false, 'r']]);
-  assert.match(log.join('\n'), /^bosingak: 2 of 2 schedules failed[^\n]*$/);
+});
+
+test('one failed item is an error with all results, which prints only the first failure', async (t) => {
+  const { error } = await run(t, [item('stored'), item('b', { topic: 'no topic' }), item('c')]);
+  assert.ok(error instanceof BatchError);
+  assert.deepEqual(error.results.map((one) => one.id ?? one.name), ['stored', 'InvalidError', 'c']);
+  assert.equal(error.cause, error.results[1]);
+  assert.equal(error.message, `1 of 3 items failed, first item 1: ${error.cause.message}`);
+  assert.doesNotMatch(inspect(error), /stored/);
 });
 
 test('one wait for the rate quota does not count towards the timeout', async (t) => {

@@ -177,7 +177,7 @@ test('a transaction has a result for each kind of operation', async () => {
 test('2,500 items of 2 KiB have a result each, despite an invalid topic and a dropped response', async (t) => {
   const [losing, requests] = await losingOne(t);
   const item = (_, n) => ({ topic: n === 1200 ? 'no topic' : 'many', after: '1h', payload: String(n).padEnd(2048) });
-  const results = await losing.scheduleMany(Array.from({ length: 2500 }, item));
+  const { results } = await losing.scheduleMany(Array.from({ length: 2500 }, item)).catch((error) => error);
   assert.deepEqual(results.flatMap((result, n) => (result instanceof Error ? [n] : [])), [1200]);
   assert.deepEqual([results.length, Object.keys(results[1200].fields)], [2500, ['topic']]);
   assert.deepEqual(requests[0].body, requests[1].body);
@@ -194,7 +194,8 @@ test('an item that only the node rejects fails alone, and items of one id apply 
   const tooMany = { topic: 'mail', dependsOn: Array.from({ length: 33 }, (_, n) => `{x}${n}`) };
   const noZone = { topic: 'mail', at: { dateTime: `${YEAR}-01-01T00:00`, timeZone: 'KST' } };
   const good = { topic: 'mail', after: '1h' };
-  const results = await client.scheduleMany([version('1'), tooMany, noZone, good, version('2')]);
+  const items = [version('1'), tooMany, noZone, good, version('2')];
+  const { results } = await client.scheduleMany(items).catch((error) => error);
   const kinds = results.map((result) => result.state ?? result.name);
   assert.deepEqual(kinds, ['scheduled', 'InvalidError', 'InvalidError', 'scheduled', 'scheduled']);
   assert.equal((await client.get('twice')).text(), '2');

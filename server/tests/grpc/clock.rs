@@ -207,8 +207,8 @@ async fn a_request_after_a_clock_advance_is_not_too_old() {
     let client = client::Client::builder().endpoints([address]).connect_lazy().expect("a client");
     let cancel = |id: &str| v1::CancelRequest { id: id.into(), ..Default::default() };
     within(client.cancel(cancel("x"))).await.expect("cancelled");
-    let both = within(client.batch_cancel(vec![cancel("x"), cancel("y")])).await.expect("answered");
-    let reasons = both.iter().map(|one| one.as_ref().err().and_then(client::Error::reason).cloned());
+    let both = within(client.batch_cancel(vec![cancel("x"), cancel("y")])).await.expect_err("x has ended");
+    let reasons = both.results().iter().map(|one| one.as_ref().err().and_then(client::Error::reason).cloned());
     assert_eq!(reasons.collect::<Vec<_>>(), [Some(client::Reason::AlreadyEnded), None]);
     one.stop().await;
 }

@@ -146,7 +146,7 @@ async fn the_client_transacts_and_replaces(client: &Client) {
     let request = |id: &str| describe(id).into_request().expect("whole");
     let cancel = v1::CancelRequest { id: "a-{c}".into(), ..Default::default() };
     let results = client.batch_schedule(vec![request("a-{c}"), request("a-{c}")]).await.expect("answered");
-    assert_eq!(results.into_iter().map(|result| result.expect("taken").existed).collect::<Vec<_>>(), [false, true]);
+    assert_eq!(results.into_iter().map(|result| result.existed).collect::<Vec<_>>(), [false, true]);
     let done = client.transact([request("b-{c}").into(), cancel.into()]).await.expect("applied");
     assert_eq!(done.results.len(), 2);
     assert_eq!(describe("a-{c}").send().await.expect_err("cancelled").reason(), Some(&Reason::AlreadyEnded));

@@ -178,9 +178,6 @@ def arguments(payload=None, max_attempts=None, **options):
 
 
 def all_scheduled(results):
-    for result in results:
-        if isinstance(result, bosingak.BosingakError):
-            raise result
     return {"ids": [made.id for made in results], "generations": [str(made.generation) for made in results]}
 
 
@@ -220,11 +217,18 @@ def describe(error):
     }
 
 
+def describe_batch(error):
+    results = [one.id if isinstance(one, bosingak.Scheduled) else describe(one)["error"] for one in error.results]
+    return describe(error.__cause__) | {"results": results}
+
+
 def serve(driver: Calls) -> None:
     for line in sys.stdin:
         command = json.loads(line)
         try:
             reply = getattr(driver, command.pop("op"))(**command) or {}
+        except bosingak.BatchError as error:
+            reply = describe_batch(error)
         except bosingak.BosingakError as error:
             reply = describe(error)
         print(json.dumps(reply), flush=True)

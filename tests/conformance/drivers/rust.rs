@@ -268,7 +268,10 @@ async fn schedule_all(client: &Client, command: &Command) -> Result<Value, Error
         }
     } else {
         for chunk in items.chunks(1_000) {
-            made.extend(client.batch_schedule(chunk.to_vec()).await?.into_iter().collect::<Result<Vec<_>, _>>()?);
+            match client.batch_schedule(chunk.to_vec()).await {
+                Ok(scheduled) => made.extend(scheduled),
+                Err(error) => return Ok(describe_batch(error)),
+            }
         }
     }
     let (ids, generations): (Vec<_>, Vec<_>) = made.into_iter().map(|one| (one.id, one.generation.to_string())).unzip();
@@ -350,6 +353,17 @@ fn child_counts(v1::ChildCounts { closed, total, pending, completed, failed, can
 fn receipt(receipt: &v1::Receipt) -> Value {
     let outcome = receipt.outcome().as_str_name().trim_start_matches("OUTCOME_");
     json!({"outcome": outcome, "generation": receipt.generation.to_string()})
+}
+
+fn describe_batch(error: client::BatchError<v1::ScheduleResponse>) -> Value {
+    let id_or_error = |result: &Result<v1::ScheduleResponse, Error>| match result {
+        Ok(made) => json!(made.id),
+        Err(error) => describe(error)["error"].take(),
+    };
+    let results: Value = error.results().iter().map(id_or_error).collect();
+    let mut reply = describe(&error.into());
+    reply["results"] = results;
+    reply
 }
 
 fn describe(error: &Error) -> Value {

@@ -14,8 +14,8 @@ The values of `op`, with their fields (optional ones in brackets) and replies:
   call
 - `schedule`: `topic`, (`after`, `id`, `payload` or `json`, `traceparent`, `max_attempts`, and the links as in
   Python) -> `id`, `generation`, `replayed`
-- `schedule_many`, `transact`: `items`, each with the fields of `schedule` -> `ids`, `generations`; or the first
-  error
+- `schedule_many`, `transact`: `items`, each with the fields of `schedule` -> `ids`, `generations`. If the library
+  raises its batch error, the reply describes the first failed item, and `results` has the id or the `error` of each
 - `close_children`: `id` -> `child_counts`
 - `reschedule`: `id`, `after`, (the expected `generation`) -> `generation`
 - `cancel`, `abort`: `id`, (for `cancel`, the expected `generation`) -> `receipt`, with `outcome` and `generation`

@@ -10,7 +10,7 @@ use tables::message::Audience;
 
 use super::used_ids::{cancelled_result, id_conflict_result};
 use super::{ImportTarget, probe_topic_denial};
-use crate::scheduling::trigger::state_name;
+use crate::scheduling::trigger::{item_results, state_name};
 
 impl ImportTarget for TriggerImport {
     const NAME: &'static str = "triggers";
@@ -55,9 +55,7 @@ impl ImportTarget for TriggerImport {
     }
 
     async fn send(client: &Client, requests: Vec<ScheduleRequest>) -> Vec<Result<RowOutcomeAndNote, Error>> {
-        let count = requests.len();
-        let responses = client.batch_schedule(requests).await.unwrap_or_else(|error| vec![Err(error); count]);
-        responses
+        item_results(client.batch_schedule(requests).await)
             .into_iter()
             .map(|response| response.map(|response| result_after_scheduling(response.state())))
             .collect()

@@ -14,7 +14,6 @@ from ._batch import Schedule
 from ._calendars import CalendarCalls
 from ._client import Client
 from ._dead_letters import DeadLetterCalls
-from ._errors import BosingakError
 from ._executor import DaemonExecutor
 from ._interceptor import Call, Interceptor
 from ._models import Duration, Event, Scheduled, Trigger
@@ -159,7 +158,7 @@ class AsyncClient(_AsyncCalls):
         self._threads.close()
         self._waits.close()
 
-    async def schedule_many(self, items: Iterable[Schedule]) -> list[Scheduled | BosingakError]:
+    async def schedule_many(self, items: Iterable[Schedule]) -> list[Scheduled]:
         """Like `Client.schedule_many`. It reads the items in the caller's thread, to which a cursor may be bound."""
         return await self._threads.run(functools.partial(self._client.schedule_many, list(items)))
 

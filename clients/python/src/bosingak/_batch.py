@@ -11,9 +11,8 @@ from datetime import datetime
 from typing import Unpack
 
 from . import _requests
-from ._errors import BosingakError, InvalidError, PermissionDeniedError, UnavailableError, of_problem
+from ._errors import BatchError, BosingakError, InvalidError, PermissionDeniedError, UnavailableError, of_problem
 from ._interceptor import Call, Interceptors, only_topic
-from ._log import log
 from ._models import Duration, LocalTime, Scheduled
 from ._requests import IfExists, LinkedContent
 from ._transport import BODY_BYTES_MAX, Transport, backoffs
@@ -83,9 +82,7 @@ class _Item:
         return error
 
 
-def schedule_many(
-    transport: Transport, interceptors: Interceptors, requests: Iterable[Schedule]
-) -> list[Scheduled | BosingakError]:
+def schedule_many(transport: Transport, interceptors: Interceptors, requests: Iterable[Schedule]) -> list[Scheduled]:
     requests = list(requests)
     for place, request in enumerate(requests):
         if not isinstance(request, Schedule):
@@ -94,9 +91,7 @@ def schedule_many(
     return interceptors.run(call, lambda traceparent: _schedule(transport, requests, traceparent))
 
 
-def _schedule(
-    transport: Transport, requests: list[Schedule], traceparent: str | None
-) -> list[Scheduled | BosingakError]:
+def _schedule(transport: Transport, requests: list[Schedule], traceparent: str | None) -> list[Scheduled]:
     unsent = UnavailableError("the item was not sent, because the cluster was unavailable for an earlier one")
     items = [_Item(request, request._body, unsent) for request in requests]
     if traceparent:
@@ -108,11 +103,18 @@ def _schedule(
     for batch in _batches(items):
         if not _decide(transport, batch):
             break
-    results = [item.final_result() for item in items]
-    if failed := [item for item in items if isinstance(item.result, BosingakError)]:
-        first = failed[0]
-        log.warning("%d of %d schedules failed, first %s: %s", len(failed), len(items), first.request.id, first.result)
-    return results
+    return _require_all_scheduled([item.final_result() for item in items])
+
+
+def _require_all_scheduled(results: list[Scheduled | BosingakError]) -> list[Scheduled]:
+    scheduled = [result for result in results if isinstance(result, Scheduled)]
+    for index, result in enumerate(results):
+        if isinstance(result, BosingakError):
+            failed_count = len(results) - len(scheduled)
+            error = BatchError(f"{failed_count} of {len(results)} items failed, first item {index}: {result}")
+            error.results = tuple(results)
+            raise error from result
+    return scheduled
 
 
 def _batches(items: list[_Item]) -> Iterator[list[_Item]]:

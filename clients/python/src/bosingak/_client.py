@@ -15,7 +15,6 @@ from ._batch import Schedule
 from ._calendars import CalendarCalls
 from ._dead_letters import DeadLetterCalls
 from ._errors import (
-    BosingakError,
     ConfigurationError,
     UnavailableError,
     incomplete,
@@ -115,11 +114,13 @@ class Client:
             error.request_id = body.get("requestId") or body["id"]
             raise
 
-    def schedule_many(self, items: Iterable[Schedule]) -> list[Scheduled | BosingakError]:
-        """Schedules any number of triggers with few calls, and returns the result or the error of each, in order.
+    def schedule_many(self, items: Iterable[Schedule]) -> list[Scheduled]:
+        """Schedules any number of triggers with few calls, and returns their results in order.
 
         It reads all items before it sends one. Each succeeds or fails by itself, and those of one id apply in order.
-        Transient failures are retried. When the timeout passes without progress, all remaining items get an
+        If an item fails, it raises `BatchError`, whose `results` have the result or the error of each item.
+
+        Transient failures are retried. When the timeout passes without progress, all remaining items fail with an
         `UnavailableError`; pass the same objects again to retry them.
         """
         return _batch.schedule_many(self._transport, self._interceptors, items)

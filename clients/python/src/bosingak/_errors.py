@@ -1,6 +1,6 @@
 """The exceptions that calls raise."""
 
-from ._models import HistoryGap, Json, Receipt, Trigger, seconds
+from ._models import HistoryGap, Json, Receipt, Scheduled, Trigger, seconds
 
 
 class BosingakError(Exception):
@@ -91,6 +91,16 @@ class WaitTimeoutError(BosingakError, TimeoutError):
     """
 
     trigger: Trigger | None = None
+
+
+class BatchError(BosingakError):
+    """At least one item of a batch has failed. The other items have taken effect.
+
+    Attributes:
+        results: The result or the error of each item, in the order of the items.
+    """
+
+    results: tuple[Scheduled | BosingakError, ...] = ()
 
 
 class IncompleteListError(BosingakError):

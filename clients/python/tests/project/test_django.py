@@ -46,7 +46,7 @@ def test_exactly_the_committed_rows_are_scheduled(bosingak_node: DevNode) -> Non
         PendingJob.objects.create(topic="no topic"),
         PendingJob.objects.create(topic="mail", payload="x" * 2_000_000),
     ]
-    overdue = bosingak_node.now() - timedelta(days=400)
+    overdue = bosingak_node.now() - timedelta(days=20)
     PendingJob.objects.bulk_create(PendingJob(topic="mail", payload=n, due=overdue) for n in range(600))
     with transaction.atomic():
         PendingJob.objects.create(topic="mail", payload=-1)

@@ -2,6 +2,7 @@
 //!
 //! A **round** is one such call, with the items that are still to be sent.
 
+use std::fmt;
 use std::time::Duration;
 
 use proto::v1::{
@@ -13,6 +14,59 @@ use super::triggers::scheduler_stub;
 use crate::call::{CallOptions, Client};
 use crate::error::{Error, Repeat, unknown_item_outcome_error};
 use crate::retry::error_for_all_attempts;
+
+/// The error of a batch in which at least one item has failed. The other items have taken effect.
+///
+/// In a function that returns an [`Error`], `?` converts it to the error of the first failed item.
+#[derive(Clone)]
+pub struct BatchError<T> {
+    results: Vec<Result<T, Error>>,
+}
+
+impl<T> BatchError<T> {
+    /// Returns the result of each item, in request order.
+    pub fn results(&self) -> &[Result<T, Error>] {
+        &self.results
+    }
+
+    /// Returns the result of each item, in request order, and consumes the error.
+    pub fn into_results(self) -> Vec<Result<T, Error>> {
+        self.results
+    }
+
+    fn first_failure(&self) -> (usize, &Error) {
+        for (index, result) in self.results.iter().enumerate() {
+            if let Err(error) = result {
+                return (index, error);
+            }
+        }
+        unreachable!("a batch error has a failed item")
+    }
+}
+
+impl<T> fmt::Display for BatchError<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let failed_count = self.results.iter().filter(|result| result.is_err()).count();
+        let (index, error) = self.first_failure();
+        write!(f, "{failed_count} of {} items failed, first item {index}: {error}", self.results.len())
+    }
+}
+
+/// Leaves out the results, so that a panic or a log line does not print a thousand of them.
+impl<T> fmt::Debug for BatchError<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "BatchError({self})")
+    }
+}
+
+impl<T> std::error::Error for BatchError<T> {}
+
+impl<T> From<BatchError<T>> for Error {
+    fn from(batch: BatchError<T>) -> Error {
+        let (_, error) = batch.first_failure();
+        error.clone()
+    }
+}
 
 /// The results of a batch's items so far, in request order.
 struct BatchResults<T> {
@@ -80,16 +134,16 @@ impl<T> BatchResults<T> {
 impl Client {
     /// Schedules up to 1,000 triggers, and returns their results in request order. The batch is not atomic.
     ///
-    /// Every `Ok` is durable. Items with a retryable error are retried until the call's deadline. An item's error
-    /// reports [`Repeat::NotExecuted`] only if no attempt can have taken effect. An outer error means that no item has
-    /// a known outcome.
+    /// If an item fails, the call returns a [`BatchError`] with the result of each item. Every `Ok` among them is
+    /// durable. Items with a retryable error are retried until the call's deadline. An item's error reports
+    /// [`Repeat::NotExecuted`] only if no attempt can have taken effect.
     ///
     /// Linked items, whose ids have the same `{tag}`, take effect in request order, also through retries. So an item
     /// can depend on an earlier one, or be its child.
     pub async fn batch_schedule(
         &self,
         mut items: Vec<ScheduleRequest>,
-    ) -> Result<Vec<Result<ScheduleResponse, Error>>, Error> {
+    ) -> Result<Vec<ScheduleResponse>, BatchError<ScheduleResponse>> {
         for item in &mut items {
             self.fill_schedule_defaults(item);
         }
@@ -117,7 +171,7 @@ impl Client {
     pub async fn batch_cancel(
         &self,
         mut items: Vec<CancelRequest>,
-    ) -> Result<Vec<Result<CancelResponse, Error>>, Error> {
+    ) -> Result<Vec<CancelResponse>, BatchError<CancelResponse>> {
         for item in &mut items {
             self.fill_namespace_and_generated_id(&mut item.namespace, &mut item.request_id);
         }
@@ -140,7 +194,7 @@ impl Client {
         self.send_in_rounds(items, send).await
     }
 
-    async fn send_in_rounds<Item, T, F, Fut>(&self, items: Vec<Item>, send: F) -> Result<Vec<Result<T, Error>>, Error>
+    async fn send_in_rounds<Item, T, F, Fut>(&self, items: Vec<Item>, send: F) -> Result<Vec<T>, BatchError<T>>
     where
         Item: Clone,
         F: Fn(Vec<Item>) -> Fut,
@@ -156,12 +210,11 @@ impl Client {
             }
             match send(round).await {
                 Ok(outcomes) => results.record_round(outcomes),
-                // Keep the results of the earlier rounds.
-                Err(error) if round_number > 1 => {
+                // The call has used up its own retries.
+                Err(error) => {
                     results.fail_round(&error);
                     break;
                 }
-                Err(error) => return Err(error),
             }
             let backoff = self.policy.backoff.delay(round_number, rand::random());
             let wait = results.requested_wait().unwrap_or_default().saturating_add(backoff);
@@ -173,7 +226,11 @@ impl Client {
             }
             tokio::time::sleep(wait).await;
         }
-        Ok(results.finish())
+        let results = results.finish();
+        if results.iter().any(Result::is_err) {
+            return Err(BatchError { results });
+        }
+        Ok(results.into_iter().flatten().collect())
     }
 }
 

@@ -4,7 +4,7 @@
 //! sends a list of items, while `bulk` changes all triggers that match a filter. `work` has the low-level calls of
 //! executors.
 
-mod batch;
+pub(crate) mod batch;
 mod bulk;
 mod dead_letters;
 pub(crate) mod links;

@@ -101,12 +101,8 @@ function options(command: Command): ScheduleOptions {
   };
 }
 
-function allScheduled(results: (Scheduled | Error | undefined)[]) {
-  const made = results.map((result) => {
-    if (!result || result instanceof Error) throw result;
-    return result;
-  });
-  return { ids: made.map(({ id }) => id), generations: made.map(({ generation }) => generation) };
+function allScheduled(made: (Scheduled | undefined)[]) {
+  return { ids: made.map((one) => one?.id), generations: made.map((one) => one?.generation) };
 }
 
 function trigger({ id, state, payload, output, progress, blocked, childCounts }: Trigger) {
@@ -139,8 +135,12 @@ function receipt(decision?: Receipt) {
   return { receipt: decision && { outcome: decision.outcome.toUpperCase(), generation: decision.generation } };
 }
 
-function describe(error: unknown) {
+function describe(error: unknown): Record<string, unknown> {
   if (!(error instanceof bosingak.BosingakError)) throw error;
+  if (error instanceof bosingak.BatchError) {
+    const results = error.results.map((one) => (one instanceof Error ? describe(one).error : one.id));
+    return { ...describe(error.cause), results };
+  }
   return {
     error: ERRORS.get(error.constructor) ?? error.reason,
     message: error.message,

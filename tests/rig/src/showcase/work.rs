@@ -61,7 +61,7 @@ pub async fn schedule(client: &Client, midnight: Timestamp) -> Result<()> {
     });
     let reminders = (0..).zip(times).map(|(number, minutes)| trigger("cart.reminder", number, minutes));
     for batch in webhooks.chain(points).chain(reminders).collect::<Vec<_>>().chunks(1_000) {
-        client.batch_schedule(batch.to_vec()).await?.into_iter().try_for_each(|result| result.map(drop))?;
+        client.batch_schedule(batch.to_vec()).await?;
     }
     let series = Series {
         id: "daily-report".into(),

@@ -1,6 +1,6 @@
 //! Commands that take many triggers and report a result for each.
 
-use client::{Error, Reason};
+use client::{BatchError, Error, Reason};
 use proto::v1::CancelRequest;
 use serde_json::{Value, json};
 
@@ -44,6 +44,14 @@ pub fn require_one_id_if_generation_given(ids: &[String], expected: u64) -> Resu
     }
 }
 
+/// Returns the result of each item of a batch, whether or not some have failed.
+pub fn item_results<T>(batch: Result<Vec<T>, BatchError<T>>) -> Vec<Result<T, Error>> {
+    match batch {
+        Ok(responses) => responses.into_iter().map(Ok).collect(),
+        Err(error) => error.into_results(),
+    }
+}
+
 fn is_request_id_too_old<T>(response: &Result<T, Error>) -> bool {
     matches!(response, Err(error) if error.reason() == Some(&Reason::RequestTooOld))
 }
@@ -58,19 +66,14 @@ pub async fn cancel(context: &mut Context, options: TriggerIds) -> Result<u8, Fa
             expected_generation: options.expected,
             ..CancelRequest::default()
         };
-        let mut responses = context.client.batch_cancel(chunk.iter().map(cancel_request).collect()).await;
-        if responses.as_ref().is_ok_and(|responses| responses.iter().all(is_request_id_too_old)) {
+        let mut responses = item_results(context.client.batch_cancel(chunk.iter().map(cancel_request).collect()).await);
+        if responses.iter().all(is_request_id_too_old) {
             // Request ids carry the client's time, and the server rejected all of them because this clock is behind.
             // The client has learned the server's time from that response, so try again with new ids.
-            responses = context.client.batch_cancel(chunk.iter().map(cancel_request).collect()).await;
+            responses = item_results(context.client.batch_cancel(chunk.iter().map(cancel_request).collect()).await);
         }
-        match responses {
-            Ok(responses) => {
-                for (id, response) in chunk.iter().zip(responses) {
-                    results.record(id, response, |_| format!("{} is cancelled", escape_controls(id)))?;
-                }
-            }
-            Err(error) => chunk.iter().for_each(|id| results.record_failure(id, error.clone())),
+        for (id, response) in chunk.iter().zip(responses) {
+            results.record(id, response, |_| format!("{} is cancelled", escape_controls(id)))?;
         }
     }
     if ids.len() > 1 {

@@ -31,7 +31,7 @@ use crate::common::table::escape_controls;
 use crate::common::when::WhenOptions;
 use crate::common::{Context, duration, timestamp};
 
-pub use batch::{BatchResults, require_one_id_if_generation_given};
+pub use batch::{BatchResults, item_results, require_one_id_if_generation_given};
 
 const NOT_FOUND_NOTE: &str = "it may have run: a trigger that has ended is kept only for its retention";
 

@@ -19,7 +19,7 @@ use crate::common::table::escape_controls;
 use crate::common::when::WhenOptions;
 use crate::common::{Context, duration, json, text_file, timestamp, when as time_arguments};
 use crate::scheduling::retry::RetryOptions;
-use crate::scheduling::trigger::batch::BatchResults;
+use crate::scheduling::trigger::batch::{BatchResults, item_results};
 use crate::scheduling::trigger::links::Links;
 use crate::scheduling::trigger::list::{label_map, parse_label};
 use crate::scheduling::trigger::state_name;
@@ -253,7 +253,7 @@ async fn schedule_batch(context: &mut Context, file: &Path, if_exists: IfExists)
         let sent = chunk.iter().zip(&earlier_errors).filter(|(_, error)| error.is_none()).map(|(item, _)| item.clone());
         let responses = context.client.batch_schedule(sent.collect()).await;
         // Every item has an id, given or generated. Report it, so that the caller can retry safely.
-        let mut responses = responses.unwrap_or_else(|error| vec![Err(error); chunk.len()]).into_iter();
+        let mut responses = item_results(responses).into_iter();
         // An item that was left out gets the earlier error of its concurrency key.
         for (item, held_back) in chunk.iter().zip(earlier_errors) {
             match held_back.map(Err).or_else(|| responses.next()).expect("every item that was sent has a result") {
