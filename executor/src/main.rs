@@ -13,6 +13,7 @@ use anyhow::Context;
 use clap::{CommandFactory, Parser};
 use executor::Reloader;
 use executor::options::WorkerOptions;
+use input::environment::unless_empty;
 
 /// One message causes hundreds of small allocations. With glibc's allocator, they cost executors and fake providers a
 /// fifth of their CPU time.
@@ -38,16 +39,16 @@ const VERSION: &str = match option_env!("BOSINGAK_BUILD_VERSION") {
 #[command(name = "bosingak-executor", version = VERSION)]
 struct Args {
     /// Addresses of the cluster's nodes, separated by commas [default: those of --access, or `http://127.0.0.1:7300`].
-    #[arg(long, env = "BOSINGAK_ADDRESS")]
+    #[arg(long, env = unless_empty("BOSINGAK_ADDRESS"))]
     address: Option<String>,
     /// Access file with addresses, CA, certificate and API key; see `bosingak setup`.
-    #[arg(long, env = "BOSINGAK_ACCESS", value_name = "FILE")]
+    #[arg(long, env = unless_empty("BOSINGAK_ACCESS"), value_name = "FILE")]
     access: Option<std::path::PathBuf>,
     /// Namespace whose triggers to process.
-    #[arg(short, long, env = "BOSINGAK_NAMESPACE", default_value = "default")]
+    #[arg(short, long, env = unless_empty("BOSINGAK_NAMESPACE"), default_value = "default")]
     namespace: String,
     /// File that contains the API key, as one line of the form ID.SECRET.
-    #[arg(long, env = "BOSINGAK_API_KEY_FILE", value_name = "FILE")]
+    #[arg(long, env = unless_empty("BOSINGAK_API_KEY_FILE"), value_name = "FILE")]
     api_key_file: Option<std::path::PathBuf>,
     #[command(flatten)]
     worker: WorkerOptions,

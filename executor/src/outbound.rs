@@ -103,7 +103,7 @@ pub(crate) fn is_loopback(url: &Url) -> bool {
 fn proxy_variable(url: &Url) -> Option<String> {
     let names = [url.scheme(), "all"].map(|scheme| format!("{scheme}_proxy"));
     let mut names = names.into_iter().flat_map(|name| [name.to_uppercase(), name]);
-    names.find(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))
+    names.find(|name| input::environment::is_set(name))
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ pub fn reexec_if_memory_is_low() {
     let has_little_memory =
         node::config::process_memory_limit_bytes().is_some_and(|bytes| bytes <= LOW_MEMORY_BYTES_MAX);
     if has_little_memory
-        && std::env::var_os(JEMALLOC_VARIABLE).is_none()
+        && !input::environment::is_set(JEMALLOC_VARIABLE)
         && let Ok(program) = std::env::current_exe()
     {
         let mut arguments = std::env::args_os();

@@ -8,6 +8,7 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 /// Notifies the service manager, if there is one, that the node has started.
 pub fn notify_ready() {
     if let Some(socket) = std::env::var_os("NOTIFY_SOCKET")
+        && !socket.is_empty()
         && let Err(error) = send(&socket, b"READY=1\n")
     {
         tracing::warn!(%error, ?socket, "cannot notify systemd that the node is ready");

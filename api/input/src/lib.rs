@@ -17,11 +17,13 @@
 //! - [`lunar`], [`lunar_formats`]: the Korean lunar calendar, and its dates as people type them.
 //! - [`rrule`]: recurrence rules, for series and iCalendar files.
 //! - [`mod@file`]: text encodings.
+//! - [`environment`]: environment variables.
 //! - [`key_file`]: the lines of payload keys and gift keys.
 
 pub mod contact;
 pub mod date_formats;
 pub mod duration;
+pub mod environment;
 pub mod file;
 pub mod key_file;
 pub mod link;

@@ -13,9 +13,13 @@ use tracing_subscriber::fmt::format::{DefaultFields, Format};
 
 pub use queue::{FlushOnDrop, Stderr, dropped_lines, flush, has_queue, start_queue};
 
-/// Starts logging as text. `BOSINGAK_LOG` overrides the default filter.
+/// Starts logging as text. `BOSINGAK_LOG` overrides the default filter, unless it is empty or invalid.
 pub fn init(default_filter: &str) {
-    subscriber(EnvFilter::try_from_env("BOSINGAK_LOG").unwrap_or_else(|_| default_filter.into())).init();
+    let filter = match std::env::var("BOSINGAK_LOG") {
+        Ok(text) if !text.is_empty() => EnvFilter::try_new(text).ok(),
+        _ => None,
+    };
+    subscriber(filter.unwrap_or_else(|| default_filter.into())).init();
 }
 
 /// Returns the builder of a subscriber that writes to [`Stderr`].

@@ -38,8 +38,9 @@ export type Access = ReturnType<typeof resolve>;
 
 /** @internal */
 export function resolve({ addresses, access, apiKey, tls }: check.Checked<typeof ACCESS>) {
+  const isExplicit = Boolean(addresses || access);
   // This keeps a key that is meant for one cluster from being sent to another.
-  if (!addresses && !access) {
+  if (!isExplicit) {
     const { BOSINGAK_ADDRESS: listed, BOSINGAK_ACCESS: path, BOSINGAK_API_KEY_FILE: keyPath } = process.env;
     addresses = listed ? [listed] : undefined;
     access = path && ACCESS.access('BOSINGAK_ACCESS', path);
@@ -55,6 +56,7 @@ export function resolve({ addresses, access, apiKey, tls }: check.Checked<typeof
     addresses: names.map((name) => address(name, tls ? 'https' : 'http')),
     tls: tls && secureContext(tls, source),
     apiKey: apiKey ?? file.api_key,
+    isExplicit,
   };
 }
 

@@ -11,6 +11,7 @@ import { ConfigurationError, safely } from './errors.js';
 import type { Duration } from './models.js';
 import { pause, performance } from './time.js';
 import { topicName, type TopicOrName } from './topic.js';
+import { testNodes } from './transport.js';
 import { Delivery } from './worker/delivery.js';
 import { Lease } from './worker/lease.js';
 import type { Worker } from './worker/worker.js';
@@ -28,7 +29,9 @@ export class DevNode {
   constructor(address: string, kill: () => unknown) {
     this.address = address;
     this.client = this.#connect();
-    this.#cleanup = [kill];
+    const { transport } = this.client.calls;
+    testNodes.push(transport);
+    this.#cleanup = [kill, () => testNodes.splice(testNodes.indexOf(transport), 1)];
     const variables = { BOSINGAK_ADDRESS: address, BOSINGAK_ACCESS: '', BOSINGAK_API_KEY_FILE: '' };
     for (const [name, value] of Object.entries(variables)) {
       const before = process.env[name];
@@ -89,7 +92,10 @@ export class DevNode {
   }
 }
 
-/** Starts an empty node whose clock begins at `start`, or now. Until it stops, a `new Client()` connects to it. */
+/**
+ * Starts an empty node whose clock begins at `start`, or now. Until it stops, every client without an explicit address
+ * calls it, also one that was created earlier.
+ */
 export async function startNode(options: { start?: Date } = {}): Promise<DevNode> {
   const { start } = check.fields({ start: check.moment }, options);
   const program = process.env.BOSINGAKD || safely(() => require.resolve(`${SERVER_PACKAGE}/bosingakd`)) || 'bosingakd';

@@ -9,16 +9,24 @@ import { Turns } from './turns.js';
 
 export const BODY_BYTES_MAX = 1 << 20;
 
+/**
+ * The connections to the running nodes of `startNode`. The last one gets the requests of all clients without an
+ * explicit address, so that a test cannot reach the cluster of the developer's shell.
+ */
+export const testNodes: Transport[] = [];
+
 /** The nodes of a cluster, for one namespace. It uses one node until that node fails. */
 export class Transport {
   readonly #connections: Connections;
   readonly #turns = new Turns();
   readonly #nodes: readonly URL[];
+  readonly #isExplicit: boolean;
   #current: URL;
 
   constructor(access: Access, readonly namespace: string, readonly timeoutMs: number) {
     this.#connections = new Connections(access);
     this.#nodes = access.addresses;
+    this.#isExplicit = access.isExplicit;
     this.#current = this.#nodes[Math.floor(Math.random() * this.#nodes.length)] as URL;
   }
 
@@ -37,6 +45,8 @@ export class Transport {
 
   /** Returns the response, and the node that has sent it. */
   async exchange<T>(request: Request): Promise<{ node: URL; answer: T }> {
+    const testNode = this.#isExplicit ? undefined : testNodes.at(-1);
+    if (testNode) return testNode.exchange({ ...request, path: this.#url(request), query: {} });
     const asked = performance.now();
     if (request.timeoutMs) return this.#retry(request, asked);
     const endTurn = await this.#turns.take(request.signal);

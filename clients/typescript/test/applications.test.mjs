@@ -58,7 +58,7 @@ test("a test's worker keeps its namespace, and leaves the jobs of its client's o
     await node?.stop();
     await own.stop();
   });
-  const client = new Client({ namespace: 'shop' });
+  const client = new Client({ addresses: own.address, namespace: 'shop' });
   await client.schedule('mail', { id: 'real', after: '0s' });
 
   node = await startNode();
@@ -71,6 +71,32 @@ test("a test's worker keeps its namespace, and leaves the jobs of its client's o
 
   assert.deepEqual(runs, ['attached', 'new']);
   assert.equal((await client.get('real')).delivered, false);
+});
+
+test('only clients without an explicit address follow the running node', async (t) => {
+  const ofShell = await startNode();
+  let node;
+  t.after(async () => {
+    await node?.stop();
+    await ofShell.stop();
+  });
+  const implicit = new Client({ namespace: 'shop' });
+  const explicit = new Client({ addresses: ofShell.address, namespace: 'shop' });
+  const idsOf = async (client) => {
+    const ids = [];
+    for await (const { id } of client.list({ topic: 'mail' })) ids.push(id);
+    return ids.sort();
+  };
+
+  node = await startNode();
+  await implicit.schedule('mail', { id: 'during', after: '1h' });
+  await implicit.schedule('other', { after: '1h' });
+  await explicit.schedule('mail', { id: 'explicit', after: '1h' });
+  assert.deepEqual(await idsOf(implicit), ['during']);
+  await node.stop();
+
+  await implicit.schedule('mail', { id: 'after', after: '1h' });
+  assert.deepEqual(await idsOf(explicit), ['after', 'explicit']);
 });
 
 test('a node that exits is an error', async () => {

@@ -42,7 +42,8 @@ pub struct Timeline {
 
 impl Timeline {
     pub fn new(aloud: bool) -> Result<Self> {
-        let bold = aloud && std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
+        let allows_colour = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+        let bold = aloud && std::io::stdout().is_terminal() && allows_colour;
         Ok(Timeline {
             entries: Vec::new(),
             told: BTreeSet::new(),

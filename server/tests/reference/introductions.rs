@@ -15,6 +15,7 @@ An option can be set in three places. A flag overrides the environment, and the 
 - A duration has the units `ms`, `s`, `m`, `h`, `d` or `w`, as in `500ms` or `1m30s`.
 - A size is a whole number with `B`, `KiB`, `MiB`, `GiB` or `TiB`, as in `64MiB`.
 - A list is an array in the file. In a flag or in the environment, separate its items with commas.
+- An empty environment variable counts as unset. To clear an option of the file, use a flag such as `--set node.zone=`.
 - With port 0 in an address, the system chooses a free port.
 - A relative path of a key or certificate is looked up in the working directory, then beside the file that sets it.
 

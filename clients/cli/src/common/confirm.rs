@@ -34,7 +34,7 @@ impl ConfirmOption {
     }
 
     fn is_preapproved(self) -> bool {
-        self.yes || std::env::var_os("CI").is_some()
+        self.yes || input::environment::is_set("CI")
     }
 
     /// Asks for confirmation on a terminal, and fails if there is no terminal. `action` names the action, as in

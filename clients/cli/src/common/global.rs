@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use input::environment::unless_empty;
+
 use crate::common::duration;
 use crate::common::format::Format;
 
@@ -10,16 +12,16 @@ use crate::common::format::Format;
 #[command(next_help_heading = "Global options")]
 pub struct GlobalOptions {
     /// The nodes of the cluster, separated by commas (default: those of --access, or `http://127.0.0.1:7300`).
-    #[arg(long, global = true, env = "BOSINGAK_ADDRESS")]
+    #[arg(long, global = true, env = unless_empty("BOSINGAK_ADDRESS"))]
     pub address: Option<String>,
     /// An access file with addresses, CA, certificate and API key; see `bosingak setup`.
-    #[arg(long, global = true, env = "BOSINGAK_ACCESS", value_name = "FILE")]
+    #[arg(long, global = true, env = unless_empty("BOSINGAK_ACCESS"), value_name = "FILE")]
     pub access: Option<PathBuf>,
     /// The namespace (tenant) to work in.
-    #[arg(short, long, global = true, env = "BOSINGAK_NAMESPACE", default_value = "default")]
+    #[arg(short, long, global = true, env = unless_empty("BOSINGAK_NAMESPACE"), default_value = "default")]
     pub namespace: String,
     /// A file with the API key, as ID.SECRET on one line; see `bosingak api-key new`.
-    #[arg(long, global = true, env = "BOSINGAK_API_KEY_FILE", value_name = "FILE")]
+    #[arg(long, global = true, env = unless_empty("BOSINGAK_API_KEY_FILE"), value_name = "FILE")]
     pub api_key_file: Option<PathBuf>,
     /// The output format.
     #[arg(short, long, global = true, value_enum, value_name = "FORMAT", default_value_t = Format::Table)]

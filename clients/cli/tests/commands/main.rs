@@ -4,6 +4,7 @@
 //! tests in `tests/e2e` run the program against real nodes.
 
 mod commerce;
+mod environment;
 mod every_command;
 mod executor;
 mod failures;

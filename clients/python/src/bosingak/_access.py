@@ -21,18 +21,23 @@ _TEXT_FIELDS = ("api_key", "ca", "certificate", "private_key")
 
 @dataclass(frozen=True)
 class Access:
-    """Validated settings. With `tls`, all addresses use https; without it, none does."""
+    """Validated settings. With `tls`, all addresses use https; without it, none does.
+
+    `is_explicit` is false if the caller has passed neither addresses nor an access file.
+    """
 
     addresses: list[str]
     tls: ssl.SSLContext | None
     api_key: str | None = field(repr=False)
+    is_explicit: bool
 
 
 def resolve(
     addresses: str | Sequence[str] | None, path: FilePath | None, api_key: str | None, tls: ssl.SSLContext | None
 ) -> Access:
     """Merges the settings. Arguments override the file. The environment is used only without `addresses` and `path`."""
-    if addresses is None and path is None:
+    is_explicit = addresses is not None or path is not None
+    if not is_explicit:
         # This keeps a key that is meant for one cluster from being sent to another.
         addresses, path = os.environ.get("BOSINGAK_ADDRESS") or None, os.environ.get("BOSINGAK_ACCESS") or None
         if api_key is None and (key_file := os.environ.get("BOSINGAK_API_KEY_FILE")):
@@ -50,7 +55,7 @@ def resolve(
     api_key = file.get("api_key") if api_key is None else api_key.strip()
     if api_key is not None and not re.fullmatch("[!-~]+", api_key):
         raise ConfigurationError("api_key: expected ID.SECRET, in printable ASCII without spaces")
-    return Access([_address(name, "https" if tls else "http") for name in names], tls, api_key)
+    return Access([_address(name, "https" if tls else "http") for name in names], tls, api_key, is_explicit)
 
 
 def _address(name: str, scheme: str) -> str:

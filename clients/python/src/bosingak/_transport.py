@@ -27,6 +27,10 @@ _SILENCE_S = 45.0
 _IDLE_CONNECTIONS_MAX = 64
 BODY_BYTES_MAX = 1 << 20
 
+# The connections to the running nodes of `testing.start_node`. The last one gets the requests of all clients without
+# an explicit address, so that a test cannot reach the cluster of the developer's shell.
+test_nodes: list["Transport"] = []
+
 
 class Transport:
     """Connections to the nodes, for one namespace. It uses one node until that node fails.
@@ -150,6 +154,8 @@ class Transport:
         stream: bool = False,
         is_idempotent: bool = True,
     ) -> tuple[int, urllib3.BaseHTTPResponse]:
+        if not self._access.is_explicit and (newest := test_nodes[-1:]):
+            return newest[0]._send(method, url, body, headers, timeout, wait, stream, is_idempotent)
         if body and len(body) > BODY_BYTES_MAX:
             # The node would close the connection during the upload, which looks like a node failure.
             raise invalid("body", f"expected at most {BODY_BYTES_MAX} bytes and a payload of 64 KiB, got {len(body)}")

@@ -19,6 +19,7 @@ import urllib3
 from . import AsyncClient, Client, ConfigurationError, Delivery, FencingToken, Worker, _requests
 from ._lease import Lease
 from ._models import Duration
+from ._transport import test_nodes
 
 __all__ = ["DevNode", "make_delivery", "output_of", "start_node"]
 
@@ -78,7 +79,10 @@ class DevNode:
 
 @contextmanager
 def start_node(start: datetime | None = None) -> Iterator[DevNode]:
-    """Runs an empty node whose clock begins at `start`, or now. Meanwhile, a new `Client()` connects to that node."""
+    """Runs an empty node whose clock begins at `start`, or now.
+
+    Meanwhile, every client without an explicit address calls that node, also one that was created earlier.
+    """
     command = [_program(), "dev", "--nodes=1", "--port=0", "--clock=virtual", "--set=cluster.partitions=1"]
     if start:
         command += ["--clock-start", _requests.moment("start", start)]
@@ -91,7 +95,10 @@ def start_node(start: datetime | None = None) -> Iterator[DevNode]:
             raise ConfigurationError(f"{command[0]} has exited; its reason is on standard error")
         variables = {"BOSINGAK_ADDRESS": address[1], "BOSINGAK_ACCESS": "", "BOSINGAK_API_KEY_FILE": ""}
         cleanup.enter_context(mock.patch.dict(os.environ, variables))
-        yield DevNode(address[1], cleanup)
+        node = DevNode(address[1], cleanup)
+        test_nodes.append(node.client._transport)
+        cleanup.callback(test_nodes.remove, node.client._transport)
+        yield node
 
 
 def _program() -> str:

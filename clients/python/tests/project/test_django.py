@@ -52,7 +52,6 @@ def test_exactly_the_committed_rows_are_scheduled(bosingak_node: DevNode) -> Non
         PendingJob.objects.create(topic="mail", payload=-1)
         transaction.set_rollback(True)
 
-    bosingak_node.attach(client)
     with mock.patch.object(QuerySet, "delete", side_effect=OperationalError), pytest.raises(OperationalError):
         send_pending(make_delivery())
     with mock.patch.object(worker, "run", lambda: bosingak_node.start(worker)):

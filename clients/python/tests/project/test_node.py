@@ -36,6 +36,17 @@ def test_one_worker_runs_jobs_at_their_times_on_each_new_node(monkeypatch: pytes
     assert os.environ["BOSINGAK_ACCESS"] == "production.access"
 
 
+def test_only_clients_without_an_explicit_address_follow_the_running_node() -> None:
+    with start_node() as of_shell:
+        implicit, explicit = Client(namespace="shop"), Client(of_shell.address, namespace="shop")
+        with start_node() as node:
+            implicit.schedule("mail", id="during", after="1h")
+            explicit.schedule("mail", id="explicit", after="1h")
+            assert [job.id for job in Client(node.address, namespace="shop").list()] == ["during"]
+        implicit.schedule("mail", id="after", after="1h")
+        assert {job.id for job in explicit.list()} == {"explicit", "after"}
+
+
 def test_a_node_that_exits_is_an_error() -> None:
     with pytest.raises(ConfigurationError, match="has exited"), start_node(START.replace(year=9500)):
         pass

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use client::Client;
+use input::environment::unless_empty;
 
 use crate::builder::{Builder, Error};
 use crate::business::config::Config;
@@ -55,7 +56,7 @@ pub struct RunOptions {
     pub metrics: Option<SocketAddr>,
     /// Stable name of this executor, which determines the shards it gets. No other running executor may have it. By
     /// default, each start generates a new name.
-    #[arg(long, env = "BOSINGAK_EXECUTOR", value_name = "NAME")]
+    #[arg(long, env = unless_empty("BOSINGAK_EXECUTOR"), value_name = "NAME")]
     pub name: Option<String>,
     /// Maximum number of jobs that run at the same time. With --gift it applies to each topic and provider separately,
     /// and the default is large enough for the providers' default limits.

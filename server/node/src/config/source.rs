@@ -91,10 +91,13 @@ impl OptionValues {
         Ok(())
     }
 
-    /// Reads the variables that begin with `BOSINGAK__`. Fails if one of them is not an option.
+    /// Reads the variables that begin with `BOSINGAK__` and are not empty. Fails if one of them is not an option.
     pub fn read_environment(&mut self, variables: impl IntoIterator<Item = (String, String)>) -> Result<(), Error> {
         for (variable, value) in variables {
             let Some(name) = variable.strip_prefix(ENV_VAR_PREFIX) else { continue };
+            if value.is_empty() {
+                continue;
+            }
             let key = name.to_ascii_lowercase().replacen("__", ".", 1);
             let origin = ValueOrigin::Environment(variable.clone());
             if options::find(&key).is_none() {

@@ -52,6 +52,14 @@ fn flag_beats_environment_beats_file_beats_default() {
     assert_eq!((config.node_id, config.heartbeat), (2, Duration::from_millis(90)));
 }
 
+#[test]
+fn an_empty_variable_counts_as_unset() {
+    let mut values = OptionValues::defaults();
+    values.read_toml_text("wheel.toml", "[node]\nid = 2\n").expect("file");
+    values.read_environment([("BOSINGAK__NODE__ID".into(), String::new())]).expect("environment");
+    assert_eq!(Config::from_options(&values).expect("allowed").node_id, 2);
+}
+
 /// Fails if recipients can be sent loopback links, which lead to their own phones.
 #[test]
 fn gifts_need_a_link_base_unless_the_client_port_is_on_loopback() {

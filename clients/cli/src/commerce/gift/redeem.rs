@@ -55,7 +55,7 @@ fn read_terminal_secret(file: Option<&Path>, from_environment: Option<String>) -
     let usage_error = |argument: &str, message: String| {
         Failure::usage(argument, message, "the secret that `bosingak shop add-terminal SHOP TERMINAL` printed")
     };
-    let (argument, text) = match (file, from_environment) {
+    let (argument, text) = match (file, from_environment.filter(|text| !text.is_empty())) {
         (Some(file), _) => {
             let argument = "--terminal-secret-file";
             let content = input::file::read_text(file);
@@ -87,7 +87,8 @@ mod tests {
         std::fs::write(file.path(), "\n").expect("written");
         for (file, variable, expected) in [
             (None, None, "--terminal: its secret is needed"),
-            (None, Some(""), "BOSINGAK_TERMINAL_SECRET: there is no secret"),
+            (None, Some(""), "--terminal: its secret is needed"),
+            (None, Some(" "), "BOSINGAK_TERMINAL_SECRET: there is no secret"),
             (Some(file.path()), Some("other"), "--terminal-secret-file: there is no secret"),
             (Some(Path::new("/nowhere/secret")), None, "--terminal-secret-file: /nowhere/secret: "),
         ] {

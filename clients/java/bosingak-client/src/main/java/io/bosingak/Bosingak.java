@@ -324,6 +324,7 @@ public final class Bosingak {
         private @Nullable String namespace;
         private @Nullable PayloadCodec codec;
         private @Nullable Transport transport;
+        private boolean ignoresTestNodes;
         private Duration timeout = Duration.ofSeconds(10);
         private Supplier<@Nullable String> traceparent = () -> null;
 
@@ -398,14 +399,30 @@ public final class Bosingak {
             return this;
         }
 
+        /**
+         * Keeps the client away from the nodes of tests even if it has no address, for the Spring starter.
+         *
+         * @hidden
+         */
+        public Builder ignoreTestNodes() {
+            ignoresTestNodes = true;
+            return this;
+        }
+
         /** Returns the client, without contacting the cluster. Throws {@link ConfigurationException} for bad access. */
         public Bosingak build() {
             String name = namespace != null ? namespace : Access.variable(System.getenv(), "BOSINGAK_NAMESPACE");
             name = Checks.namespace(name == null ? "default" : name);
-            Transport used = transport != null
-                    ? transport
-                    : new Transport(new Access(addresses, access, apiKey, tls, System.getenv()), timeout);
+            Transport used = transport != null ? transport : newTransport();
             return new Bosingak(new Context(used, name, codec, List.copyOf(interceptors), traceparent));
+        }
+
+        private Transport newTransport() {
+            Transport created = new Transport(new Access(addresses, access, apiKey, tls, System.getenv()), timeout);
+            if (addresses == null && access == null && !ignoresTestNodes) {
+                created.followTestNodes();
+            }
+            return created;
         }
     }
 }

@@ -19,6 +19,7 @@ import java.net.http.HttpTimeoutException;
 import java.security.cert.CertificateException;
 import java.time.Duration;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ThreadLocalRandom;
@@ -47,6 +48,7 @@ public final class Transport {
     private final @Nullable Function<Request, Map<String, Object>> responder;
     private final AtomicInteger current;
     private volatile Consumer<Request> beforeSend = request -> {};
+    private volatile boolean followsTestNodes;
 
     public Transport(Access access, Duration timeout) {
         this.access = access;
@@ -84,12 +86,24 @@ public final class Transport {
         beforeSend = action;
     }
 
+    /** Sends the requests to the current one of the {@link TestNodes}, while there is one. */
+    public void followTestNodes() {
+        followsTestNodes = true;
+    }
+
+    private @Nullable Transport testNode() {
+        return followsTestNodes ? TestNodes.current() : null;
+    }
+
     public Duration timeout() {
         return timeout;
     }
 
     public String address(int node) {
-        return access.addresses.get(node);
+        Transport testNode = testNode();
+        List<String> addresses = testNode == null ? access.addresses : testNode.access.addresses;
+        // The number may come from a test's cluster that has stopped since.
+        return addresses.get(node % addresses.size());
     }
 
     /** Sends further requests to the next node. If several threads leave the same node, it advances only once. */
@@ -123,6 +137,10 @@ public final class Transport {
         beforeSend.accept(request);
         if (responder != null) {
             return new Response(0, responder.apply(request), "");
+        }
+        Transport testNode = testNode();
+        if (testNode != null) {
+            return testNode.send(request, limit, unknown, readers);
         }
         int nodes = access.addresses.size();
         long deadline = System.nanoTime() + limit.toNanos();
@@ -202,8 +220,9 @@ public final class Transport {
 
     private Response attempt(int node, Request request, byte[] body, long patienceMs, Map<String, Json.Reader> readers)
             throws InterruptedException {
+        String address = access.addresses.get(node);
         Duration wait = request.hold().plusMillis(patienceMs);
-        HttpRequest.Builder builder = HttpRequest.newBuilder(URI.create(address(node) + request.path()))
+        HttpRequest.Builder builder = HttpRequest.newBuilder(URI.create(address + request.path()))
                 .method(request.method(), HttpRequest.BodyPublishers.ofByteArray(body))
                 .timeout(wait)
                 .header("Content-Type", "application/json")
@@ -223,7 +242,7 @@ public final class Transport {
             if (e instanceof HttpTimeoutException && !(e instanceof HttpConnectTimeoutException)) {
                 discardConnections(client);
             }
-            throw notAnswered(address(node), e);
+            throw notAnswered(address, e);
         }
     }
 

@@ -106,7 +106,9 @@ public final class BosingakAutoConfiguration {
 
     private static Bosingak.Builder client(
             BosingakProperties properties, @Nullable String access, @Nullable String apiKey) {
+        // A test's context gets its node's address. A cached context of other tests must not take that node's jobs.
         return Bosingak.builder()
+                .ignoreTestNodes()
                 .addresses(text(String.join(",", properties.addresses())))
                 .access(StringUtils.hasText(access) ? Path.of(access) : null)
                 .apiKey(text(apiKey))

@@ -1,6 +1,7 @@
 package io.bosingak.test;
 
 import io.bosingak.Bosingak;
+import io.bosingak.internal.TestNodes;
 import java.time.Clock;
 import java.util.Optional;
 import java.util.ServiceLoader;
@@ -9,13 +10,14 @@ import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
+import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ParameterContext;
 import org.junit.jupiter.api.extension.ParameterResolver;
 import org.junit.platform.commons.support.AnnotationSupport;
 
 /** Resolves the parameters of a {@link BosingakTest}. A nested class shares the cluster, unless it sets a start. */
-final class BosingakExtension implements ParameterResolver, BeforeAllCallback, AfterAllCallback {
+final class BosingakExtension implements ParameterResolver, BeforeAllCallback, BeforeEachCallback, AfterAllCallback {
     private static final Set<Class<?>> TYPES = Set.of(Bosingak.class, TestTime.class, Clock.class, DevCluster.class);
     private static final ExtensionContext.Namespace STORE = ExtensionContext.Namespace.create(BosingakExtension.class);
 
@@ -45,6 +47,12 @@ final class BosingakExtension implements ParameterResolver, BeforeAllCallback, A
     @Override
     public void beforeAll(ExtensionContext context) {
         holder(context);
+    }
+
+    /** The application may build a client of its own, and the cached contexts of other tests keep their nodes. */
+    @Override
+    public void beforeEach(ExtensionContext context) {
+        TestNodes.makeCurrent(cluster(context).client().transport());
     }
 
     @Override

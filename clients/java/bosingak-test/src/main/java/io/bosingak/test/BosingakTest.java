@@ -14,7 +14,8 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * Gives a test class a one-node cluster with a virtual clock.
  *
  * <p>Constructors, tests and lifecycle methods can have parameters of the types {@link Bosingak}, {@link TestTime},
- * {@link Clock} and {@link DevCluster}. The cluster starts on first use, and ends after the class's last test.
+ * {@link Clock} and {@link DevCluster}. The cluster starts on first use or before the first test, and ends after the
+ * class's last test. Meanwhile, clients without addresses and an access file call it.
  */
 @Target(ElementType.TYPE)
 @Retention(RetentionPolicy.RUNTIME)

@@ -3,6 +3,7 @@ package io.bosingak.test;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.bosingak.Bosingak;
+import io.bosingak.internal.TestNodes;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -24,6 +25,9 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A running {@code bosingakd dev} on free ports. It ends when it is closed, or with the JVM.
+ *
+ * <p>While it runs, clients without addresses and an access file call it, and ignore the cluster that the environment
+ * names. Of several clusters, they call that of the running {@link BosingakTest}, or one that was started since.
  *
  * <p>The program is the one that the variable BOSINGAKD names, or else {@code bosingakd} on the PATH. If only
  * BOSINGAKD_IMAGE is set, Docker runs that image instead, with host networking.
@@ -53,11 +57,12 @@ public final class DevCluster implements AutoCloseable {
         reader.setDaemon(true);
         reader.start();
         if (!ready.completeOnTimeout(false, 2, TimeUnit.MINUTES).join()) {
-            close();
+            stopProcess();
             throw new IllegalStateException(launcher + " did not become ready:\n" + log());
         }
         client = builder().build();
         time = new TestTime(client);
+        TestNodes.makeCurrent(client.transport());
     }
 
     /** Starts one node with a virtual clock and any further options, and waits until it is ready. */
@@ -145,6 +150,11 @@ public final class DevCluster implements AutoCloseable {
     /** Stops the cluster, which deletes its data unless it was started with {@code --data}. */
     @Override
     public void close() {
+        TestNodes.remove(client.transport());
+        stopProcess();
+    }
+
+    private void stopProcess() {
         launcher.stop(process);
         try {
             Runtime.getRuntime().removeShutdownHook(shutdownHook);
