@@ -1,6 +1,7 @@
 """The client for asyncio. It runs the calls of `Client` in threads, so both have the same behaviour."""
 
 import asyncio
+import builtins
 import contextvars
 import functools
 import os
@@ -158,7 +159,7 @@ class AsyncClient(_AsyncCalls):
         self._threads.close()
         self._waits.close()
 
-    async def schedule_many(self, items: Iterable[Schedule]) -> list[Scheduled]:
+    async def schedule_many(self, items: Iterable[Schedule]) -> builtins.list[Scheduled]:
         """Like `Client.schedule_many`. It reads the items in the caller's thread, to which a cursor may be bound."""
         return await self._threads.run(functools.partial(self._client.schedule_many, list(items)))
 

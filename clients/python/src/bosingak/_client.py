@@ -1,5 +1,6 @@
 """The client, and its calls about triggers."""
 
+import builtins
 import contextlib
 import math
 import os
@@ -114,7 +115,7 @@ class Client:
             error.request_id = body.get("requestId") or body["id"]
             raise
 
-    def schedule_many(self, items: Iterable[Schedule]) -> list[Scheduled]:
+    def schedule_many(self, items: Iterable[Schedule]) -> builtins.list[Scheduled]:
         """Schedules any number of triggers with few calls, and returns their results in order.
 
         It reads all items before it sends one. Each succeeds or fails by itself, and those of one id apply in order.

@@ -1,6 +1,7 @@
 """Series: recurring work."""
 
 import base64
+import builtins
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -173,7 +174,7 @@ class SeriesCalls:
         since: datetime | str | None = None,
         count: int = 10,
         **rule: Unpack[Rule],
-    ) -> list[Occurrence]:
+    ) -> builtins.list[Occurrence]:
         """Returns the next dates of a rule or of the series `id`, from now or from `since`. Stores nothing."""
         _requests.refuse_unknown(rule, Rule.__annotations__)
         body = {
