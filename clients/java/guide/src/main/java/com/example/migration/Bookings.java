@@ -20,7 +20,7 @@ class Bookings {
     /** Returns true once, and only if the booking still wants a reminder at this time. */
     boolean claimReminder(String id, Instant due) {
         String claim = "UPDATE bookings SET remind_at = NULL WHERE id = ? AND remind_at < ?";
-        // A scheduler keeps only milliseconds.
-        return sql.update(claim, id, Timestamp.from(due.plusMillis(1))) == 1;
+        // The column may round the time up. MySQL's DATETIME keeps only whole seconds.
+        return sql.update(claim, id, Timestamp.from(due.plusSeconds(1))) == 1;
     }
 }

@@ -40,7 +40,7 @@ class MoveFromDbScheduler {
         scheduler.cancel(instance);
         outbox.schedule("remind", "remind-" + booking)
                 .at(job.getExecutionTime())
-                .payload(job.getData())
+                .payload(job.getData() == null ? booking : job.getData())
                 .send();
     }
 }

@@ -4,6 +4,8 @@ import io.bosingak.spring.outbox.Outbox;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Date;
+import java.util.HashMap;
+import java.util.Map;
 import org.quartz.Scheduler;
 import org.quartz.SchedulerException;
 import org.quartz.Trigger;
@@ -49,10 +51,17 @@ class MoveFromQuartz {
         if (due == null || due.toInstant().isBefore(Instant.now().plus(Duration.ofMinutes(10)))) {
             return;
         }
+        boolean repeats = trigger.getFireTimeAfter(due) != null;
+        if (repeats) {
+            return;
+        }
+        Map<String, Object> data =
+                new HashMap<>(quartz.getJobDetail(trigger.getJobKey()).getJobDataMap());
+        data.putAll(trigger.getJobDataMap());
         quartz.unscheduleJob(key);
         outbox.schedule("remind", "remind-" + booking)
                 .at(due.toInstant())
-                .payload(booking)
+                .payload(data.isEmpty() ? booking : data)
                 .send();
     }
 }
