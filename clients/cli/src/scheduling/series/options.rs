@@ -87,7 +87,7 @@ enum ClockChangePolicy {
 
 #[derive(Clone, Copy, ValueEnum)]
 enum MissedPolicy {
-    /// Only the latest runs.
+    /// Only the latest runs. But a frequent series keeps a job that waits for its first attempt.
     Latest,
     /// No attempt starts more than 60 s late.
     None,
