@@ -149,7 +149,9 @@ fn remedy_command(problem: &v1::Finding) -> String {
             format!("bosingak -n {namespace} dead-letter list --topic {topic}")
         }
         FindingKind::FailingProvider => format!("bosingak -n {namespace} gift summary --due today"),
-        FindingKind::StuckSeries => format!("bosingak -n {namespace} trigger explain '{}'", problem.trigger_id),
+        FindingKind::StuckSeries | FindingKind::ReplacedRuns => {
+            format!("bosingak -n {namespace} trigger explain '{}'", problem.trigger_id)
+        }
         FindingKind::Blocked => format!("bosingak -n {namespace} trigger list --topic {topic} --blocked"),
         _ => "bosingak cluster late".to_owned(),
     }

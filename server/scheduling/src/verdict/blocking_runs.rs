@@ -1,4 +1,4 @@
-//! Finds the runs that keep later occurrences of their series from running.
+//! Finds the runs that keep later occurrences of their series from running, or that follow many replaced ones.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -23,6 +23,9 @@ pub(super) struct BlockingRun {
     pub stuck_after_ms: Option<u64>,
     #[prost(uint64, tag = "4")]
     pub lasted_ms: u64,
+    /// Whether `held_occurrences` counts the runs that were replaced before it.
+    #[prost(bool, tag = "5")]
+    pub follows_replacements: bool,
 }
 
 /// The runs that have held up an occurrence. They may have ended since.
@@ -40,7 +43,8 @@ impl Candidates {
             return;
         };
         let trigger_id = series.latest_work_trigger_id.clone();
-        let run = BlockingRun { trigger_id, held_occurrences, stuck_after_ms, lasted_ms: 0 };
+        let follows_replacements = series.keeps_replacing();
+        let run = BlockingRun { trigger_id, held_occurrences, stuck_after_ms, lasted_ms: 0, follows_replacements };
         self.0.push(((namespace.to_owned(), series.settings.template.topic.clone()), run));
     }
 

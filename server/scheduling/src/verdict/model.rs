@@ -320,7 +320,11 @@ impl<'a> TopicModel<'a> {
             .filter(|run| run.lasted_ms > run.stuck_after_ms.unwrap_or(self.load.lateness_target_ms))
             .map(|run| (run.stuck_after_ms.is_some() && run.held_occurrences >= SKIPS_BEFORE_WARNING, run))
             .max_by_key(|(is_problem, run)| (*is_problem, run.lasted_ms))?;
-        let finding = self.overdue_finding(Kind::StuckSeries, run.held_occurrences.into(), run.lasted_ms);
+        let finding = if run.follows_replacements {
+            self.finding(Kind::ReplacedRuns, run.held_occurrences.into())
+        } else {
+            self.overdue_finding(Kind::StuckSeries, run.held_occurrences.into(), run.lasted_ms)
+        };
         Some((is_problem, Finding { trigger_id: run.trigger_id.clone(), ..finding }))
     }
 

@@ -43,6 +43,7 @@ pub(super) fn describe_finding(finding: &Finding, is_problem: bool) -> String {
         Kind::StuckSeries => {
             format!("{trigger_id} has not ended for {late_by}, so its series has not run {count} of its occurrences")
         }
+        Kind::ReplacedRuns => format!("{count} runs before {trigger_id} were replaced without a success"),
         Kind::FailingProvider if is_problem => return format!("{namespace}: a provider fails ({error})"),
         Kind::FailingProvider => {
             return format!(

@@ -255,6 +255,14 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
             ),
             cx.link_if_permitted(cx.t("트리거 보기", "Show trigger"), "trigger", &[params[0], ("id", trigger_id)]),
         ),
+        FindingKind::ReplacedRuns => (
+            tr!(
+                cx,
+                "{name}: {trigger_id} 이전의 실행 {count}회가 성공하지 못하고 대체되었습니다.",
+                "{name}: {count} runs before {trigger_id} were replaced without a success."
+            ),
+            cx.link_if_permitted(cx.t("트리거 보기", "Show trigger"), "trigger", &[params[0], ("id", trigger_id)]),
+        ),
         FindingKind::DeadLetter => (
             tr!(
                 cx,
