@@ -221,8 +221,8 @@ pub enum LinkProblem {
 pub enum Effect {
     /// A row was inserted at this position.
     RowInserted { lane: LaneId, position: Position },
-    /// The row of the preceding [`Effect::RowInserted`] [keeps failing](crate::record::Trigger::keeps_failing), and is
-    /// not a dead letter.
+    /// A row that this command has written [keeps failing](crate::record::Trigger::keeps_failing), and is not a dead
+    /// letter.
     FailingRowInserted { lane: LaneId, position: Position },
     /// A row was removed before it fired.
     UnfiredRowRemoved { lane: LaneId, position: Position },

@@ -220,8 +220,8 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
 
     /// Makes a dead letter of a trigger that is due or waits for a retry, and leaves any other as it is. Needs feature
     /// level 8.
-    pub fn move_to_dead_letters(&mut self, id: &str, error: &str) -> Result<(), DomainError> {
-        let _ = self.cx.move_to_dead_letters(self.namespace, id, error)?;
+    pub fn move_to_dead_letters(&mut self, id: &str, reason: &str) -> Result<(), DomainError> {
+        let _ = self.cx.move_to_dead_letters(self.namespace, id, reason)?;
         Ok(())
     }
 
@@ -250,6 +250,19 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     /// Stops a trigger that has not ended, even if it has fired. Needs feature level 3.
     pub fn abort_trigger(&mut self, id: &str) -> Result<(), DomainError> {
         let _ = self.cx.abort(Abort { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Abort::default() })?;
+        Ok(())
+    }
+
+    /// Aborts a trigger that a successor replaces. It then shows `reason` and its last error. Needs feature level 8.
+    pub fn abort_replaced_trigger(&mut self, id: &str, reason: &str) -> Result<(), DomainError> {
+        let _ = self.cx.abort_replaced(self.namespace, id, reason)?;
+        Ok(())
+    }
+
+    /// Lets a successor inherit the failures of a trigger that it is about to replace, so that work which keeps failing
+    /// is still reported. Neither may have ended. Needs feature level 8.
+    pub fn pass_failures_on(&mut self, id: &str, successor_id: &str) -> Result<(), DomainError> {
+        let _ = self.cx.pass_failures_on(self.namespace, id, successor_id)?;
         Ok(())
     }
 

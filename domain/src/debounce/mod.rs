@@ -24,6 +24,7 @@ mod record;
 mod timer;
 
 pub use record::{Command, CommandKind, DebounceCall, DebounceRow, RememberedCall, Round};
+pub use timer::trigger_awaited_by_timer;
 
 use scheduler::command::{Schedule, When};
 use scheduler::domain::DomainError;
@@ -164,7 +165,7 @@ fn join_round(cx: &mut Context, id: &str, call: &DebounceCall, round: &Round) ->
     let schedule = plan_trigger(cx, id, call, &mut joined_round)?;
     // `None`: the round's trigger has already fired or ended.
     let Some(receipt) = cx.replace_unfired_in_caller_topic(schedule)? else { return Ok(None) };
-    drop_dead_letter_of(cx, id, round.awaited_round)?;
+    end_previous_round(cx, id, round.awaited_round, round.number)?;
     Ok(Some(Round { trigger_receipt: StoredReceipt::from(&receipt), ..joined_round }))
 }
 
@@ -185,16 +186,15 @@ fn start_round(cx: &mut Context, id: &str, call: &DebounceCall, last_round: &Rou
     };
     let schedule = plan_trigger(cx, id, call, &mut round)?;
     let receipt = cx.schedule_with_caller_limits(schedule)?;
-    drop_dead_letter_of(cx, id, awaited_round)?;
+    end_previous_round(cx, id, awaited_round, round.number)?;
     Ok(Round { trigger_receipt: StoredReceipt::from(&receipt), ..round })
 }
 
 /// Returns the trigger of a round after this call, and notes in the round whether it is parked.
-fn plan_trigger(cx: &mut Context, id: &str, call: &DebounceCall, round: &mut Round) -> Result<Schedule, DomainError> {
+fn plan_trigger(cx: &Context, id: &str, call: &DebounceCall, round: &mut Round) -> Result<Schedule, DomainError> {
     let now = cx.now().as_millis();
     let mut due = round.deadline.min(now + call.quiet_ms);
-    abort_if_waiting_for_retry(cx, id, round.awaited_round)?;
-    if may_round_still_run(cx, id, round.awaited_round)? {
+    if holds_up_next_round(cx, id, round.awaited_round)? {
         round.due_when_unparked = due;
         due = now + PARKED_DELAY_MS;
     } else {
@@ -215,19 +215,26 @@ fn may_round_still_run(cx: &Context, id: &str, round_number: u64) -> Result<bool
     Ok(round_number != 0 && cx.has_trigger_ended_or_is_dead(&trigger_id(id, round_number))? == Some(false))
 }
 
-/// Aborts the trigger of an earlier round if it waits for a retry, which could hold up the newer payload for a day.
-fn abort_if_waiting_for_retry(cx: &mut Context, id: &str, round_number: u64) -> Result<(), DomainError> {
-    if round_number == 0 || !cx.has(ApplyRule::DebounceAbortsWaitingRetry) {
-        return Ok(());
-    }
-    let trigger_id = trigger_id(id, round_number);
-    if cx.waits_for_retry(&trigger_id)? {
-        cx.abort_trigger(&trigger_id)?;
-    }
-    Ok(())
+/// Returns whether the next round must wait for this one.
+fn holds_up_next_round(cx: &Context, id: &str, round_number: u64) -> Result<bool, DomainError> {
+    Ok(may_round_still_run(cx, id, round_number)? && !gives_way(cx, &trigger_id(id, round_number))?)
 }
 
-/// Drops the dead letter of an earlier round, because a requeue would apply its payload after a newer one.
-fn drop_dead_letter_of(cx: &mut Context, id: &str, round_number: u64) -> Result<(), DomainError> {
-    if round_number == 0 { Ok(()) } else { cx.drop_dead_letter(&trigger_id(id, round_number)) }
+/// Returns whether a round's trigger waits for a retry, which could hold up the newer payload for a day.
+fn gives_way(cx: &Context, trigger_id: &str) -> Result<bool, DomainError> {
+    Ok(cx.has(ApplyRule::DebounceAbortsWaitingRetry) && cx.waits_for_retry(trigger_id)?)
+}
+
+/// Aborts the trigger of the previous round if it gives way. Drops it if it is a dead letter, because a requeue would
+/// apply its payload after a newer one.
+fn end_previous_round(cx: &mut Context, id: &str, previous_number: u64, next_number: u64) -> Result<(), DomainError> {
+    if previous_number == 0 {
+        return Ok(());
+    }
+    let previous_id = trigger_id(id, previous_number);
+    if !gives_way(cx, &previous_id)? {
+        return cx.drop_dead_letter(&previous_id);
+    }
+    cx.pass_failures_on(&previous_id, &trigger_id(id, next_number))?;
+    cx.abort_replaced_trigger(&previous_id, "replaced by a later round")
 }

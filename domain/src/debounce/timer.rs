@@ -8,20 +8,43 @@
 use scheduler::command::{Reschedule, Schedule, When};
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
+use scheduler::read;
 use scheduler::record::StoredReceipt;
+use scheduler::reply::TriggerStatus;
+use scheduler::store::{Read, StoreError};
 
 use super::{
-    Command, CommandKind, DebounceBusiness, DebounceRow, Round, abort_if_waiting_for_retry, drop_dead_letter_of,
+    Command, CommandKind, DebounceBusiness, DebounceRow, Round, end_previous_round, holds_up_next_round,
     may_round_still_run, trigger_id,
 };
 use crate::base::apply_rules::ApplyRule;
 use crate::base::business::BusinessCommand;
 use crate::base::context::Context;
-use crate::base::{keys, triggers};
+use crate::base::{keys, stored, triggers};
 
 /// How long a row outlives the deadline (the latest possible end) of its round, so that a late retry of a call starts
 /// no second round.
 const ROW_RETENTION_MS: u64 = 60_000;
+const TIMER_ID_PREFIX: &str = "bosingak.debounce-timer.";
+
+/// Returns the id of the trigger for which a parked round waits, if `timer_id` is a timer of that round.
+pub fn trigger_awaited_by_timer(
+    rows: &dyn Read,
+    namespace: &str,
+    timer_id: &str,
+) -> Result<Option<String>, StoreError> {
+    let Some(id) = debounce_id_of_timer(timer_id) else { return Ok(None) };
+    let row = stored::read::<DebounceRow>(rows, "debounce", &keys::debounce(namespace, id))?;
+    let Some(DebounceRow { round, .. }) = row.filter(|row| row.round.awaited_round != 0) else { return Ok(None) };
+    let trigger = read::get_trigger(rows, namespace, &trigger_id(id, round.number))?;
+    let is_still_parked = trigger.is_some_and(|trigger| trigger.state == TriggerStatus::Scheduled);
+    Ok(is_still_parked.then(|| trigger_id(id, round.awaited_round)))
+}
+
+fn debounce_id_of_timer(timer_id: &str) -> Option<&str> {
+    let (id, _) = timer_id.strip_prefix(TIMER_ID_PREFIX)?.strip_prefix('{')?.rsplit_once("}.")?;
+    Some(id)
+}
 
 /// Sets a timer after a call, unless the existing one is early enough.
 pub(super) fn ensure_scheduled(cx: &mut Context, id: &str, row: &mut DebounceRow) -> Result<(), DomainError> {
@@ -63,10 +86,13 @@ fn unpark(cx: &mut Context, id: &str, round: &mut Round) -> Result<(), DomainErr
         return Ok(());
     }
     let is_still_parked = may_round_still_run(cx, id, round.number)?;
-    if is_still_parked {
-        abort_if_waiting_for_retry(cx, id, round.awaited_round)?;
-    }
-    if may_round_still_run(cx, id, round.awaited_round)? {
+    // A cancelled round aborts nothing.
+    let must_wait = if is_still_parked {
+        holds_up_next_round(cx, id, round.awaited_round)?
+    } else {
+        may_round_still_run(cx, id, round.awaited_round)?
+    };
+    if must_wait {
         return Ok(());
     }
     if is_still_parked {
@@ -79,7 +105,7 @@ fn unpark(cx: &mut Context, id: &str, round: &mut Round) -> Result<(), DomainErr
         if let Ok(receipt) = move_result {
             round.trigger_receipt = StoredReceipt::from(&receipt);
         }
-        drop_dead_letter_of(cx, id, round.awaited_round)?;
+        end_previous_round(cx, id, round.awaited_round, round.number)?;
     } else {
         // The parked trigger was cancelled, so the previous round is the newest again.
         round.number = round.awaited_round;
@@ -110,7 +136,7 @@ fn schedule(cx: &mut Context, id: &str, row: &mut DebounceRow) -> Result<(), Dom
     });
     cx.schedule(Schedule {
         namespace: cx.namespace().to_owned(),
-        id: format!("bosingak.debounce-timer.{{{id}}}.{}", cx.generation().number()),
+        id: format!("{TIMER_ID_PREFIX}{{{id}}}.{}", cx.generation().number()),
         topic: triggers::INTERNAL_TOPIC.to_owned(),
         when: Some(When::At(row.timer_due)),
         payload: command.encode_as_log_command().into(),

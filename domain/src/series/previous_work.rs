@@ -11,6 +11,9 @@ use super::work::{MANUAL_NAME_PREFIX, parse_work_id};
 use super::{consecutive_skips, get, occurrence, save};
 use crate::base::context::Context;
 
+/// The reason that the history of replaced work shows.
+const REPLACED: &str = "missed: replaced by a later occurrence";
+
 /// The state of the latest work of a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PreviousWork {
@@ -77,8 +80,8 @@ pub(super) fn replace(cx: &mut Context, id: &str, command: ReplaceWork) -> Resul
     }
 
     match command.replacement() {
-        Replacement::Abort => cx.abort_trigger(work_id)?,
-        Replacement::DeadLetter => cx.move_to_dead_letters(work_id, "missed: replaced by a later occurrence")?,
+        Replacement::Abort => cx.abort_replaced_trigger(work_id, REPLACED)?,
+        Replacement::DeadLetter => cx.move_to_dead_letters(work_id, REPLACED)?,
         Replacement::FormerTopic => cx.move_to_dead_letters(work_id, "missed: its series has another topic now")?,
     }
     let is_manual = parse_work_id(work_id).is_some_and(|(_, name)| name.starts_with(MANUAL_NAME_PREFIX));

@@ -10,7 +10,7 @@ use prost::Message;
 use scheduler::command::{
     Cancel, CommandKind as Proposed, DeliveryRef, Fail, PauseDetails, Retry, Schedule, SetNamespace,
 };
-use scheduler::read;
+use scheduler::read::{self, TriggerView};
 use scheduler::record::StoredReceipt;
 use scheduler::reply::TriggerStatus;
 
@@ -104,7 +104,12 @@ fn fail_for_an_hour(world: &mut World, at_ms: u64, round: &Round) {
     let generation = round.trigger_receipt.generation;
     let delivery = Some(DeliveryRef { namespace: SHOP.into(), id, generation, attempt: 1, ..DeliveryRef::default() });
     world
-        .apply(vec![Proposed::Retry(Retry { delivery, retry_after_ms: 3_600_000, ..Retry::default() })])
+        .apply(vec![Proposed::Retry(Retry {
+            delivery,
+            error: "locked".into(),
+            retry_after_ms: 3_600_000,
+            ..Retry::default()
+        })])
         .expect("applied");
 }
 
@@ -115,7 +120,30 @@ fn a_new_round_aborts_one_that_waits_for_a_retry() {
     fail_for_an_hour(&mut world, 10_000, &first);
     let second = call(&mut world, 20_000, "new");
     assert_eq!(states(&mut world, 20_000, [&first, &second]), [TriggerStatus::Aborted, TriggerStatus::Scheduled]);
+    assert_eq!(job_of(&world, &first).last_error, "replaced by a later round; last error: locked");
     assert_eq!(run(&mut world, 30_000), ["new"]);
+}
+
+fn job_of(world: &World, round: &Round) -> TriggerView {
+    let id = debounce::trigger_id("doc-42", round.number);
+    read::get_trigger(&world.store, SHOP, &id).expect("read").expect("the trigger")
+}
+
+#[test]
+fn rounds_count_their_failures_together_until_one_succeeds() {
+    let mut world = World::default();
+    let keeps_failing = |world: &World, round: &Round| job_of(world, round).content.expect("content").keeps_failing();
+    for failures in 0..10 {
+        let start_ms = failures * 60_000;
+        call(&mut world, start_ms, "first call");
+        let round = call(&mut world, start_ms + 1_000, "second call");
+        assert_eq!(keeps_failing(&world, &round), failures >= 8, "after {failures} failures");
+        fail_for_an_hour(&mut world, start_ms + 11_000, &round);
+    }
+    call(&mut world, 600_000, "good");
+    assert_eq!(run(&mut world, 610_000), ["good"]);
+    let next = call(&mut world, 620_000, "next");
+    assert!(!keeps_failing(&world, &next));
 }
 
 #[test]
@@ -125,6 +153,8 @@ fn a_parked_round_aborts_the_previous_one_when_that_fails() {
     let second = call(&mut world, 11_000, "new");
     fail_for_an_hour(&mut world, 12_000, &first);
     assert_eq!(states(&mut world, 21_000, [&first, &second]), [TriggerStatus::Aborted, TriggerStatus::Fired]);
+    let inherited = job_of(&world, &second).content.expect("content").inherited_failures;
+    assert_eq!(inherited.map(|streak| streak.count), Some(1));
 }
 
 #[test]

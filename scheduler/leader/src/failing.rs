@@ -6,7 +6,8 @@
 //! the entries that it applies. A new leader thus has the list already.
 //!
 //! A **search** finds the rows whose effects the list has missed: those from before the replica was opened, and those
-//! for which a full list had no room. For each page, the caller:
+//! for which a full list had no room. After an opening it reads only the retries, so a trigger with inherited failures
+//! is listed again when it fails itself. For each page, the caller:
 //!
 //! 1. calls [`FailingTriggers::begin_page`],
 //! 2. reads [`read::failing_page`] from a snapshot that is not older than that call, while further entries are applied,
@@ -158,8 +159,8 @@ impl FailingTriggers {
 mod tests {
     use prost::Message;
     use scheduler::command::{
-        Abort, Command, CommandKind, DeliveryRef, Entry, Fail, FencingToken, Retry, RetryNow, RetryPolicy, Schedule,
-        When,
+        Abort, Command, CommandKind, Complete, DeliveryRef, Entry, Fail, FencingToken, IfExists, Retry, RetryNow,
+        RetryPolicy, Schedule, When,
     };
     use scheduler::domain::NoDomain;
     use scheduler::lane::Generation;
@@ -233,6 +234,12 @@ mod tests {
             self.apply(ids.iter().map(retry).map(CommandKind::Retry).collect());
         }
 
+        /// Fails the job "0", and restarts it in the same entry.
+        fn fail_and_restart(&mut self, due_in_ms: u64) {
+            let retry = Retry { delivery: self.next_delivery("0"), error: "locked".into(), ..Retry::default() };
+            self.apply(vec![CommandKind::Retry(retry), restart(due_in_ms)]);
+        }
+
         fn abort(&mut self, id: &str) {
             self.apply(vec![CommandKind::Abort(Abort { namespace: "shop".into(), id: id.into(), ..Abort::default() })]);
         }
@@ -254,6 +261,17 @@ mod tests {
         fn count(&self) -> u64 {
             self.failing.by_topic().values().map(|topic| topic.count).sum()
         }
+    }
+
+    fn restart(due_in_ms: u64) -> CommandKind {
+        CommandKind::Schedule(Schedule {
+            namespace: "shop".into(),
+            id: "0".into(),
+            topic: "mail".into(),
+            when: Some(When::After(due_in_ms)),
+            if_exists: IfExists::Restart.into(),
+            ..Schedule::default()
+        })
     }
 
     fn ids(count: usize) -> Vec<String> {
@@ -279,6 +297,35 @@ mod tests {
         replica.apply(vec![CommandKind::Fail(Fail { delivery: replica.next_delivery("2"), ..Fail::default() })]);
         assert_eq!(replica.count(), 1);
         assert_eq!(replica.search(), 0, "the effects are enough");
+    }
+
+    #[test]
+    fn an_id_that_is_restarted_after_each_failure_is_listed_after_eight_failures_and_two_minutes() {
+        for (interval_ms, expected_failures) in [(60_000, 8), (1_000, 120)] {
+            let mut replica = Replica::with_retries(FEATURE_LEVEL, &ids(1), 0);
+            for _ in 0..expected_failures {
+                assert_eq!(replica.count(), 0);
+                replica.now_ms += interval_ms;
+                replica.fail_and_restart(0);
+            }
+            let example = replica.failing.by_topic().into_values().next().expect("it is listed").example;
+            assert_eq!(read::id_and_last_error(&replica.store, example).unwrap(), Some(("0".into(), "locked".into())));
+
+            let success = Complete { delivery: replica.next_delivery("0"), ..Complete::default() };
+            replica.apply(vec![CommandKind::Complete(success), restart(0)]);
+            replica.fail(&ids(1));
+            assert_eq!(replica.count(), 0, "a success ends the streak");
+        }
+    }
+
+    #[test]
+    fn inherited_failures_outlast_a_replacement_but_are_listed_only_for_a_job_that_is_due_soon() {
+        let mut replica = Replica::with_retries(FEATURE_LEVEL, &ids(1), 7);
+        replica.now_ms += HOUR_MS;
+        replica.fail_and_restart(24 * HOUR_MS);
+        assert_eq!(replica.count(), 0);
+        replica.apply(vec![restart(10_000)]);
+        assert_eq!(replica.count(), 1);
     }
 
     #[test]

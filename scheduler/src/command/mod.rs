@@ -20,7 +20,7 @@ use bytes::Bytes;
 
 pub use lane::{ClearCompleted, RaiseFloor, Release};
 pub use links::{CloseChildren, Concurrency, Links, ParentOptions};
-pub use outcome::{Complete, CompleteRun, DeliveryRef, Fail, FencingToken, Retry, SkipLate};
+pub use outcome::{Complete, CompleteRun, DeliveryRef, Fail, FencingToken, PostponeRetry, Retry, SkipLate};
 pub use pause::SetPause;
 pub use settings::{
     DeleteTopic, HistoryLevel, NamespaceSettings, PauseDetails, RetryOrigin, RetryPolicy, SetNamespace, SetTopic,
@@ -52,7 +52,7 @@ pub struct Entry {
 pub struct Command {
     #[prost(
         oneof = "CommandKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26"
     )]
     pub kind: Option<CommandKind>,
 }
@@ -136,6 +136,9 @@ pub enum CommandKind {
     /// 4.
     #[prost(message, tag = "25")]
     CloseChildren(CloseChildren),
+    /// Lets a retry that has fired, and that no executor holds, wait again. Since feature level 8.
+    #[prost(message, tag = "26")]
+    PostponeRetry(PostponeRetry),
 }
 
 impl CommandKind {
@@ -155,6 +158,7 @@ impl CommandKind {
             | Self::Skip(SkipToDeadLetters { namespace, .. })
             | Self::Abort(Abort { namespace, .. })
             | Self::RetryNow(RetryNow { namespace, .. })
+            | Self::PostponeRetry(PostponeRetry { namespace, .. })
             | Self::SetPause(SetPause { namespace, .. })
             | Self::DeleteTopic(DeleteTopic { namespace, .. })
             | Self::CloseChildren(CloseChildren { namespace, .. }) => Some(namespace),

@@ -139,3 +139,17 @@ pub struct SkipLate {
     #[prost(bool, tag = "4")]
     pub was_never_delivered: bool,
 }
+
+/// Postpones a retry that has fired, and that the proposing leader keeps from delivery.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct PostponeRetry {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub id: String,
+    /// The position of the withheld row. The command does nothing if the trigger has left it.
+    #[prost(uint64, tag = "3")]
+    pub generation: u64,
+    #[prost(uint64, tag = "4")]
+    pub due_ms: u64,
+}

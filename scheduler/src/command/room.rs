@@ -14,6 +14,7 @@ impl CommandKind {
             | Self::RunNow(_)
             | Self::Retry(_)
             | Self::RetryNow(_)
+            | Self::PostponeRetry(_)
             | Self::Fail(_)
             | Self::Skip(_)
             | Self::SkipLate(_)

@@ -528,8 +528,8 @@ fn verdict_of_reply(reply: Reply) -> (OutcomeVerdict, Option<Receipt>) {
     match reply {
         Reply::OutcomeDecided(receipt) => (OutcomeVerdict::Accepted, Some(receipt)),
         Reply::AlreadyDecided(receipt) => (OutcomeVerdict::AlreadyDecided, Some(receipt)),
-        // The command that replaces a waiting trigger.
-        Reply::Business(_) => (OutcomeVerdict::Accepted, None),
+        // The commands that replace or postpone a waiting trigger.
+        Reply::Business(_) | Reply::Done => (OutcomeVerdict::Accepted, None),
         Reply::Superseded => (OutcomeVerdict::Superseded, None),
         Reply::Refused(Refusal::NotFound) => (OutcomeVerdict::NotFound, None),
         Reply::Refused(refusal) => (OutcomeVerdict::Refused(refusal), None),
@@ -540,8 +540,7 @@ fn verdict_of_reply(reply: Reply) -> (OutcomeVerdict, Option<Receipt>) {
         | Reply::Moved(_)
         | Reply::Ended(_)
         | Reply::RunDecided { .. }
-        | Reply::ChildrenClosed(_)
-        | Reply::Done => {
+        | Reply::ChildrenClosed(_) => {
             let expected = "an answer to an outcome";
             (OutcomeVerdict::Refused(Refusal::Invalid { field: "reply", expected }), None)
         }

@@ -8,6 +8,7 @@ mod commands;
 mod deadlines;
 mod kept_rows;
 mod linked;
+mod successors;
 
 use std::path::{Path, PathBuf};
 
@@ -610,6 +611,7 @@ fn golden_bytes_survive_a_round_trip() {
     linked::old_tables(&mut golden);
     campaigns::rows(&mut golden);
     deadlines::rows_and_entries(&mut golden);
+    successors::rows_and_entries(&mut golden);
     kept_rows::rows(&mut golden);
     kept_rows::attempt_times(&mut golden);
     golden.assert_all_files_used();

@@ -289,6 +289,16 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         into_command_result(self.context.abort(command))
     }
 
+    /// Aborts a trigger that a successor replaces. It then shows `reason` and its last error.
+    pub fn abort_replaced(&mut self, namespace: &str, id: &str, reason: &str) -> CommandResult {
+        into_command_result(self.context.abort_replaced(namespace, id, reason))
+    }
+
+    /// Lets a successor inherit the failures of a trigger that it is about to replace. Neither may have ended.
+    pub fn pass_failures_on(&mut self, namespace: &str, id: &str, successor_id: &str) -> CommandResult {
+        into_command_result(self.context.pass_failures_on(namespace, id, successor_id))
+    }
+
     /// Returns whether a trigger has failed or was snoozed, and its next attempt has not fired, so no worker has it.
     pub fn waits_for_retry(&self, namespace: &str, id: &str) -> Result<bool, DomainError> {
         let lookup = self.context.partition.look_up_id(keys::IdHash::of(namespace, id))?;
@@ -301,8 +311,8 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     }
 
     /// Makes a dead letter of a trigger that is due or waits for a retry. [`Domain::on_dead_letter`] is not called.
-    pub fn move_to_dead_letters(&mut self, namespace: &str, id: &str, error: &str) -> CommandResult {
-        into_command_result(self.context.dead_letter_without_attempt(namespace, id, error))
+    pub fn move_to_dead_letters(&mut self, namespace: &str, id: &str, reason: &str) -> CommandResult {
+        into_command_result(self.context.dead_letter_without_attempt(namespace, id, reason))
     }
 
     /// Drops a dead letter, as the Drop command does.

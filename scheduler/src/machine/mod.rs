@@ -512,6 +512,9 @@ fn apply_command(
         CommandKind::RetryNow(command) if context.partition.has(ApplyRule::AbortAndRetryNow) => {
             context.retry_now(command)
         }
+        CommandKind::PostponeRetry(command) if context.partition.has(ApplyRule::PostponeRetry) => {
+            context.postpone_retry(&command)
+        }
         CommandKind::SetShare(command) if context.partition.has(ApplyRule::LimitShares) => {
             set_share(context.partition, command)
         }
@@ -532,6 +535,7 @@ fn apply_command(
         | CommandKind::Transact(_)
         | CommandKind::Abort(_)
         | CommandKind::RetryNow(_)
+        | CommandKind::PostponeRetry(_)
         | CommandKind::SetShare(_)
         | CommandKind::SetPause(_)
         | CommandKind::DeleteTopic(_)

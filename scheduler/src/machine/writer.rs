@@ -14,10 +14,14 @@ use crate::state::cache::ApplyCache;
 use crate::state::topics::Topics;
 use crate::state::trigger_state::{self, PartitionState, TriggerState};
 use crate::store::{Read, StoreError};
-use crate::time::Timestamp;
+use crate::time::{Delay, Timestamp};
 use crate::upgrade::ApplyRule;
 
 use super::CommandError;
+
+/// A trigger that has only inherited failures is reported if it is due this soon. Otherwise a reminder for next week
+/// would keep an alert up until then.
+const INHERITED_FAILURES_REPORTED_WITHIN: Delay = Delay::from_secs(3_600);
 
 /// A partition's rows and their in-memory copies, with the time and index of the entry that changes them.
 pub(crate) struct PartitionWriter<'s, 'o> {
@@ -220,7 +224,15 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
     /// Inserts a trigger's row into a lane, and updates the counters.
     pub(super) fn insert_trigger_row(&mut self, lane: LaneId, position: Position, id: &str, trigger: &Trigger) {
         self.insert_encoded_trigger_row(lane, position, encode_trigger(id, trigger));
-        if trigger.keeps_failing() && lane.class() != Class::Dead {
+        self.report_if_failing(lane, position, trigger);
+    }
+
+    /// Lists a row that was just written, if its trigger keeps failing.
+    pub(super) fn report_if_failing(&mut self, lane: LaneId, position: Position, trigger: &Trigger) {
+        if !trigger.keeps_failing() || lane.class() == Class::Dead {
+            return;
+        }
+        if lane.class().is_retry() || position.due <= self.now.after(INHERITED_FAILURES_REPORTED_WITHIN) {
             self.push_effect(Effect::FailingRowInserted { lane, position });
         }
     }

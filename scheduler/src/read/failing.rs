@@ -46,5 +46,5 @@ pub fn failing_page(store: &dyn Read, start: Cursor) -> Result<FailingPage, Stor
 pub fn id_and_last_error(store: &dyn Read, row: Cursor) -> Result<Option<(String, String)>, StoreError> {
     let Some(value) = store.get(&keys::trigger(row.lane, row.position))? else { return Ok(None) };
     let (id, trigger) = decode_id_and_trigger(&value)?;
-    Ok(Some((id, trigger.attempt_history.unwrap_or_default().error)))
+    Ok(Some((id, trigger.failure_streak().unwrap_or_default().latest_error)))
 }

@@ -1,4 +1,4 @@
-//! Looks up the triggers for which executors report that they hold a lease.
+//! Looks up the triggers for which executors report that they hold a lease, or may hold one.
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Generation, LaneId, Position};
@@ -11,6 +11,18 @@ use super::{lane_marks, meta, sparse};
 
 /// Maximum number of rows in memory at a time.
 const ROWS_MAX: usize = 1_024;
+
+/// Returns the generation of a trigger that has failed or was snoozed, if its next attempt has fired.
+pub fn generation_of_fired_retry(
+    store: &dyn Read,
+    namespace: &str,
+    id: &str,
+) -> Result<Option<Generation>, StoreError> {
+    let record = IdRecord::load(store, IdHash::of(namespace, id))?;
+    let Some(record) = record.filter(|record| record.stage == Stage::Retry) else { return Ok(None) };
+    let has_fired = lane_marks(store, record.lane)?.has_fired(record.position, meta(store)?.watermark());
+    Ok(has_fired.then_some(record.position.generation))
+}
 
 /// Visits those of the given triggers that have fired and not ended, each with its index in `leased`. A trigger that
 /// now has another generation is skipped.

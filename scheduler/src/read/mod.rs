@@ -59,7 +59,7 @@ pub use failing::{FailingPage, failing_page, id_and_last_error};
 pub use failures::latest_failure;
 pub(crate) use history::has_ended_rows;
 pub use history::{SearchGap, add_history, search_gaps};
-pub use leased::visit_leased_rows;
+pub use leased::{generation_of_fired_retry, visit_leased_rows};
 pub use links::Obstacles;
 pub use list::{Cursor, DeadLetterFilter, HistoryUse, ListQuery, Page, list};
 pub use local_time::{LocalTimeTrigger, local_time_triggers};

@@ -47,7 +47,7 @@ pub struct TriggerView {
     pub first_scheduled_at: Timestamp,
     /// When the next retry is due.
     pub retry_at: Option<Timestamp>,
-    /// The error of the last failed attempt. After the end, it is set only if a dependency or a deadline ended it.
+    /// The error of the last failed attempt. After the end, it is the cause of that, if one is stored.
     pub last_error: String,
     /// The payload, labels and other content. `None` once the trigger has ended.
     pub content: Option<Trigger>,

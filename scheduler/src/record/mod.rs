@@ -13,6 +13,7 @@
 pub mod campaign;
 mod deadline;
 mod error_group;
+mod failure_streak;
 mod former_leases;
 pub mod history;
 mod history_block;
@@ -29,6 +30,7 @@ mod trigger_ref;
 
 pub use deadline::DeadlineTerms;
 pub use error_group::error_group;
+pub use failure_streak::{FAILURES_BEFORE_REPORT, FailureStreak};
 pub use former_leases::LeaseDurationHistory;
 pub(crate) use history_block::{HistoryBlock, encode_history_block};
 pub use id::{FirstVersion, IdExtras, IdRecord, PastRequestAndReply, Stage};
@@ -48,7 +50,7 @@ pub(crate) use topic::{
     decode_highest_deleted_topic_version, decode_topic_id, default_topic_settings_at,
     encode_highest_deleted_topic_version, encode_topic_id,
 };
-pub use trigger::{AttemptHistory, EndedTriggerDetails, FAILURES_BEFORE_REPORT, Trigger};
+pub use trigger::{AttemptHistory, EndedTriggerDetails, Trigger};
 pub(crate) use trigger::{
     decode_ended_details, decode_id_and_trigger, decode_links, decode_trigger_id, encode_ended_details,
     encode_format_and_id, encode_trigger, is_business_trigger,

@@ -12,11 +12,7 @@ use crate::time::{Delay, Timestamp};
 
 use super::history::FailedAttempt;
 use super::links::TriggerLinks;
-use super::{DeadlineTerms, FORMAT_VERSION, FieldReader, campaign, corrupt_row_error};
-
-/// The number of failed attempts from which a trigger is reported. With the default backoff, they take two minutes, so
-/// the failover of a handler's database causes no report.
-pub const FAILURES_BEFORE_REPORT: u32 = 8;
+use super::{DeadlineTerms, FORMAT_VERSION, FailureStreak, FieldReader, campaign, corrupt_row_error};
 
 /// The content of a trigger. Its id precedes this in the value, and its topic, class and position are in the key.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -79,6 +75,9 @@ pub struct Trigger {
     /// Whether its topic's default deadline does not bind it. Since feature level 8.
     #[prost(bool, tag = "21")]
     pub ignores_default_deadline: bool,
+    /// The failures of the triggers that it has replaced. Since feature level 8.
+    #[prost(message, optional, boxed, tag = "22")]
+    pub inherited_failures: Option<Box<FailureStreak>>,
 }
 
 /// A [`Trigger`] of which only the links are decoded.
@@ -95,7 +94,7 @@ pub struct EndedTriggerDetails {
     /// The output of a completed trigger. It may be encrypted.
     #[prost(bytes = "bytes", tag = "1")]
     pub output: Bytes,
-    /// The cause, if a dependency or its deadline has ended the trigger.
+    /// The cause, if a dependency, its deadline or a successor has ended the trigger.
     #[prost(string, tag = "2")]
     pub error: String,
     /// The id of its parent, or empty. Since feature level 5.
@@ -129,11 +128,6 @@ impl Trigger {
             own_lateness: Delay::from_millis(self.dead_letter_lateness_ms),
             ignores_topic_default: self.ignores_default_deadline || is_business_trigger(id),
         }
-    }
-
-    /// Returns whether it has failed so often that it is reported until it ends or becomes a dead letter.
-    pub fn keeps_failing(&self) -> bool {
-        self.attempt_history.as_ref().is_some_and(|history| history.failed_attempts >= FAILURES_BEFORE_REPORT)
     }
 
     /// Returns the end of its backoff, if it gave up the slot of its concurrency key at its last failure.

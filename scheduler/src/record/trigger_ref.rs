@@ -158,6 +158,7 @@ mod tests {
             is_reduced: true,
             is_dead_letter_when_late: true,
             ignores_default_deadline: true,
+            inherited_failures: Some(Box::default()),
         }
     }
 

@@ -138,5 +138,9 @@ crate::define_apply_rules! {
         RetryNeedsSlot,
         /// RESTART aborts a trigger that waits for a retry.
         RestartAbortsWaitingRetry,
+        /// The PostponeRetry command exists.
+        PostponeRetry,
+        /// A trigger that replaces a failing one inherits its failures.
+        InheritFailures,
     }
 }

@@ -261,6 +261,8 @@ impl Store {
             }
             // The business leaves the trigger as it is.
             CommandKind::Business(_) => Reply::Business(Bytes::new()),
+            // As if the command named another position.
+            CommandKind::PostponeRetry(_) => Reply::Done,
             other => panic!("the dispatcher proposed {other:?}"),
         }
     }

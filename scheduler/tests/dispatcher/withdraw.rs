@@ -2,6 +2,7 @@
 
 use scheduler::dispatcher::{Config, Holding, OutcomeReporterId, TriggerGeneration, Withdrawal, WorkResult};
 use scheduler::lane::{Class, Generation};
+use scheduler::upgrade::{LEVEL_0_7, LEVEL_0_8};
 
 use super::store::REFUSED;
 use super::world::{World, ids, of, retry};
@@ -105,4 +106,28 @@ fn a_new_leader_replaces_earlier_work_only_after_its_grace_period() {
     assert_eq!((holding(&w, generation), replace(&mut w, generation)), (Holding::Unknown, false));
     w.wait(w.config.failover_grace.as_millis());
     assert!(matches!(holding(&w, generation), Holding::AwaitsExecutor(_)));
+}
+
+#[test]
+fn only_a_fired_retry_without_a_lease_is_postponed() {
+    let (mut w, generation) = fired();
+    let postpone =
+        |w: &mut World| w.d.postpone_retry_unless_held(w.now(), None, trigger(generation), &w.store).unwrap();
+    w.d.set_feature_level(LEVEL_0_8);
+    assert!(!postpone(&mut w), "it is a first attempt");
+    let session = w.open("e", "shop", &["pay"], 1);
+    let delivered = of(&w.poll(), session);
+    w.report(session, &delivered, retry());
+    w.d.close_session(session);
+    w.settle();
+    w.wait(60_000);
+
+    w.d.set_feature_level(LEVEL_0_7);
+    assert!(!postpone(&mut w), "a node of the last release would halt");
+    w.d.set_feature_level(LEVEL_0_8);
+    assert!(postpone(&mut w));
+    w.open("f", "shop", &["pay"], 1);
+    assert!(w.poll().is_empty(), "it is withheld");
+    assert_eq!(ids(&w.settle()), ["a"]);
+    assert!(!postpone(&mut w), "an executor holds it");
 }

@@ -11,6 +11,7 @@
 //!
 //! - [`convert`]: validates requests and turns them into commands, and turns deliveries into messages.
 //! - [`triggers`]: schedules, changes, lists and watches triggers and dead letters.
+//! - `restarts`: lets RESTART replace a job whose retry is due.
 //! - [`executors`]: delivers work over streams and polls, and takes outcomes.
 //! - `topics`: settings, pauses and backlogs of topics and namespaces.
 //! - `bulk`: changes to all triggers that match a filter.
@@ -29,6 +30,7 @@ mod campaigns;
 pub mod convert;
 pub mod executors;
 mod failing;
+mod restarts;
 mod scan_pace;
 pub mod series;
 mod topics;

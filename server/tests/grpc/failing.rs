@@ -18,7 +18,7 @@ use crate::world::{NOON_BEFORE, World};
 const METRIC: &str = "bosingak_topic_failing_triggers{";
 
 /// Reports this outcome for the topic's next delivery.
-async fn work_once(channel: &Channel, topic: &str, result: Outcome) {
+pub(super) async fn work_once(channel: &Channel, topic: &str, result: Outcome) {
     let mut client = ExecutorServiceClient::new(channel.clone());
     let poll = async || client.poll(poll_request("worker", topic, 1, 1)).await.ok()?.into_inner().deliveries.pop();
     let outcomes = vec![outcome(&until(poll).await, result)];
@@ -26,13 +26,13 @@ async fn work_once(channel: &Channel, topic: &str, result: Outcome) {
     until(async || client.complete(request.clone()).await.ok()).await;
 }
 
-async fn retry_now(channel: &Channel, id: &str) {
+pub(super) async fn retry_now(channel: &Channel, id: &str) {
     let mut client = SchedulerServiceClient::new(channel.clone());
     let request = v1::RetryNowRequest { id: id.into(), ..Default::default() };
     until(async || client.retry_now(request.clone()).await.ok()).await;
 }
 
-fn failure() -> Outcome {
+pub(super) fn failure() -> Outcome {
     Outcome::Retry(v1::Failure {
         error: "no such column".into(),
         retry_after: Some(seconds(3_600)),
@@ -41,7 +41,7 @@ fn failure() -> Outcome {
 }
 
 /// Schedules a job, and fails its first attempts. It then waits an hour for the next one.
-async fn fail_new_job(channel: &Channel, id: &str, topic: &str, failures: u32) {
+pub(super) async fn fail_new_job(channel: &Channel, id: &str, topic: &str, failures: u32) {
     let mut client = SchedulerServiceClient::new(channel.clone());
     let retry = Some(v1::RetryPolicy { max_attempts: 20, ..Default::default() });
     let request = v1::ScheduleRequest { retry, ..after(id, topic, Duration::ZERO) };

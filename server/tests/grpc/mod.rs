@@ -17,5 +17,6 @@ mod protocol;
 mod reads;
 mod single_node;
 mod skip;
+mod successors;
 mod surface;
 mod three_nodes;

@@ -124,6 +124,22 @@ fn three_replacements_without_a_success_are_reported() {
 }
 
 #[test]
+fn a_replaced_job_shows_the_reason_and_its_last_error() {
+    for (rule, state) in [(HOURLY, TriggerStatus::Aborted), (NIGHTLY, TriggerStatus::DeadLettered)] {
+        let mut world = without_workers(with(rule, Missed::Latest, Overlap::Skip));
+        world.until("15T00:00");
+        let id = world.waiting_job().expect("a job").id;
+        fail_waiting_job(&mut world);
+        world.until(if rule == HOURLY { "15T01:00" } else { "16T00:00" });
+        let job = read::get_trigger(&world.store, NAMESPACE, &id).expect("read").expect("the job");
+        assert_eq!(
+            (job.state, &*job.last_error),
+            (state, "missed: replaced by a later occurrence; last error: locked")
+        );
+    }
+}
+
+#[test]
 fn a_night_that_overlaps_with_a_running_job_becomes_a_dead_letter() {
     for (overlap, expected) in
         [(Overlap::Skip, &["16T00:00", "17T00:00"][..]), (Overlap::BufferOne, &["16T00:00"]), (Overlap::Allow, &[])]

@@ -1,16 +1,17 @@
-//! Finds out whether an executor holds a trigger, and lets a business replace one that only waits.
+//! Finds out whether an executor holds a trigger, and lets a successor replace one that only waits.
 //!
 //! Leases are not replicated, so apply cannot tell a running job from a waiting one. A business therefore asks the
 //! dispatcher, which keeps the job from delivery until the log has decided the command that ends it.
 
 use bytes::Bytes;
 
-use crate::command::{Business, CommandKind};
+use crate::command::{Business, CommandKind, PostponeRetry};
 use crate::dispatcher::Dispatcher;
 use crate::dispatcher::types::{OutcomeReporterId, RowLocation, RowSource};
 use crate::lane::Generation;
 use crate::store::StoreError;
 use crate::time::Now;
+use crate::upgrade::ApplyRule;
 
 /// One generation of a trigger.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,6 +75,32 @@ impl Dispatcher {
         }
         let command = CommandKind::Business(Business { namespace: trigger.namespace, body: business_command });
         self.proposals.propose_single_command(command, self.leases.get(trigger.generation), Some((caller, 0)));
+        Ok(true)
+    }
+
+    /// Proposes to postpone a retry that has fired and that no executor holds, so that apply lets a successor abort it.
+    /// `caller` gets a verdict when the log has decided. Returns false, and does nothing, for any other trigger.
+    pub fn postpone_retry_unless_held(
+        &mut self,
+        now: Now,
+        caller: Option<OutcomeReporterId>,
+        trigger: TriggerGeneration,
+        source: &dyn RowSource,
+    ) -> Result<bool, StoreError> {
+        let Holding::AwaitsExecutor(row) = self.holding(now, &trigger, source)? else { return Ok(false) };
+        if !row.lane.class().is_retry() || !ApplyRule::PostponeRetry.applies_at(self.feature_level) {
+            return Ok(false);
+        }
+        self.withhold_from_delivery(&trigger.id, row);
+        let TriggerGeneration { namespace, id, generation } = trigger;
+        let due_ms = row.position.due.as_millis();
+        let command = PostponeRetry { namespace, id, generation: generation.number(), due_ms };
+        let reply_to = caller.map(|caller| (caller, 0));
+        self.proposals.propose_single_command(
+            CommandKind::PostponeRetry(command),
+            self.leases.get(generation),
+            reply_to,
+        );
         Ok(true)
     }
 }

@@ -23,6 +23,7 @@ use crate::state::trigger_state::{TriggerState, scheduled_receipt};
 use crate::upgrade::ApplyRule;
 
 use super::schedule::{build_trigger, resolve_due};
+use super::successor::failures_to_inherit;
 use super::target::require_unfired;
 
 impl ApplyContext<'_, '_> {
@@ -92,6 +93,7 @@ impl ApplyContext<'_, '_> {
         let hash = lookup.id_hash;
         // With a strict concurrency key, a failed trigger keeps its slot. The restarted trigger inherits it below.
         let strict_links = links_if_failed_with_strict_slot(self.partition, &lookup)?;
+        let inherited_failures = failures_to_inherit(self.partition, &lookup)?;
         let mut record = if is_restart {
             self.free_id_for_restart(&command.id, lookup)?
         } else {
@@ -102,6 +104,7 @@ impl ApplyContext<'_, '_> {
             find_or_create_topic(self.partition, &command.namespace, &command.topic, TopicCreationLimits::Normal)?;
         let lane = LaneId::new(topic, class);
         let mut trigger = build_trigger(self.partition, &mut command, &due, record.first_scheduled_at);
+        trigger.inherited_failures = inherited_failures;
         trigger.links = if is_restart {
             self.linker().link_new_trigger(&mut command, &trigger.payload)?
         } else {

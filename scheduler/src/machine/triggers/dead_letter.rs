@@ -54,6 +54,7 @@ impl ApplyContext<'_, '_> {
         }
         // The new due time is not the local date and time that the caller may once have requested.
         trigger.local_time = None;
+        trigger.inherited_failures = None;
         // The work is the same, so its deliveries must have the same idempotency key as before. The field keeps the
         // generation for that key, and is 0 until the first requeue.
         if self.partition.has(ApplyRule::RequeueKeepsIdempotencyKey) && trigger.idempotency_generation == 0 {

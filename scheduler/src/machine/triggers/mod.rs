@@ -8,6 +8,7 @@
 //! - `outcome`: completes, retries or dead-letters a trigger.
 //! - `redact`: removes personal data from a trigger's row, for a business.
 //! - `restart`: frees the id of an ended trigger before its retention is over.
+//! - `successor`: ends a trigger that another replaces, and passes its failures on.
 //! - `target`: finds the trigger that a command names, and checks that the command may change it.
 
 pub(crate) mod abort;
@@ -18,10 +19,12 @@ pub(crate) mod deadline;
 pub(crate) mod end;
 pub(crate) mod fast_path;
 pub(crate) mod outcome;
+pub(crate) mod postpone_retry;
 pub(crate) mod redact;
 pub(crate) mod reschedule;
 pub(crate) mod restart;
 pub(crate) mod retry_now;
 pub(crate) mod schedule;
+pub(crate) mod successor;
 pub(crate) mod target;
 pub(crate) mod transact;

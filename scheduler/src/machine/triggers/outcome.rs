@@ -24,6 +24,7 @@ use crate::upgrade::ApplyRule;
 
 use super::deadline::Execution;
 use super::retry_now::earliest_retry_time;
+use super::successor::with_last_error;
 use super::target::{Precheck, require_generation};
 
 /// The details of a failed attempt.
@@ -245,12 +246,12 @@ impl ApplyContext<'_, '_> {
         &mut self,
         namespace: &str,
         id: &str,
-        error: &str,
+        reason: &str,
     ) -> Result<Reply, CommandError> {
         let mut lookup = self.partition.require_trigger(namespace, id)?;
         self.treat_as_fired_if_due(&mut lookup)?;
         let fired_trigger = load_fired(self.partition, &lookup)?;
-        let failure = AttemptFailure::without_attempt(error);
+        let failure = AttemptFailure::without_attempt(&with_last_error(reason, &fired_trigger.trigger));
         self.move_to_dead_lane(namespace, lookup, fired_trigger, failure).map(Reply::Ended)
     }
 

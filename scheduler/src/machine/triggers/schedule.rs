@@ -132,6 +132,7 @@ pub(crate) fn build_trigger(
 ) -> Trigger {
     let mut trigger = Trigger {
         failures: Vec::new(),
+        inherited_failures: None,
         is_reduced: false,
         is_counted_in_campaign: partition.has(ApplyRule::CountCampaigns)
             && campaign::name_from_labels(&command.labels).is_some(),

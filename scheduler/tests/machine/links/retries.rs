@@ -19,6 +19,13 @@ fn restart(id: &str, links: Links) -> CommandKind {
     CommandKind::Schedule(Schedule { if_exists: IfExists::Restart.into(), fingerprint: 2, ..linked(id, 0, links) })
 }
 
+/// Postpones the trigger's retry in its present position.
+fn postpone(linked: &Linked, id: &str) -> CommandKind {
+    let position = linked.get(id).position;
+    let (generation, due_ms) = (position.generation.number(), position.due.as_millis());
+    CommandKind::PostponeRetry(PostponeRetry { namespace: NAMESPACE.into(), id: id.into(), generation, due_ms })
+}
+
 /// Returns a key with two slots, in which `a` and `b` have failed, and `c` and `d` run.
 fn with_two_blocked_retries() -> Linked {
     let mut linked = Linked::with(in_key("a b c d", 2, false));
@@ -117,4 +124,36 @@ fn a_restart_aborts_a_waiting_retry_and_inherits_only_a_strict_slot() {
         linked.all([restart("a", keyed("k", 1, strict))]);
         assert_eq!(linked.states("a b dependent"), expected);
     }
+}
+
+#[test]
+fn a_fired_retry_can_be_restarted_after_its_postponement() {
+    for (limit, strict, expected) in
+        [(1, true, "Fired Blocked"), (1, false, "Blocked Fired"), (2, false, "Fired Fired")]
+    {
+        let mut linked = Linked::with(in_key("a b", limit, strict));
+        linked.all([retry_in_an_hour(&linked, "a")]);
+        linked.pass(HOUR);
+        assert!(matches!(linked.refused(restart("a", keyed("k", limit, strict))), Refusal::AlreadyFired(_)));
+        linked.all([postpone(&linked, "a")]);
+        linked.all([restart("a", keyed("k", limit, strict))]);
+        assert_eq!(linked.states("a b"), expected);
+    }
+}
+
+#[test]
+fn a_postponed_retry_that_nothing_replaces_runs_a_little_later() {
+    let mut linked = Linked::with(in_key("a b", 2, false));
+    linked.all([postpone(&linked, "b"), retry_in_an_hour(&linked, "a")]);
+    assert_eq!(linked.state("b"), "Fired", "a first attempt is not postponed");
+    linked.pass(HOUR);
+    let postponement = postpone(&linked, "a");
+    linked.all([postponement.clone()]);
+    assert_eq!(linked.entry(vec![retry_in_an_hour(&linked, "a")]), [Reply::Superseded]);
+
+    linked.pass(5_000);
+    // A worker may hold the retry by now, so a repeated command must leave it alone.
+    linked.all([postponement]);
+    assert_eq!(linked.get("a").failed_attempts, 1);
+    linked.all([retry_in_an_hour(&linked, "a")]);
 }

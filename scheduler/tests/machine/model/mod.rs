@@ -326,7 +326,7 @@ impl Model {
             CommandKind::SetNamespace(_) | CommandKind::SetPause(_) | CommandKind::Skip(_) => {
                 unreachable!("left to pause.rs")
             }
-            CommandKind::CloseChildren(_) => unreachable!("left to the tests of links"),
+            CommandKind::CloseChildren(_) | CommandKind::PostponeRetry(_) => unreachable!("left to the tests of links"),
             CommandKind::SetShare(_) => unreachable!("left to the tests of the leader"),
             CommandKind::Abort(command) => self.abort(command),
             CommandKind::RetryNow(command) => self.retry_now(command),

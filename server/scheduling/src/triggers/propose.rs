@@ -14,6 +14,7 @@ use scheduler::read;
 use scheduler::reply::{Refusal, Reply};
 
 use crate::convert::{CanonicalScheduleBytes, ValidatedSchedule};
+use crate::restarts::FiredRetries;
 
 /// The result of one request.
 pub(super) type ScheduleResult = Result<v1::ScheduleResponse, Error>;
@@ -22,6 +23,9 @@ pub(super) type ScheduleResult = Result<v1::ScheduleResponse, Error>;
 pub(super) async fn schedule_one(replica: &Replica, validated: ValidatedSchedule) -> ScheduleResult {
     let ValidatedSchedule { mut command, original_request: original } = validated;
     original.adopt_rounded_fingerprint(replica, &mut command);
+    let mut fired_retries = FiredRetries::default();
+    fired_retries.consider(replica, &command);
+    fired_retries.postpone(replica).await;
     let pending =
         PendingSchedule { original_request: original, namespace: command.namespace.clone(), id: command.id.clone() };
     let proposal = replica.proposer().propose(CommandKind::Schedule(command))?;
@@ -86,9 +90,21 @@ pub(super) struct BulkProposal<T>(Vec<(EncodedCommands, PartitionRequests<T>)>);
 struct PartitionRequests<T> {
     replica: Replica,
     requests: Vec<(T, PendingSchedule)>,
+    fired_retries: FiredRetries,
 }
 
 impl<T> PartitionRequests<T> {
+    fn new(replica: &Replica) -> Self {
+        PartitionRequests { replica: replica.clone(), requests: Vec::new(), fired_retries: FiredRetries::default() }
+    }
+
+    /// Queues the commands of these requests for one entry.
+    async fn propose(mut self, commands: EncodedCommands) -> QueuedSchedules<T> {
+        self.fired_retries.postpone(&self.replica).await;
+        let proposal = self.replica.proposer().propose_in_one_entry(self.namespace(), commands);
+        QueuedSchedules { group: self, proposal }
+    }
+
     /// Returns the namespace, which all requests have in common.
     fn namespace(&self) -> &str {
         self.requests.first().map_or("", |(_, request)| &request.namespace)
@@ -126,11 +142,12 @@ impl<T> BulkProposal<T> {
         let group_index =
             last_group.filter(|index| self.0[*index].0.try_push(&command, bytes_max)).unwrap_or_else(|| {
                 let commands = EncodedCommands::from_borrowed(&command);
-                self.0.push((commands, PartitionRequests { replica: replica.clone(), requests: Vec::new() }));
+                self.0.push((commands, PartitionRequests::new(replica)));
                 self.0.len() - 1
             });
         let CommandKind::Schedule(command) = command else { unreachable!("it was made above") };
         let (_, group) = &mut self.0[group_index];
+        group.fired_retries.consider(replica, &command);
         group.requests.push((
             reply_to,
             PendingSchedule { original_request: original, namespace: command.namespace, id: command.id },
@@ -138,25 +155,26 @@ impl<T> BulkProposal<T> {
     }
 
     /// Queues all requests, so that they share log entries.
-    pub(super) fn propose(self) -> Vec<QueuedSchedules<T>> {
-        let propose = |(commands, group): (EncodedCommands, PartitionRequests<T>)| QueuedSchedules {
-            proposal: group.replica.proposer().propose_in_one_entry(group.namespace(), commands),
-            group,
-        };
-        self.0.into_iter().map(propose).collect()
+    pub(super) async fn propose(self) -> Vec<QueuedSchedules<T>> {
+        let mut queued = Vec::with_capacity(self.0.len());
+        for (commands, group) in self.0 {
+            queued.push(group.propose(commands).await);
+        }
+        queued
     }
 }
 
 impl<T> QueuedSchedules<T> {
     /// Queues requests of one namespace as one group, whatever their size.
-    pub(super) fn propose_in_one_entry(
+    pub(super) async fn propose_in_one_entry(
         replica: &Replica,
-        requests: impl Iterator<Item = (T, ValidatedSchedule)>,
+        requests: Vec<(T, ValidatedSchedule)>,
     ) -> QueuedSchedules<T> {
         let mut commands = EncodedCommands::default();
-        let mut group = PartitionRequests { replica: replica.clone(), requests: Vec::new() };
+        let mut group = PartitionRequests::new(replica);
         for (reply_to, ValidatedSchedule { mut command, original_request: original }) in requests {
             original.adopt_rounded_fingerprint(replica, &mut command);
+            group.fired_retries.consider(replica, &command);
             group.requests.push((
                 reply_to,
                 PendingSchedule {
@@ -167,7 +185,7 @@ impl<T> QueuedSchedules<T> {
             ));
             commands.append(EncodedCommands::from_command(CommandKind::Schedule(command)));
         }
-        QueuedSchedules { proposal: replica.proposer().propose_in_one_entry(group.namespace(), commands), group }
+        group.propose(commands).await
     }
 
     /// Waits for the log entry, or fails when `give_up` resolves. Calls `respond` with the result of each request.
@@ -176,7 +194,7 @@ impl<T> QueuedSchedules<T> {
         give_up: impl Future<Output = Error>,
         mut respond: impl FnMut(T, ScheduleResult),
     ) {
-        let QueuedSchedules { group: PartitionRequests { replica, requests }, proposal } = self;
+        let QueuedSchedules { group: PartitionRequests { replica, requests, .. }, proposal } = self;
         let replies = tokio::select! {
             biased;
             replies = async { proposal?.wait().await } => replies,

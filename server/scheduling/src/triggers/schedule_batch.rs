@@ -118,7 +118,7 @@ impl TriggerHandler {
     /// Schedules all groups concurrently, and returns the result of each item.
     async fn schedule_routed(&self, batch: RoutedBatch, call: CallContext) -> Vec<Option<ItemResult>> {
         let RoutedBatch { mut results, bulk, one_by_one: single, ordered, remote } = batch;
-        let queued = bulk.propose();
+        let queued = bulk.propose().await;
         // Await the groups in sequence. All are already in flight, and this avoids a wake-up for each of them.
         let bulk = async {
             for group in queued {

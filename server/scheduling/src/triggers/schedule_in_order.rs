@@ -107,16 +107,17 @@ impl TriggerHandler {
                     });
                 }
                 Ok(_quota_reservation) => {
-                    let items =
-                        remaining.drain(..count).map(|(index, item)| ((index, namespace_and_tag(&item.command)), item));
+                    let items = remaining
+                        .drain(..count)
+                        .map(|(index, item)| ((index, namespace_and_tag(&item.command)), item))
+                        .collect();
+                    let queued = QueuedSchedules::propose_in_one_entry(&replica, items).await;
                     let respond = |(index, tag), result: ScheduleResult| match result {
                         Ok(response) => results.by_index.push((index, Ok(response))),
                         Err(error) => results.record_failure(index, tag, error),
                     };
                     // The future that never resolves means that this wait has no timeout of its own.
-                    QueuedSchedules::propose_in_one_entry(&replica, items)
-                        .await_results(std::future::pending(), respond)
-                        .await;
+                    queued.await_results(std::future::pending(), respond).await;
                 }
             }
         }

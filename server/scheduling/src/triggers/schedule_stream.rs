@@ -122,7 +122,7 @@ impl TriggerHandler {
                         break;
                     }
                 }
-                for queued in arrivals.bulk.propose() {
+                for queued in arrivals.bulk.propose().await {
                     let timeout = tokio::time::sleep(call.time_left()).map(|()| timeout_error());
                     spawn(queued.await_results(timeout, ReservedResponse::send_with_item_path));
                 }

@@ -12,6 +12,7 @@ use scheduler::reply::{Refusal, Reply};
 
 use super::{TriggerHandler, propose};
 use crate::convert;
+use crate::restarts::FiredRetries;
 
 impl LeaderHandler<v1::TransactRequest> for TriggerHandler {
     async fn handle_on_leader(
@@ -75,6 +76,11 @@ impl TriggerHandler {
             }
         }
         let _quota_reservation = admission.reserve_quota_for_transaction(&schedules, &command.request_id).await?;
+        let mut fired_retries = FiredRetries::default();
+        for schedule in schedules {
+            fired_retries.consider(leader.replica, schedule);
+        }
+        fired_retries.postpone(leader.replica).await;
         let pending: Vec<PendingOperation> = command.operations.iter().filter_map(PendingOperation::of).collect();
         match leader.replica.commit_scheduler_command(CommandKind::Transact(command)).await? {
             Reply::Transacted { replies, replayed } => {

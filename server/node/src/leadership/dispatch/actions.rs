@@ -121,11 +121,16 @@ async fn await_decision(proposed: Result<crate::leadership::proposer::PendingRep
     }
 }
 
-/// An abort, a skip, a replacement (`Business`) or a withdrawal may rely on its trigger being undelivered, but the next
-/// dispatcher may have delivered it. `SetShare` may give away a share that the next dispatcher uses.
+/// An abort, a skip, a postponement, a replacement (`Business`) or a withdrawal may rely on its trigger being
+/// undelivered, but the next dispatcher may have delivered it. `SetShare` may give away a share that the next
+/// dispatcher uses.
 fn is_unsafe_in_later_term(command: &CommandKind) -> bool {
     match command {
-        CommandKind::Abort(_) | CommandKind::SkipLate(_) | CommandKind::Business(_) | CommandKind::SetShare(_) => true,
+        CommandKind::Abort(_)
+        | CommandKind::SkipLate(_)
+        | CommandKind::PostponeRetry(_)
+        | CommandKind::Business(_)
+        | CommandKind::SetShare(_) => true,
         _ => Withdrawal::is_withdrawal_command(command),
     }
 }

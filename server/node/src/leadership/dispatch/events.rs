@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use leader::rows::StoreAsRowSource;
-use scheduler::dispatcher::{ExecutorLeaseRef, Hello, OutcomeReporterId, OutcomeResult, ReportedOutcome, Welcome};
+use scheduler::dispatcher::{
+    ExecutorLeaseRef, Hello, OutcomeReporterId, OutcomeResult, ReportedOutcome, TriggerGeneration, Welcome,
+};
+use scheduler::read;
 use scheduler::store::StoreError;
 use scheduler::time::Now;
 use tokio::sync::oneshot;
@@ -19,7 +22,7 @@ use super::{
 /// A call without a stream that waits for the results of its outcomes, or of an abort, which stops a trigger even if it
 /// has fired.
 pub(super) struct PendingCall {
-    /// False for an abort or a replacement, which the metrics of outcomes do not count.
+    /// False for an abort, a replacement or a postponement, which the metrics of outcomes do not count.
     is_outcome_report: bool,
     missing_results: usize,
     results: Vec<OutcomeResult>,
@@ -90,6 +93,7 @@ impl DispatchLoop {
                 // The leader's internal executor has the name of its topic.
                 if *executor == *domain::triggers::INTERNAL_TOPIC {
                     self.withdraw_obsolete_triggers(&outcomes)?;
+                    self.postpone_retries_of_debounce_rounds(now, &outcomes)?;
                 }
                 // `true`: an executor with a stream can always wait for the results.
                 self.decide_commit_deferral(now, OutcomeReporterId::Session(session), &outcomes, true)?;
@@ -124,6 +128,15 @@ impl DispatchLoop {
                 let snapshot = self.store()?.snapshot();
                 let rows = StoreAsRowSource(&StoreReadAdapter(&snapshot));
                 if !self.driver.dispatcher.replace_unless_held(now, caller, trigger, business_command, &rows)? {
+                    self.calls_awaiting_results.remove(&self.last_call_number);
+                }
+            }
+            DispatchEvent::PostponeRetryUnlessHeld { trigger, reply } => {
+                let call = PendingCall { is_outcome_report: false, missing_results: 1, results: Vec::new(), reply };
+                let caller = self.register_call(call);
+                let snapshot = self.store()?.snapshot();
+                let rows = StoreAsRowSource(&StoreReadAdapter(&snapshot));
+                if !self.driver.dispatcher.postpone_retry_unless_held(now, Some(caller), trigger, &rows)? {
                     self.calls_awaiting_results.remove(&self.last_call_number);
                 }
             }
@@ -239,6 +252,25 @@ impl DispatchLoop {
         for ReportedOutcome { lease, .. } in outcomes {
             if let Some(withdrawal) = self.context.extension.withdrawal_before(&rows, &lease.namespace, &lease.id)? {
                 self.driver.dispatcher.withdraw_if_never_delivered(withdrawal, &StoreAsRowSource(&rows))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets the debounce timers among these internal triggers abort a previous round whose retry waits for an executor.
+    fn postpone_retries_of_debounce_rounds(
+        &mut self,
+        now: Now,
+        outcomes: &[ReportedOutcome],
+    ) -> Result<(), StoreError> {
+        let snapshot = self.store()?.snapshot();
+        let rows = StoreReadAdapter(&snapshot);
+        for ReportedOutcome { lease, .. } in outcomes {
+            if let Some(id) = domain::debounce::trigger_awaited_by_timer(&rows, &lease.namespace, &lease.id)?
+                && let Some(generation) = read::generation_of_fired_retry(&rows, &lease.namespace, &id)?
+            {
+                let trigger = TriggerGeneration { namespace: lease.namespace.to_string(), id, generation };
+                self.driver.dispatcher.postpone_retry_unless_held(now, None, trigger, &StoreAsRowSource(&rows))?;
             }
         }
         Ok(())

@@ -132,6 +132,12 @@ pub enum DispatchEvent {
         /// Receives one result. It is dropped if the command is not proposed.
         reply: oneshot::Sender<Vec<OutcomeResult>>,
     },
+    /// Postpones a retry that has fired, unless an executor may hold it.
+    PostponeRetryUnlessHeld {
+        trigger: TriggerGeneration,
+        /// Receives one result. It is dropped if the command is not proposed.
+        reply: oneshot::Sender<Vec<OutcomeResult>>,
+    },
     /// Requests the dispatcher's status.
     Status(oneshot::Sender<DispatchStatus>),
     /// Requests figures for the history of topics.
