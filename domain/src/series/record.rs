@@ -43,6 +43,9 @@ pub struct Series {
     /// feature level 8.
     #[prost(string, tag = "29")]
     pub last_date_name_of_previous_rules: String,
+    /// Absent once a date has been handled, ignored or excluded. Since feature level 8.
+    #[prost(message, optional, boxed, tag = "33")]
+    pub before_new_period: Option<Box<BeforeNewPeriod>>,
     /// The id of its timer; empty during a pause.
     #[prost(string, tag = "10")]
     pub timer_id: String,
@@ -95,6 +98,29 @@ pub struct Series {
     /// The time of its last resume with a catch-up. Earlier dates make no dead letters. Since feature level 8.
     #[prost(uint64, tag = "32")]
     pub resumed_at: u64,
+}
+
+/// The fields of a [`Series`] before an edit that changed its period, such as from monthly to daily. The leader starts
+/// from them if a later edit returns to that period.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct BeforeNewPeriod {
+    /// The timestamp of the date that was next.
+    #[prost(uint64, tag = "1")]
+    pub expires_at: u64,
+    #[prost(message, required, tag = "2")]
+    pub rule: Rule,
+    #[prost(uint64, tag = "3")]
+    pub handled_until: u64,
+    #[prost(string, tag = "4")]
+    pub last_handled_date_name: String,
+    #[prost(message, repeated, tag = "5")]
+    pub dates_of_previous_rules: Vec<Date>,
+    #[prost(string, tag = "6")]
+    pub first_day_of_rule: String,
+    #[prost(string, tag = "7")]
+    pub last_date_name_of_previous_rules: String,
+    #[prost(message, repeated, tag = "8")]
+    pub excluded_dates: Vec<Date>,
 }
 
 /// A request to run a series now, and its result.

@@ -65,6 +65,50 @@ fn a_change_of_zone_across_midnight_neither_repeats_nor_loses_a_run() {
 }
 
 #[test]
+fn a_rule_that_keeps_its_local_time_in_another_zone_keeps_its_period() {
+    // At 09:00 on the 1st in Seoul, New York still has the previous month.
+    for (rule, expected) in [("0 9 1 * *", &["01T09:00"][..]), ("0 9 * * *", &["01T09:00", "02T09:00"])] {
+        let mut world = World::with(seoul(rule), "01T00:00");
+        world.until("01T12:00");
+        world.put(job(rule, "America/New_York"));
+        world.until("03T12:00");
+        assert_eq!(world.ran(), expected, "{rule}");
+    }
+}
+
+#[test]
+fn a_mistyped_rule_that_is_corrected_neither_repeats_nor_loses_the_month() {
+    for (rules, expected) in [
+        (&["0 9 5 * *", "* 9 25 * *", "0 9 25 * *"][..], "05T09:00"),
+        (&["0 9 5 * *", "0 9 * * *", "* 9 25 * *", "0 9 25 * *"], "05T09:00"),
+        (&["0 9 25 * *", "* 9 5 * *", "0 9 5 * *"], "25T09:00"),
+        (&["0 9 25 * *", "0 9 5 1 *", "0 9 5 * *"], "25T09:00"),
+        (&["0 9 25 * *", "0 9 25 1 *", "0 9 25 * *"], "25T09:00"),
+        // The change of period was meant.
+        (&["0 9 5 1 *", "0 9 25 * *", "0 9 5 * *"], "25T09:00"),
+    ] {
+        let mut world = World::with(seoul(rules[0]), "01T00:00");
+        world.until("10T12:00");
+        for rule in &rules[1..] {
+            world.put(seoul(rule));
+            world.until_ms(world.now + 60_000);
+        }
+        world.until("28T23:00");
+        assert_eq!(world.ran(), [expected], "{rules:?}");
+    }
+}
+
+#[test]
+fn a_rule_that_has_run_is_not_taken_for_a_mistake() {
+    let mut world = World::with(seoul("0 9 25 * *"), "10T12:00");
+    world.put(seoul("0 9 * * *"));
+    world.until("11T12:00");
+    world.put(seoul("0 9 5 * *"));
+    world.until("28T23:00");
+    assert_eq!(world.ran(), ["11T09:00"]);
+}
+
+#[test]
 fn an_exclusion_follows_its_night_to_another_zone() {
     let mut world = World::with(job("0 18 * * *", "UTC"), "15T00:00");
     let date = Date { local_time: "2027-02-20T18:00".into(), due_ms: at("21T03:00"), ..Date::default() };

@@ -34,6 +34,14 @@ enum Outcome {
     Lost,
 }
 
+/// What the edits of one history change, beside the policies. An edit that changes both could keep its moment, and then
+/// moves the names of all runs to other days. `edits.rs` tests that.
+#[derive(Clone)]
+enum Edits {
+    RulesIn(&'static str),
+    ZonesOf(String),
+}
+
 /// Damages the leader's decision on an edit.
 type PlantedBug = fn(&mut PutSeries);
 
@@ -79,6 +87,7 @@ struct History {
     world: World,
     random: Random,
     period: Period,
+    edits: Edits,
     planted_bug: PlantedBug,
     steps_in_pause: usize,
     /// The names of the dates that a resume with `catch_up` has made due. They may be dropped without a dead letter.
@@ -94,12 +103,17 @@ impl History {
     fn play(seed: u64, planted_bug: PlantedBug) -> History {
         let mut random = Random::new(seed);
         let period = random.pick(&[Period::Day, Period::Day, Period::Week, Period::Month]);
-        let first = random_series(&mut random, period);
+        let edits = match random.below(3) {
+            0 => Edits::ZonesOf(random_rule(&mut random, period)),
+            _ => Edits::RulesIn(random.pick(&ZONES)),
+        };
+        let first = random_series(&mut random, period, &edits);
         let mut history = History {
             steps: vec![describe(&first)],
             world: World::with(first, "01T00:00"),
             random,
             period,
+            edits,
             planted_bug,
             steps_in_pause: 0,
             names_in_pauses: BTreeSet::new(),
@@ -126,7 +140,8 @@ impl History {
         }
         let duration_ms = self.random.below((self.period_ms() / 60_000) as usize) as u64 * 60_000;
         match self.random.below(12) {
-            0..=3 => self.edit(),
+            0..=2 => self.edit(),
+            3 => self.mistype_and_correct(),
             4 => self.edit_while_time_passes(duration_ms),
             5 => self.exclude(),
             6 => {
@@ -155,14 +170,24 @@ impl History {
     }
 
     fn edit(&mut self) {
-        let series = random_series(&mut self.random, self.period);
+        let series = random_series(&mut self.random, self.period, &self.edits);
         let put = self.plan_put(&series);
         self.world.ask(put).expect("put");
     }
 
+    fn mistype_and_correct(&mut self) {
+        let mistyped = job(self.random.pick(&["* 9 25 * *", "0 9 25 1 *"]), "Asia/Seoul");
+        // A frequent rule is rejected if it would lose an exclusion.
+        if let Ok((put, _)) = self.world.plan_put(mistyped.clone(), 0) {
+            self.log(&format!("mistype {}", describe(&mistyped)));
+            self.world.ask(CommandKind::Put(Box::new(put))).expect("put");
+        }
+        self.edit();
+    }
+
     /// The series advances between the leader's calculation and apply. A leader calculates an ignored put again.
     fn edit_while_time_passes(&mut self, duration_ms: u64) {
-        let series = random_series(&mut self.random, self.period);
+        let series = random_series(&mut self.random, self.period, &self.edits);
         let put = self.plan_put(&series);
         self.run_for(duration_ms / 4);
         if self.world.ask(put).expect("put") {
@@ -272,15 +297,21 @@ impl History {
     }
 }
 
-/// Returns a series with one date in each period.
-fn random_series(random: &mut Random, period: Period) -> Series {
+/// Returns a cron rule with one date in each period.
+fn random_rule(random: &mut Random, period: Period) -> String {
     let hour = random.below(24);
-    let rule = match period {
+    match period {
         Period::Day => format!("0 {hour} * * *"),
         Period::Week => format!("0 {hour} * * {}", random.below(7)),
         Period::Month | Period::Year => format!("0 {hour} {} * *", 1 + random.below(28)),
+    }
+}
+
+fn random_series(random: &mut Random, period: Period, edits: &Edits) -> Series {
+    let mut series = match edits {
+        Edits::RulesIn(zone) => job(&random_rule(random, period), zone),
+        Edits::ZonesOf(rule) => job(rule, random.pick(&ZONES)),
     };
-    let mut series = job(&rule, random.pick(&ZONES));
     series.set_missed(random.pick(&[Missed::Latest, Missed::Latest, Missed::All, Missed::None]));
     if random.below(3) == 0 {
         series.weekend = "SAT,SUN".into();

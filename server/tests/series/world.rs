@@ -149,9 +149,9 @@ impl World {
         let settings = parse_settings(series, &TimeZones::bundled()).expect("a series");
         let new_rule = self.calendar(&settings.rule);
         let stored = self.find();
-        let old_rule = stored.as_ref().map(|stored| self.calendar(&stored.settings.rule));
         let mut put = plan::put_command(settings, expected_version, &new_rule, self.now);
-        let warnings = edit::add_rule_change(&mut put, &new_rule, stored.as_ref(), old_rule.as_ref())?;
+        let warnings =
+            edit::add_rule_change(&mut put, &new_rule, stored.as_ref(), &|rule| Ok(Some(self.calendar(rule))))?;
         Ok((put, warnings))
     }
 

@@ -217,17 +217,17 @@ impl SeriesHandler {
         if leader.replica.feature_level_for_writes() < LEVEL_0_8 {
             return Ok(Vec::new());
         }
-        let Some(edited) = stored.filter(|series| series.settings.rule != put.settings.rule) else {
-            return edit::add_rule_change(put, new_rule, stored, None);
+        let load_rule = |rule: &Rule| {
+            let snapshot =
+                leader.replica.read_few_rows_local(|rows| CalendarSnapshot::read(rows, leader.namespace, rule))?;
+            // A series whose zone this node lacks must remain editable.
+            let parsed = RuleWithDaysOff::from_rule(rule, self.node.time_zones()).ok();
+            Ok(parsed.map(|parsed| parsed.with_named_calendars(snapshot)))
         };
-        // A series whose zone this node lacks must remain editable.
-        let snapshot = leader
-            .replica
-            .read_few_rows_local(|rows| CalendarSnapshot::read(rows, leader.namespace, &edited.settings.rule))?;
-        let old_rule = RuleWithDaysOff::from_rule(&edited.settings.rule, self.node.time_zones())
-            .ok()
-            .map(|rule| rule.with_named_calendars(snapshot));
-        deadline::run_blocking(|| edit::add_rule_change(put, new_rule, stored, old_rule.as_ref()))
+        if stored.is_none_or(|series| series.settings.rule == put.settings.rule) {
+            return edit::add_rule_change(put, new_rule, stored, &load_rule);
+        }
+        deadline::run_blocking(|| edit::add_rule_change(put, new_rule, stored, &load_rule))
     }
 
     /// Parses a rule, and reads its calendars from this node's replica of a partition.

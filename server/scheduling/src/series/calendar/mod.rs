@@ -10,6 +10,7 @@
 
 mod ambiguity;
 mod period;
+mod zone_change;
 
 use std::collections::BTreeMap;
 
@@ -30,6 +31,7 @@ use super::days_off::{CalendarSnapshot, DayPlan, DaysOff, MOVE_DAYS_MAX};
 use super::times::{self, TimeInput};
 
 pub use period::Period;
+pub use zone_change::OldNames;
 
 /// An upper bound for the size of a clock change.
 const CLOCK_CHANGE_MAX_S: i64 = 2 * 86_400;

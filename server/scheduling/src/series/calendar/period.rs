@@ -2,13 +2,12 @@
 //!
 //! A rule is *frequent* if it can have two dates in a day, and otherwise *daily or rarer*. The *period* of such a rule is
 //! the longest of day, week, month and year in which it never has two dates. Dates count by their local names, before
-//! days off move them. Two rules are compared in the zone of the newer one.
+//! days off move them.
 
 use jiff::ToSpan;
 use jiff::civil::{Date, DateTime};
 
-use super::{CYCLE_START, CYCLE_YEARS, DAY_CHARS, DAY_S, DayRule, LocalRule, Recurrence, RuleWithDaysOff};
-use crate::series::times::{SECOND_PASS_SUFFIX, TimeInput};
+use super::{CYCLE_START, CYCLE_YEARS, DAY_S, DayRule, LocalRule, Recurrence, RuleWithDaysOff};
 
 /// A unit of the calendar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,16 +37,6 @@ impl Period {
         self.first_day(rule.day_named_by(&date.local_time))
     }
 
-    /// Like [`of`](Self::of), for a date of `old_rule`, in the zone of `new_rule`.
-    pub fn in_zone_of(
-        self,
-        new_rule: &RuleWithDaysOff,
-        old_rule: &RuleWithDaysOff,
-        date: &domain::series::Date,
-    ) -> Date {
-        self.first_day(new_rule.day_named_by(&old_rule.name_in_zone_of(new_rule, &date.local_time)))
-    }
-
     fn days_max(self) -> i64 {
         match self {
             Period::Day => 1,
@@ -74,15 +63,9 @@ impl RuleWithDaysOff {
         self.periods_with_one_date().into_iter().find(|period| other_periods.contains(period))
     }
 
-    /// Returns the name that a date of this rule has in the zone of another rule. The name of a whole day or of a time
-    /// in UTC stays as it is.
-    pub fn name_in_zone_of(&self, other: &RuleWithDaysOff, name: &str) -> String {
-        match name.trim_end_matches(SECOND_PASS_SUFFIX).parse::<DateTime>() {
-            Ok(local) if name.len() > DAY_CHARS && self.zone != other.zone => {
-                other.local_time_of(self.resolve_time(TimeInput::Local(local)))
-            }
-            _ => name.to_owned(),
-        }
+    /// Returns the rule's own period, if it has one.
+    pub fn period(&self) -> Option<Period> {
+        self.periods_with_one_date().first().copied()
     }
 
     /// Returns the day of the rule's start, which is long ago if it has none.

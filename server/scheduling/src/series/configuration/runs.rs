@@ -9,6 +9,7 @@ use node::time::deadline;
 use proto::series::v1;
 
 use crate::convert::timestamp_field_from_ms;
+use crate::series::calendar::OldNames;
 use crate::series::{Period, RuleWithDaysOff, plan};
 
 pub(super) const LISTED_CHANGES_MAX: usize = 5;
@@ -125,6 +126,7 @@ impl NextDates {
         now: u64,
     ) -> NextDates {
         let mut next = NextDates { complete_until_ms: now + YEAR_MS, ..NextDates::default() };
+        let names = OldNames::new(rule, new_rule, now);
         for date in plan::all_unhandled_dates(series, rule, now) {
             turns::wait_if_due();
             if date.due_ms > now + YEAR_MS + MOVE_MS_MAX || deadline::is_caller_gone() {
@@ -136,7 +138,7 @@ impl NextDates {
             }
             if date.due_ms > now || starting.contains(&date) {
                 let run = plan::will_run(series, rule, &date).then(|| to_proto(series, rule, &date));
-                let period_name = period.map(|period| period.in_zone_of(new_rule, rule, &date).to_string());
+                let period_name = period.map(|period| names.period_of(period, &date).to_string());
                 // A date of a previous rule can share its period with another date.
                 let name = period_name.filter(|name| !next.by_name.contains_key(name)).unwrap_or(date.local_time);
                 let Date { due_ms, day_off_note, .. } = date;

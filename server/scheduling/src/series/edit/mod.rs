@@ -6,20 +6,21 @@
 //!   still runs at 18:00 today. The date of the current period also stays if the new rule starts only later.
 //! - The due dates of the old rule stay, unless that rule is frequent.
 //!
-//! `moved_exclusions` lets the exclusions follow their runs, and `exclude` handles the call that adds one. Nothing else
-//! here reads rows or a clock.
+//! `correction` leaves out a mistaken rule, `moved_exclusions` lets the exclusions follow their runs, and `exclude`
+//! handles the call that adds one. Nothing else here reads rows or a clock.
 
+mod correction;
 mod exclude;
 mod moved_exclusions;
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
 
-use domain::series::{self, Date, Handover, PutSeries, RuleChange, Series};
+use domain::series::{self, Date, Handover, PutSeries, Rule, RuleChange, Series};
 use jiff::civil;
 use node::error::Error;
 
-use super::calendar::{Occurrence, Period, RuleWithDaysOff};
+use super::calendar::{Occurrence, OldNames, Period, RuleWithDaysOff};
 use super::days_off::{MOVE_DAYS_MAX, MOVED_INTO_PAST_NOTE_SUFFIX};
 use super::plan;
 
@@ -28,38 +29,48 @@ const DUE_DATES_MAX: usize = 366;
 /// An upper bound for the time between two dates of the same period, after days off have moved both.
 const PERIOD_MS_MAX: u64 = (367 + 2 * MOVE_DAYS_MAX as u64) * 86_400_000;
 
-/// Adds to `put` how its rule takes over from the `stored` series. `old_rule` is the rule of that series, unless this
-/// node cannot parse it. Returns warnings that name each date that is kept, left out or newly excluded.
+/// Parses a stored rule with its calendars. Returns `None` if this node cannot parse it.
+pub type LoadRule<'a> = &'a dyn Fn(&Rule) -> Result<Option<RuleWithDaysOff>, Error>;
+
+/// Adds to `put` how its rule takes over from the `stored` series. Returns warnings that name each date that is kept,
+/// left out or newly excluded.
 ///
 /// Fails if an exclusion would be left without an occurrence, and there is no period in which it could move.
 pub fn add_rule_change(
     put: &mut PutSeries,
     new_rule: &RuleWithDaysOff,
     stored: Option<&Series>,
-    old_rule: Option<&RuleWithDaysOff>,
+    load_rule: LoadRule<'_>,
 ) -> Result<Vec<String>, Error> {
     let dates_revision = stored.map_or(0, |series| series.dates_revision);
     let change = put.rule_change.insert(RuleChange { dates_revision, ..RuleChange::default() });
     // Apply rejects a new rule without a date.
     let Some(first_date) = &put.first_date else { return Ok(Vec::new()) };
     let mut first_day = new_rule.day_named_by(&first_date.local_time);
+    let now = put.effective_since;
 
     let mut warnings = Vec::new();
-    if let (Some(series), Some(old_rule)) = (stored, old_rule)
-        && series.settings.rule != put.settings.rule
+    if let Some(stored) = stored.filter(|series| series.settings.rule != put.settings.rule)
+        && let Some(stored_rule) = load_rule(&stored.settings.rule)?
     {
+        let corrected = correction::series_before_mistake(stored, new_rule, now, load_rule)?;
+        if corrected.is_none() {
+            change.before_new_period = correction::what_to_remember(stored, &stored_rule, new_rule, now);
+        }
+        let (series, old_rule) = corrected.as_ref().map_or((stored, &stored_rule), |(series, rule)| (series, rule));
+
         let has_same_dates = series::differ_only_in_days_off(&series.settings.rule, &put.settings.rule);
         let period = match old_rule.period_shared_with(new_rule) {
             // Days off can move even a single date.
             None if has_same_dates && !old_rule.is_frequent() => Some(Period::Day),
             period => period,
         };
-        let edit = Edit { series, old_rule, new_rule, now: put.effective_since };
+        let edit = Edit { series, old_rule, new_rule, old_names: OldNames::new(old_rule, new_rule, now), now };
         if period.is_none() && !has_same_dates {
             moved_exclusions::check_none_is_lost(&edit)?;
         }
         if !old_rule.is_frequent() {
-            let handover = change.handover.insert(edit.handover_of_due_dates());
+            let handover = change.handover.insert(edit.handover_of_due_dates(stored));
             first_day = edit.first_day(period, handover, &mut warnings);
             if let Some(period) = period {
                 edit.keep_dates_without_replacement(period, first_day, handover, &mut warnings);
@@ -78,12 +89,13 @@ struct Edit<'a> {
     series: &'a Series,
     old_rule: &'a RuleWithDaysOff,
     new_rule: &'a RuleWithDaysOff,
+    old_names: OldNames<'a>,
     now: u64,
 }
 
 impl Edit<'_> {
     /// Returns the handover that keeps the due dates and the exclusions as they are.
-    fn handover_of_due_dates(&self) -> Handover {
+    fn handover_of_due_dates(&self, stored: &Series) -> Handover {
         let mut passed_names = self.last_handled_or_ignored_names();
         let mut due_dates = VecDeque::new();
         for date in self.unhandled_old_dates().take_while(|date| date.due_ms <= self.now) {
@@ -95,10 +107,10 @@ impl Edit<'_> {
         passed_names.extend(due_dates.iter().map(|date| date.local_time.clone()));
         let last_name = passed_names.into_iter().max().unwrap_or_default();
         Handover {
-            read_handled_until: self.series.handled_until,
-            read_previous_date_count: self.series.dates_of_previous_rules.len() as u64,
+            read_handled_until: stored.handled_until,
+            read_previous_date_count: stored.dates_of_previous_rules.len() as u64,
             dates: due_dates.into(),
-            last_date_name: self.old_rule.name_in_zone_of(self.new_rule, &last_name),
+            last_date_name: self.old_names.name_under_new_rule(&last_name),
             excluded_dates: self.series.excluded_dates.clone(),
         }
     }
@@ -193,7 +205,7 @@ impl Edit<'_> {
     }
 
     fn period_of_old(&self, period: Period, date: &Date) -> civil::Date {
-        period.in_zone_of(self.new_rule, self.old_rule, date)
+        self.old_names.period_of(period, date)
     }
 
     fn unhandled_old_dates(&self) -> impl Iterator<Item = Date> {
