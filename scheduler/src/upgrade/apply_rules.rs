@@ -136,6 +136,10 @@ crate::define_apply_rules! {
         Deadlines,
         /// A trigger that fails gives up its slot in a key with several slots, and its retry needs one again.
         RetryNeedsSlot,
+        /// A plain Schedule is rejected if its id's trigger was stopped, or has run and is asked for at a future time.
+        RejectScheduleOfEndedId,
+        /// REPLACE and RESTART cannot change the topic of a caller's trigger that has not ended.
+        ReplacementKeepsTopic,
         /// RESTART aborts a trigger that waits for a retry.
         RestartAbortsWaitingRetry,
         /// The PostponeRetry command exists.

@@ -109,7 +109,9 @@ async fn a_replay_has_the_present_state_and_restart_starts_again() {
     let body = json!({"id": "a", "topic": "t", "when": {"after": "1h"}});
     assert_eq!(http.post(TRIGGERS, body.clone()).await.json["state"], "TRIGGER_STATE_SCHEDULED");
     act(&http, "a", "cancel").await;
-    assert_eq!(http.post(TRIGGERS, body).await.json["state"], "TRIGGER_STATE_CANCELLED");
+    assert_eq!(http.post(TRIGGERS, body).await.reason(), (409, "ALREADY_ENDED"));
+    let keep = json!({"id": "a", "topic": "t", "when": {"after": "1h"}, "ifExists": "keep"});
+    assert_eq!(http.post(TRIGGERS, keep).await.json["state"], "TRIGGER_STATE_CANCELLED");
 
     let restart = json!({"id": "a", "topic": "t", "when": {"after": "0s"}, "ifExists": "restart"});
     assert_eq!(http.post(TRIGGERS, restart.clone()).await.fields(), ["requestId"]);

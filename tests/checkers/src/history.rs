@@ -139,6 +139,18 @@ pub enum Outcome {
     Info { reason: String },
 }
 
+impl Outcome {
+    /// Returns the outcome of a Schedule that may have had several attempts. ALREADY_ENDED then leaves open whether an
+    /// earlier attempt created the trigger, which has ended since.
+    #[must_use]
+    pub fn of_retried_schedule(self) -> Self {
+        match self {
+            Self::Ok(Answer::Refused(Refusal::AlreadyEnded)) => Self::Info { reason: "ALREADY_ENDED".into() },
+            outcome => outcome,
+        }
+    }
+}
+
 /// The position of the log entry that decided a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Decided {

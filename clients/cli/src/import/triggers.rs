@@ -2,7 +2,7 @@
 
 use client::{Client, Error, Reason};
 use jiff::SignedDuration;
-use proto::v1::{GetRequest, ScheduleRequest, TriggerState};
+use proto::v1::{GetRequest, Outcome, Receipt, ScheduleRequest, ScheduleResponse, TriggerState};
 use tables::import::due::DueTime;
 use tables::import::entry::{RowOutcome, RowOutcomeAndNote, RowReportEntry};
 use tables::import::triggers::TriggerImport;
@@ -55,10 +55,7 @@ impl ImportTarget for TriggerImport {
     }
 
     async fn send(client: &Client, requests: Vec<ScheduleRequest>) -> Vec<Result<RowOutcomeAndNote, Error>> {
-        item_results(client.batch_schedule(requests).await)
-            .into_iter()
-            .map(|response| response.map(|response| result_after_scheduling(response.state())))
-            .collect()
+        item_results(client.batch_schedule(requests).await).into_iter().map(result_after_scheduling).collect()
     }
 
     fn results_warning(entries: &[RowReportEntry]) -> Option<String> {
@@ -80,11 +77,13 @@ impl ImportTarget for TriggerImport {
     }
 }
 
-/// Returns the result of a row that was scheduled, and whose trigger now has this state.
-fn result_after_scheduling(state: TriggerState) -> RowOutcomeAndNote {
-    match state {
-        TriggerState::Cancelled | TriggerState::Aborted => result_for_existing(state),
-        _ => (RowOutcome::Scheduled, String::new()),
+/// Returns the result of a row that was sent. Its id may belong to a trigger that was stopped after the comparison.
+fn result_after_scheduling(response: Result<ScheduleResponse, Error>) -> Result<RowOutcomeAndNote, Error> {
+    let Err(error) = response else { return Ok((RowOutcome::Scheduled, String::new())) };
+    match error.receipt().map(Receipt::outcome) {
+        Some(Outcome::Cancelled) => Ok(result_for_existing(TriggerState::Cancelled)),
+        Some(Outcome::Aborted) => Ok(result_for_existing(TriggerState::Aborted)),
+        _ => Err(error),
     }
 }
 

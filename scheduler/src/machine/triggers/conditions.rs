@@ -24,6 +24,7 @@ use crate::upgrade::ApplyRule;
 
 use super::schedule::{build_trigger, resolve_due};
 use super::successor::failures_to_inherit;
+use super::taken_id::reject_if_in_other_topic;
 use super::target::require_unfired;
 
 impl ApplyContext<'_, '_> {
@@ -85,6 +86,7 @@ impl ApplyContext<'_, '_> {
     /// a duplicate of that request may still arrive.
     fn replace_existing(&mut self, lookup: IdRecordWithState, mut command: Schedule) -> Result<Reply, CommandError> {
         let (class, when) = check::schedule(&command, self.partition.feature_level)?;
+        reject_if_in_other_topic(self.partition, &lookup, &command)?;
         let can_restart = lookup.state.has_ended_or_is_dead()
             || self.partition.has(ApplyRule::RestartAbortsWaitingRetry)
                 && self.partition.waits_for_retry(&lookup.record);

@@ -9,6 +9,7 @@
 //! - `redact`: removes personal data from a trigger's row, for a business.
 //! - `restart`: frees the id of an ended trigger before its retention is over.
 //! - `successor`: ends a trigger that another replaces, and passes its failures on.
+//! - `taken_id`: rejects a Schedule whose id belongs to an ended trigger, or to one in another topic.
 //! - `target`: finds the trigger that a command names, and checks that the command may change it.
 
 pub(crate) mod abort;
@@ -26,5 +27,6 @@ pub(crate) mod restart;
 pub(crate) mod retry_now;
 pub(crate) mod schedule;
 pub(crate) mod successor;
+mod taken_id;
 pub(crate) mod target;
 pub(crate) mod transact;

@@ -21,6 +21,8 @@ use crate::state::trigger_state::{creation_receipt, scheduled_receipt};
 use crate::time::{Delay, Timestamp};
 use crate::upgrade::ApplyRule;
 
+use super::taken_id::reject_if_ended;
+
 /// A resolved due time.
 pub(crate) struct ResolvedDue {
     /// Never before the entry's time.
@@ -56,7 +58,7 @@ impl ApplyContext<'_, '_> {
     }
 
     /// Creates the trigger if its id is free. Otherwise repeats the reply to the request with the same content, or
-    /// rejects the command if there was none.
+    /// rejects the command if there was none, or if the caller expects a run that will not come.
     pub(crate) fn create_or_replay(
         &mut self,
         lookup: Option<IdRecordWithState>,
@@ -66,6 +68,7 @@ impl ApplyContext<'_, '_> {
     ) -> Result<Reply, CommandError> {
         let (class, when) = check::schedule(&command, self.partition.feature_level)?;
         if let Some(lookup) = lookup {
+            reject_if_ended(self.partition, &lookup, &command, when)?;
             if lookup.record.fingerprint != command.fingerprint {
                 // The request may be a duplicate of the one that last replaced the trigger's content.
                 return match &lookup.record.extras.latest_replacement {

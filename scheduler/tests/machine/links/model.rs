@@ -161,6 +161,7 @@ impl Model {
         let mut slot_holder = None;
         match self.find(&command.id).map(|old| (old, self.jobs[old].state, command.if_exists())) {
             None | Some((_, State::Ended(..), IfExists::Restart)) => {}
+            Some((old, ..)) if self.jobs[old].topic != topic => return None,
             Some((old, State::Dead, IfExists::Restart)) => {
                 slot_holder = Some(self.jobs[old].clone()).filter(|old| old.in_key);
                 self.end(old, TriggerStatus::DeadLettered);
@@ -176,7 +177,7 @@ impl Model {
                 };
                 let job = &mut self.jobs[old];
                 (without_limit(links.clone()) == without_limit(job.links.clone())).then_some(())?;
-                (job.links, job.topic, job.priority, job.limit_of) = (links, topic, command.priority, generation);
+                (job.links, job.priority, job.limit_of) = (links, command.priority, generation);
                 self.relink(old)?;
                 self.move_to(old, due, generation);
                 return Some(());

@@ -233,7 +233,7 @@ impl Model {
     fn requested_due(&self, when: Option<When>) -> u64 {
         match when.unwrap() {
             When::At(due) => due,
-            When::After(delay) => self.now + delay,
+            When::After(delay) => self.now.saturating_add(delay),
         }
     }
 
@@ -447,10 +447,23 @@ impl Model {
     fn schedule(&mut self, command: &Schedule, generation: Generation) -> Answer {
         if let Some(trigger) = self.get(&command.id).cloned() {
             let is_first = trigger.fingerprint == command.fingerprint;
+            let has_ended = matches!(trigger.state, State::Ended { .. });
+            let is_in_other_topic = self.topics[trigger.topic].0 != command.topic;
+            let outcome = trigger.receipt().outcome;
+            let was_stopped = matches!(outcome, TriggerStatus::Cancelled | TriggerStatus::Aborted);
+            let has_run = matches!(outcome, TriggerStatus::Completed | TriggerStatus::DeadLettered);
+            let asks_for_future = self.requested_due(command.when) > self.now;
+            let is_a_minute_old = self.now >= trigger.first.decided_at.as_millis() + 60_000;
             let again = |receipt| Ok(Reply::Scheduled { receipt, replayed: true, local_time: None });
             return match (command.if_exists(), trigger.replacement.clone()) {
                 (IfExists::Keep, _) => {
                     Ok(Reply::KeptOrReplaced { receipt: trigger.receipt(), replayed: is_first, local_time: None })
+                }
+                (IfExists::Replace | IfExists::Restart, _) if !has_ended && is_in_other_topic => {
+                    Err(Refusal::IdInOtherTopic(trigger.receipt()))
+                }
+                (IfExists::Same, _) if was_stopped || has_run && asks_for_future && is_a_minute_old => {
+                    Err(Refusal::IdHasEnded(trigger.receipt()))
                 }
                 (IfExists::Replace, _) => self.replace(command, generation),
                 (IfExists::Restart, _) => self.restart(command, generation),

@@ -51,7 +51,8 @@ scripts!(
     abort,
     snooze,
     retries,
-    restart
+    restart,
+    taken_ids
 );
 
 #[test]
@@ -209,6 +210,15 @@ impl<'t> Words<'t> {
     fn when(&self) -> Option<When> {
         let at = self.named.get("at").map(|value| When::At(self.parse(value)));
         at.or_else(|| self.named.get("after").map(|value| When::After(self.parse(value))))
+    }
+
+    fn if_exists(&self) -> IfExists {
+        match self.bare.get(2) {
+            Some(&"keep") => IfExists::Keep,
+            Some(&"replace") => IfExists::Replace,
+            Some(&"restart") => IfExists::Restart,
+            _ => IfExists::Same,
+        }
     }
 
     fn id(&self) -> String {
@@ -380,7 +390,7 @@ fn schedule(words: &Words<'_>) -> Schedule {
         dead_letter_lateness_ms: words.number("skip", 0),
         fingerprint: words.number("fp", 1),
         local_time: words.named.get("zone").map(|&zone| LocalTime { zone: zone.into(), ..LocalTime::default() }),
-        if_exists: if words.bare.contains(&"restart") { IfExists::Restart } else { IfExists::Same }.into(),
+        if_exists: words.if_exists().into(),
         request_id: words.request(),
         ..Schedule::default()
     }
@@ -443,6 +453,8 @@ fn show_refusal(refusal: &Refusal) -> String {
     match refusal {
         Refusal::NotFound => "not-found".to_owned(),
         Refusal::AlreadyExists(receipt) => format!("already-exists {}", show_receipt(receipt)),
+        Refusal::IdInOtherTopic(receipt) => format!("id-in-other-topic {}", show_receipt(receipt)),
+        Refusal::IdHasEnded(receipt) => format!("id-has-ended {}", show_receipt(receipt)),
         Refusal::AlreadyFired(receipt) => format!("already-fired {}", show_receipt(receipt)),
         Refusal::AlreadyEnded(receipt) => format!("already-ended {}", show_receipt(receipt)),
         Refusal::NotDeadLettered(receipt) => format!("not-dead {}", show_receipt(receipt)),

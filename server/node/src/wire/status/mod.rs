@@ -265,9 +265,11 @@ fn add_rejection_details(partition: u32, refusal: Refusal, details: &mut ErrorDe
     };
     match refusal {
         Refusal::NotFound => Reason::NotFound,
-        Refusal::AlreadyExists(receipt) => with_receipt(&receipt, Reason::AlreadyExists),
+        Refusal::AlreadyExists(receipt) | Refusal::IdInOtherTopic(receipt) => {
+            with_receipt(&receipt, Reason::AlreadyExists)
+        }
         Refusal::AlreadyFired(receipt) => with_receipt(&receipt, Reason::AlreadyFired),
-        Refusal::AlreadyEnded(receipt) => with_receipt(&receipt, Reason::AlreadyEnded),
+        Refusal::AlreadyEnded(receipt) | Refusal::IdHasEnded(receipt) => with_receipt(&receipt, Reason::AlreadyEnded),
         Refusal::NotDeadLettered(receipt) => with_receipt(&receipt, Reason::NotDeadLettered),
         Refusal::NotRetrying(receipt) => with_receipt(&receipt, Reason::NotRetrying),
         Refusal::VersionMismatch { expected, found } => {

@@ -287,7 +287,15 @@ async fn schedule_row(
         request.request_id = hex::encode(cache::hash_parts([&generation[..], &content[..]]));
         request.set_if_exists(IfExists::Restart);
     }
-    Ok(match retry_idempotent_call(|| cx.call_unaudited(request.clone())).await?.state() {
+    let state = match retry_idempotent_call(|| cx.call_unaudited(request.clone())).await {
+        Ok(response) => response.state(),
+        // The trigger has ended since the file was checked.
+        Err(error) if error_reason(&error) == "ALREADY_ENDED" => {
+            find_trigger(cx, &request.id).await?.ok_or(error)?.state()
+        }
+        Err(error) => return Err(error),
+    };
+    Ok(match state {
         TriggerState::Cancelled | TriggerState::Aborted => cancelled_result(cx),
         _ => (RowOutcome::Scheduled, String::new()),
     })

@@ -281,7 +281,11 @@ impl World {
     fn end_call(&mut self, number: usize, answer: Result<Response, Error>) {
         let returned_us = self.recorded_us();
         let Some(current) = self.callers[number].current.take() else { return };
-        let outcome = outcome(&answer);
+        let mut outcome = outcome(&answer);
+        let is_retried_schedule = current.attempt > 1 && matches!(current.ask, Rpc::Decide(CommandKind::Schedule(_)));
+        if is_retried_schedule {
+            outcome = outcome.of_retried_schedule();
+        }
         self.coverage.operations += 1;
         match &outcome {
             Outcome::Ok(_) => self.coverage.answered += 1,

@@ -92,7 +92,8 @@ impl Links {
                 CommandKind::CloseChildren(CloseChildren { namespace, id, expected_generation: 0, request_id: request })
             }
             22..25 => {
-                let restart = Schedule { id, if_exists: IfExists::Restart as i32, ..self.linked(now_ms, None) };
+                let topic = earlier.topic;
+                let restart = Schedule { id, topic, if_exists: IfExists::Restart as i32, ..self.linked(now_ms, None) };
                 CommandKind::Schedule(fingerprinted(restart))
             }
             25..28 => CommandKind::Abort(Abort {
@@ -191,7 +192,7 @@ impl Links {
         fingerprinted(Schedule { links, ..self.plain(now_ms, true) })
     }
 
-    /// Returns a replacement with the same links, but any topic, due time and limit.
+    /// Returns a replacement with the same topic and links, but any due time and limit.
     fn replacement(&mut self, now_ms: u64, old: v1::ScheduleRequest) -> Schedule {
         let limit = self.rng.between(1, 3) as u32;
         let links = command::Links {
@@ -204,7 +205,8 @@ impl Links {
             concurrency: old.concurrency.map(|old| Concurrency { key: old.key, limit, strict: old.strict }),
         };
         let links = (links != command::Links::default()).then(|| Box::new(links));
-        fingerprinted(Schedule { id: old.id, links, if_exists: IfExists::Replace as i32, ..self.plain(now_ms, true) })
+        let if_exists = IfExists::Replace as i32;
+        fingerprinted(Schedule { id: old.id, topic: old.topic, links, if_exists, ..self.plain(now_ms, true) })
     }
 }
 

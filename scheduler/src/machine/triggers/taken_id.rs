@@ -1,0 +1,65 @@
+//! Rejects a caller's Schedule that would report success without doing what it says, because its id is taken.
+//!
+//! These rules do not apply to the server's own ids. Debounce changes the topic of a round, and a backfill may repeat an
+//! occurrence that has ended.
+
+use crate::command::{IfExists, Schedule, When};
+use crate::machine::writer::IdRecordWithState;
+use crate::machine::{CommandError, PartitionWriter};
+use crate::reply::{Refusal, TriggerStatus};
+use crate::time::{Delay, Timestamp};
+use crate::upgrade::ApplyRule;
+
+/// For this long after a trigger's creation, a Schedule of its id may be a retry whose first response was lost.
+const RETRY_WINDOW: Delay = Delay::from_secs(60);
+
+/// Rejects a plain Schedule whose caller would wait in vain for the trigger to run.
+pub(super) fn reject_if_ended(
+    partition: &PartitionWriter<'_, '_>,
+    existing: &IdRecordWithState,
+    command: &Schedule,
+    when: When,
+) -> Result<(), CommandError> {
+    let applies = partition.has(ApplyRule::RejectScheduleOfEndedId)
+        && command.if_exists() == IfExists::Same
+        && is_callers_id(&command.id);
+    if !applies || !existing.state.has_ended_or_is_dead() {
+        return Ok(());
+    }
+    let receipt = partition.receipt_of_current_state(existing)?;
+    let was_stopped = matches!(receipt.outcome, TriggerStatus::Cancelled | TriggerStatus::Aborted);
+    let may_be_retry = partition.now < existing.record.first_scheduled_at.after(RETRY_WINDOW);
+    let asks_for_another_run = is_in_future(when, partition.now) && !may_be_retry;
+    if was_stopped || asks_for_another_run {
+        return Err(Refusal::IdHasEnded(receipt).into());
+    }
+    Ok(())
+}
+
+/// Rejects a replacement that would remove a trigger or a dead letter of another topic.
+pub(super) fn reject_if_in_other_topic(
+    partition: &PartitionWriter<'_, '_>,
+    existing: &IdRecordWithState,
+    command: &Schedule,
+) -> Result<(), CommandError> {
+    let applies = partition.has(ApplyRule::ReplacementKeepsTopic) && is_callers_id(&command.id);
+    if !applies || existing.state.has_ended() {
+        return Ok(());
+    }
+    let requested_topic = partition.topics.find(&command.namespace, &command.topic);
+    if requested_topic.is_some_and(|topic| topic.id == existing.record.lane.topic()) {
+        return Ok(());
+    }
+    Err(Refusal::IdInOtherTopic(partition.receipt_of_current_state(existing)?).into())
+}
+
+fn is_callers_id(id: &str) -> bool {
+    !id.starts_with("bosingak.")
+}
+
+fn is_in_future(when: When, now: Timestamp) -> bool {
+    match when {
+        When::At(due_ms) => Timestamp::from_millis(due_ms) > now,
+        When::After(delay_ms) => delay_ms > 0,
+    }
+}
