@@ -63,8 +63,8 @@ pub async fn reschedule(router: &Router, load: &Load, number: u64, due_ms: i64) 
         namespace: "default".into(),
         id: load.id(number),
         when: Some(record::at(due_ms)),
-        expected_generation: 0,
         request_id: uuid::Uuid::now_v7().to_string(),
+        ..Default::default()
     };
     let partition = router.partition(&request.id);
     let answer = router.send(partition, CALL_WITHIN, |reason| load.oracle.lock().retry(reason), &request).await;

@@ -12,6 +12,7 @@ mod late;
 mod limits;
 mod lists;
 mod metrics;
+mod old_due_times;
 mod polls;
 mod protocol;
 mod reads;

@@ -79,7 +79,10 @@ async fn a_slow_watcher_misses_nothing_and_a_page_reads_a_bounded_number_of_rows
 
     // Only its row has the requested time of an overdue trigger, so the first page ends before the last topic.
     let time = |seconds| prost_types::Timestamp { seconds, nanos: 0 };
-    let overdue = |id: &str, topic, seconds| crate::support::schedule(id, topic, v1::when::When::At(time(seconds)));
+    let overdue = |id: &str, topic, seconds| v1::ScheduleRequest {
+        allow_past: true,
+        ..crate::support::schedule(id, topic, v1::when::When::At(time(seconds)))
+    };
     schedule(&one, 21, |id| overdue(&format!("overdue-{id}"), "topic-1", 200)).await;
     for (id, topic) in [("first", "topic-0"), ("last", "newest")] {
         one.scheduler().schedule(overdue(id, topic, 100)).await.unwrap();

@@ -52,7 +52,8 @@ async fn items_in_bulk_keep_their_order_across_entries() {
             0 => v1::when::When::After(seconds(60)),
             _ => v1::when::When::At(prost_types::Timestamp { seconds: 1, nanos: 0 }),
         };
-        crate::support::schedule(&format!("{{{}}}-{number}", number % 2), "t", when)
+        let id = format!("{{{}}}-{number}", number % 2);
+        v1::ScheduleRequest { allow_past: true, ..crate::support::schedule(&id, "t", when) }
     };
     // The last item is a duplicate of the first.
     let items = (0..200).chain([0]).map(item).collect();

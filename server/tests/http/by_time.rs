@@ -71,7 +71,7 @@ async fn pages_are_in_order_and_have_every_trigger_once() {
     let item = |number: u32| {
         let seconds = if number.is_multiple_of(3_999) { 86_400 } else { 2 * 86_400 };
         let when = v1::when::When::At(prost_types::Timestamp { seconds, nanos: 0 });
-        crate::support::schedule(&format!("{{one}}{number}"), "peak", when)
+        v1::ScheduleRequest { allow_past: true, ..crate::support::schedule(&format!("{{one}}{number}"), "peak", when) }
     };
     let ids = schedule(&world.one, (0..12_000).map(item).collect()).await;
     let rare = format!("{TRIGGERS}?order=time&dueTo=1970-01-02T12:00:00Z");

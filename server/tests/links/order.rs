@@ -20,9 +20,10 @@ fn tags(one: &One, name: &str) -> [String; 2] {
 /// Returns two interleaved chains. They need several entries, and mix relative and absolute times. Every tenth item
 /// has no link.
 fn chains(tags: &[String; 2], length: usize) -> Vec<v1::ScheduleRequest> {
+    let at = format!("{}-01-01T00:00:00Z", crate::support::year_ahead());
     let item = |number: usize| {
         let (tag, place) = (&tags[number % 2], number / 2);
-        let when = if place % 3 == 0 { json!({ "after": "1h" }) } else { json!({ "at": "2030-01-01T00:00:00Z" }) };
+        let when = if place % 3 == 0 { json!({ "after": "1h" }) } else { json!({ "at": at }) };
         let mut item = request(json!({ "id": format!("{{{tag}}}{place}"), "when": when }));
         item.payload = vec![0; 4_000].into();
         item.depends_on.extend((place % 10 > 0).then(|| format!("{{{tag}}}{}", place - 1)));

@@ -71,7 +71,7 @@ impl Links {
         let fate = if round.is_multiple_of(3) { FAILING } else { "" };
         let names = [format!("a{WITH_OUTPUT}{RETRIED}"), format!("b{WITH_OUTPUT}"), format!("c{WITH_OUTPUT}{fate}")];
         let [a, b, c] = names.map(|name| id(&name));
-        let plain = |id: &str| record::request(id, TOPICS[0], 0);
+        let plain = |id: &str| record::request(id, TOPICS[0], clock::now_ms() - 86_400_000);
         let after = |id: &str, on: &[&String]| v1::ScheduleRequest {
             depends_on: on.iter().copied().cloned().collect(),
             when: None,

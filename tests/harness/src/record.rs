@@ -81,7 +81,7 @@ impl Session<'_> {
             decided: decided(response.receipt.as_ref()),
             replayed: response.replayed,
         });
-        self.record(key, Request::Schedule { due_ms, content }, invoked_us, outcome);
+        self.record(key, Request::Schedule { due_ms, content }, invoked_us, outcome.of_retried_schedule());
         answer
     }
 
@@ -117,6 +117,7 @@ impl Session<'_> {
             when: Some(at(due_ms)),
             expected_generation,
             request_id: uuid::Uuid::now_v7().to_string(),
+            allow_past: false,
         };
         let invoked_us = clock::now_us();
         let answer = self.caller.send(request).await;

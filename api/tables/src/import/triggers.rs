@@ -121,7 +121,16 @@ impl RowKind for TriggerImport {
         let id = id.to_owned();
         let payload = payload.into();
         let labels = self.labels.clone();
-        ScheduleRequest { id, topic, when: Some(When { when }), payload, labels, ..ScheduleRequest::default() }
+        let allow_past = self.allow_past;
+        ScheduleRequest {
+            id,
+            topic,
+            when: Some(When { when }),
+            payload,
+            labels,
+            allow_past,
+            ..ScheduleRequest::default()
+        }
     }
 }
 

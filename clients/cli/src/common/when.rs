@@ -26,6 +26,9 @@ pub struct WhenOptions {
     /// The policy for a local time that a clock change skips or repeats.
     #[arg(long, value_enum, value_name = "POLICY", requires = "at")]
     pub local_policy: Option<ClockChangePolicy>,
+    /// Accepts a due time more than 30 days ago, which is otherwise rejected as a mistake.
+    #[arg(long)]
+    pub allow_past: bool,
 }
 
 /// The policy for a local time that a clock change skips or repeats.

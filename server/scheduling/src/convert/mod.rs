@@ -6,12 +6,14 @@
 //!   triggers atomically.
 //! - `fingerprint` recognizes the retry of a Schedule request, and `rounded_payloads` does so if an old release has
 //!   rounded the numbers in the original's JSON payload.
+//! - `old_due_times` rejects a due time that is more than 30 days ago.
 
 pub(crate) mod debounce;
 pub(crate) mod deliveries;
 mod fingerprint;
 mod links;
 mod occupancy;
+pub(crate) mod old_due_times;
 mod requested_delays;
 mod requests;
 pub(crate) mod rounded_payloads;

@@ -62,6 +62,7 @@ fn validate_schedule_fields(
     let if_exists = parse_if_exists(&mut v, take(&mut request.if_exists));
     let request_id = v.parse_request_id("request_id", &take(&mut request.request_id));
     let traceparent = v.parse_traceparent(&take(&mut request.traceparent));
+    request.allow_past = false;
     let has_links = request.has_links();
     if has_links {
         links::fill_defaults(&mut v, &mut request);
@@ -141,7 +142,7 @@ pub fn close_children_command(request: v1::CloseChildrenRequest) -> Result<comma
 
 /// Validates a Reschedule request.
 pub fn reschedule_command(request: v1::RescheduleRequest, zones: &TimeZones) -> Result<command::Reschedule, Error> {
-    let v1::RescheduleRequest { namespace, id, expected_generation, request_id, when } = request;
+    let v1::RescheduleRequest { namespace, id, expected_generation, request_id, when, allow_past: _ } = request;
     let mut v = Violations::new();
     let namespace = v.check_namespace_or_default("namespace", namespace);
     v.check_trigger_id("id", &id);

@@ -20,7 +20,9 @@ use tonic::Response;
 use super::TriggerHandler;
 use super::propose::{BulkProposal, ScheduleResult};
 use super::service::{timeout_error, with_generated_id_if_missing};
-use crate::convert::{self, prefix_invalid_field_paths};
+use crate::convert;
+use crate::convert::old_due_times::validate_schedule_on_leader;
+use crate::convert::prefix_invalid_field_paths;
 
 /// Items, each with its index in the batch.
 type IndexedItems = Vec<(usize, v1::ScheduleRequest)>;
@@ -97,7 +99,7 @@ impl TriggerHandler {
                     ) =>
                 {
                     // The field prefix is empty here, and is added only if there is an error.
-                    match convert::validate_schedule(item, self.node.time_zones(), "") {
+                    match validate_schedule_on_leader(replica, item, self.node.time_zones(), "") {
                         Ok(validated) => batch.bulk.add(replica, validated, index),
                         Err(error) => {
                             batch.results[index] =

@@ -21,7 +21,8 @@ use scheduler::store::Read;
 
 use super::TriggerHandler;
 use super::propose::{QueuedSchedules, ScheduleResult};
-use crate::convert::{self, ValidatedSchedule};
+use crate::convert::ValidatedSchedule;
+use crate::convert::old_due_times::validate_schedule_on_leader;
 
 /// The results so far, each with its index in the batch.
 #[derive(Default)]
@@ -76,7 +77,7 @@ impl TriggerHandler {
         let mut remaining = Vec::with_capacity(items.len());
         for (index, item) in items {
             let error_field_prefix = format!("items[{index}].");
-            match convert::validate_schedule(item, self.node.time_zones(), &error_field_prefix) {
+            match validate_schedule_on_leader(&replica, item, self.node.time_zones(), &error_field_prefix) {
                 Ok(mut validated) => {
                     match self.check_and_encrypt(&replica, &mut validated.command, &error_field_prefix).await {
                         Ok(()) => remaining.push((index, validated)),

@@ -23,6 +23,7 @@ use tonic::{Request, Status};
 use super::TriggerHandler;
 use super::propose::{BulkProposal, ScheduleResult};
 use super::service::{timeout_error, with_generated_id_if_missing};
+use crate::convert::old_due_times::validate_schedule_on_leader;
 use crate::convert::{self, prefix_invalid_field_paths};
 
 /// The maximum number of items in flight on one stream.
@@ -194,7 +195,7 @@ impl TriggerHandler {
         if let Some(partition) = &partition.replica_if_leader()
             && NamespaceAdmission::needs_no_encryption_or_checks(&self.node, partition, namespace, &message.topic)
         {
-            return match convert::validate_schedule(message, self.node.time_zones(), "") {
+            return match validate_schedule_on_leader(partition, message, self.node.time_zones(), "") {
                 Ok(validated) => arrivals.bulk.add(partition, validated, slot),
                 Err(error) => slot.send_with_item_path(Err(error)),
             };

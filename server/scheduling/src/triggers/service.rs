@@ -20,6 +20,7 @@ use tonic::{Request, Response, Status};
 
 use super::TriggerHandler;
 use super::propose;
+use crate::convert::old_due_times::{check_reschedule, validate_schedule_on_leader};
 use crate::convert::{self, prefix_invalid_field_paths};
 
 #[tonic::async_trait]
@@ -70,7 +71,7 @@ impl TriggerHandler {
         message: v1::ScheduleRequest,
         field_prefix: &str,
     ) -> Result<v1::ScheduleResponse, Error> {
-        let mut validated = convert::validate_schedule(message, self.node.time_zones(), field_prefix)?;
+        let mut validated = validate_schedule_on_leader(partition, message, self.node.time_zones(), field_prefix)?;
         let namespace = validated.command.namespace.clone();
         let admission = NamespaceAdmission::for_namespace(&self.node, partition, &namespace).await?;
         admission.check_schedule_topic_not_reserved(field_prefix, &validated.command).await?;
@@ -156,7 +157,11 @@ impl LeaderHandler<v1::RescheduleRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::RescheduleRequest,
     ) -> Result<v1::RescheduleResponse, Error> {
+        let allows_past = message.allow_past;
         let command = convert::reschedule_command(message, self.node.time_zones())?;
+        if !allows_past {
+            check_reschedule(leader.replica, &command, &command.request_id)?;
+        }
         let local = command.local_time.clone();
         match leader.replica.commit_scheduler_command(CommandKind::Reschedule(command)).await? {
             Reply::Moved(receipt) => Ok(v1::RescheduleResponse {

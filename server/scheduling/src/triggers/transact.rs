@@ -11,8 +11,8 @@ use scheduler::command::{CommandKind, LocalTime, Operation, Transact, TransactCh
 use scheduler::reply::{Refusal, Reply};
 
 use super::{TriggerHandler, propose};
-use crate::convert;
 use crate::restarts::FiredRetries;
+use crate::convert::{self, old_due_times};
 
 impl LeaderHandler<v1::TransactRequest> for TriggerHandler {
     async fn handle_on_leader(
@@ -21,8 +21,9 @@ impl LeaderHandler<v1::TransactRequest> for TriggerHandler {
         mut message: v1::TransactRequest,
     ) -> Result<v1::TransactResponse, Error> {
         leader.call.fill_traceparent(&mut message.traceparent);
-        let result =
-            self.commit_transaction(leader, convert::transact_command(message.clone(), self.node.time_zones())?).await;
+        let command = convert::transact_command(message.clone(), self.node.time_zones())?;
+        old_due_times::check_transaction(leader.replica, &message, &command)?;
+        let result = self.commit_transaction(leader, command).await;
         // Releases up to 0.3.0 rounded the numbers in JSON payloads. A retry of a request that such a release stored
         // looks like a conflict, so try again with the fingerprints (content hashes) of the rounded payloads.
         if matches!(result, Err(Error::Refused { .. }))

@@ -45,8 +45,8 @@ impl World {
 /// Schedules jobs, and returns those that the following polls receive.
 async fn take_jobs(caller: &Caller, id_prefix: u32) -> Result<Vec<v1::Delivery>> {
     for number in 0..JOBS {
-        // A time in the past fires at once, whatever the leader's clock shows.
-        let request = record::request(format!("{id_prefix}-{number}"), TOPIC, 1);
+        // A day ago is in the past, and fires at once, also if the leader's clock is behind.
+        let request = record::request(format!("{id_prefix}-{number}"), TOPIC, clock::now_ms() - 86_400_000);
         caller.send(request).await.map_err(|problem| Error(problem.to_string()))?;
     }
     let wait = Some(clock::duration(Duration::from_secs(1)));

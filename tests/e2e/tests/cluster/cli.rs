@@ -58,8 +58,9 @@ async fn lunar_dates_are_converted(scene: &Scene) {
     let schedule = |at| ["trigger", "schedule", "--topic", "cli", "--at", at];
     let missing = bosingak(scene, &schedule("음력 2030년 윤8월 15일 Asia/Seoul")).await;
     assert!(missing.code == 2 && missing.error.contains("2030 has no leap month"), "{}", missing.error);
-    let scheduled = json(scene, &schedule("2030년 음력 8월 15일 오전 9시 Asia/Seoul")).await;
-    assert_eq!(scheduled["due"], "2030-09-12T00:00:00Z", "{scheduled}");
+    let chuseok = [&schedule("2025년 음력 8월 15일 오전 9시 Asia/Seoul")[..], &["--allow-past"]].concat();
+    let scheduled = json(scene, &chuseok).await;
+    assert_eq!(scheduled["localTime"]["dateTime"], "2025-10-06T09:00:00", "{scheduled}");
 }
 
 /// Scripts branch on these exit codes. A failing command prints nothing to standard output.

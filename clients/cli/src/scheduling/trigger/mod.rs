@@ -162,6 +162,7 @@ async fn run_subcommand(context: &mut Context, subcommand: TriggerSubcommand) ->
             let request = RescheduleRequest {
                 id: id.clone(),
                 when: Some(when.required_due_time()?),
+                allow_past: when.allow_past,
                 expected_generation: expected,
                 ..RescheduleRequest::default()
             };

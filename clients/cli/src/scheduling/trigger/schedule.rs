@@ -88,11 +88,12 @@ pub(super) struct ContentOptions {
 /// The rule for an id that is already in use.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 enum IfExistsRule {
-    /// The default: identical content changes nothing, and different content is rejected.
+    /// The default: identical content changes nothing. Different content is rejected, and so is the id of a trigger
+    /// that was stopped, or that has run if the due time is in the future.
     Same,
     /// Keeps the existing trigger.
     Keep,
-    /// Replaces the existing trigger, unless it has fired or ended.
+    /// Replaces the existing trigger, unless it has fired or ended, or is in another topic.
     Replace,
     /// Like replace, but also starts a new trigger if the old one has ended, is a dead letter or waits for a retry.
     /// Needs an id.
@@ -130,7 +131,11 @@ pub async fn run(context: &mut Context, options: ScheduleOptions) -> Result<u8, 
         Some(IfExistsRule::Restart) => IfExists::Restart,
     };
     if let Some(file) = &options.batch {
-        return schedule_batch(context, file, if_exists).await;
+        let mut items = read_batch(file, if_exists)?;
+        for item in &mut items {
+            item.allow_past |= options.when.allow_past;
+        }
+        return schedule_batch(context, items).await;
     }
     let content = options.links.add_to_request(options.content.into_partial_schedule_request()?);
     // A restart needs the caller's own id, so a missing id stays empty and the request is rejected. `id_for` adds the
@@ -141,6 +146,7 @@ pub async fn run(context: &mut Context, options: ScheduleOptions) -> Result<u8, 
         id: options.id.unwrap_or_else(generate_id),
         // The due time is optional for a trigger with links.
         when: if content.has_links() { options.when.due_time()? } else { Some(options.when.required_due_time()?) },
+        allow_past: options.when.allow_past,
         if_exists: if_exists.into(),
         request_id: options.request_id.unwrap_or_default(),
         ..content
@@ -237,8 +243,7 @@ fn read_batch(file: &Path, if_exists: IfExists) -> Result<Vec<ScheduleRequest>, 
     Ok(items)
 }
 
-async fn schedule_batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Result<u8, Failure> {
-    let items = read_batch(file, if_exists)?;
+async fn schedule_batch(context: &mut Context, items: Vec<ScheduleRequest>) -> Result<u8, Failure> {
     let mut results = BatchResults::new();
     let mut already_ended = 0;
     // Triggers with the same concurrency key must keep their order. So after a temporary failure, later chunks leave
