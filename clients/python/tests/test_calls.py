@@ -10,6 +10,7 @@ from bosingak import Client, RetryPolicy
 from support import ask, losing
 
 client = Client()
+NEXT_YEAR = date.today().year + 1
 
 
 class Calls(unittest.TestCase):
@@ -35,7 +36,7 @@ class Calls(unittest.TestCase):
             RetryPolicy(max_attempts=0)
 
     def test_a_trigger_comes_back_as_it_was_scheduled(self):
-        due = datetime(2030, 2, 14, 0, 0, 0, 7000, timezone(timedelta(hours=9)))
+        due = datetime(NEXT_YEAR, 2, 14, 0, 0, 0, 7000, timezone(timedelta(hours=9)))
         for id in ["seat-{concert-7}/A12?x=%41#", ".."]:
             made = client.schedule(
                 "whole",
@@ -59,8 +60,15 @@ class Calls(unittest.TestCase):
         self.assertEqual((retry, stored["late"]), ([2, "0.250s", "5400s"], {"skipWhenLaterThan": "60s"}))
 
     def test_a_local_time_may_have_a_lunar_date(self):
-        made = client.schedule("lunar", id="chuseok", at=bosingak.LocalTime("음력 2030-08-15 09:00", "Asia/Seoul"))
-        self.assertEqual(made.due, datetime(2030, 9, 12, tzinfo=UTC))
+        chuseok = bosingak.LocalTime("음력 2025-08-15 09:00", "Asia/Seoul")
+        client.schedule("lunar", id="chuseok", at=chuseok, allow_past=True)
+        self.assertEqual(client.get("chuseok").requested_due, datetime(2025, 10, 6, tzinfo=UTC))
+
+    def test_a_reschedule_to_an_old_time_needs_allow_past(self):
+        old = datetime(2020, 1, 1, tzinfo=UTC)
+        client.schedule("t", id="moved-back", after="1h")
+        self.assertRaisesRegex(bosingak.InvalidError, "^when", client.reschedule, "moved-back", at=old)
+        client.reschedule("moved-back", at=old, allow_past=True)
 
     def test_equal_json_is_a_repeat(self):
         answers = [
@@ -69,7 +77,7 @@ class Calls(unittest.TestCase):
         self.assertEqual([one.replayed for one in answers], [False, True])
 
     def test_lists_are_filtered_and_read_page_by_page(self):
-        hours = [datetime(2030, 1, 1, hour, tzinfo=UTC) for hour in range(7)]
+        hours = [datetime(NEXT_YEAR, 1, 1, hour, tzinfo=UTC) for hour in range(7)]
         for at in hours:
             client.schedule("paged", id=f"paged-{at.hour}", at=at)
         client.cancel("paged-3")

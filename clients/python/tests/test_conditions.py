@@ -26,7 +26,8 @@ class Conditions(unittest.TestCase):
 
         self.assertEqual(schedule("same").state, "scheduled")
         client.cancel("again")
-        self.assertEqual(schedule("same").state, "cancelled")
+        self.assertRaises(AlreadyEndedError, schedule, "same")
+        self.assertEqual(schedule("keep").state, "cancelled")
         self.assertRaises(AlreadyEndedError, schedule, "replace")
         self.assertEqual((schedule("restart").state, client.get("again").state), ("scheduled", "scheduled"))
 

@@ -34,6 +34,8 @@ export const WHEN = {
   },
   /** A delay with its unit, such as `30s` or `1h30m`. `0s` means now. */
   after: check.duration,
+  /** Accepts an `at` more than 30 days ago, which is otherwise rejected as a mistake. */
+  allowPast: check.flag,
 };
 
 export const TEMPLATE = {
@@ -66,7 +68,10 @@ export const SCHEDULE = {
   id: check.id,
   ...WHEN,
   ...CONTENT,
-  /** The rule for an id that is taken. With the default, `same`, other content is an `AlreadyExistsError`. */
+  /**
+   * The rule for an id that is taken. With the default, `same`, other content is an `AlreadyExistsError`. A trigger
+   * that was stopped, or that has run and is asked for at a future time, is an `AlreadyEndedError`.
+   */
   ifExists: check.oneOf('same', 'keep', 'replace', 'restart'),
   /** Identifies the retries of a `replace` or a `restart`. */
   requestId: check.id,

@@ -13,6 +13,7 @@ import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 from typing import Any
 
 import bosingak
@@ -169,7 +170,9 @@ def next_wait(job: bosingak.Delivery, words: list[str]) -> str | float | None:
         del words[:2]
 
 
-def arguments(payload=None, max_attempts=None, **options):
+def arguments(payload=None, max_attempts=None, at=None, **options):
+    if at is not None:
+        options["at"] = datetime.fromtimestamp(at, UTC)
     if payload is not None:
         options["payload"] = base64.b64decode(payload)
     if max_attempts:

@@ -31,6 +31,9 @@ struct Command {
     topic: String,
     id: String,
     after: Option<u64>,
+    at: Option<u64>,
+    allow_past: bool,
+    if_exists: Option<String>,
     payload: String,
     traceparent: String,
     max_attempts: u32,
@@ -239,6 +242,13 @@ fn schedule<'a>(client: &'a Client, command: &Command) -> Schedule<'a> {
     if let Some(after) = command.after {
         schedule = schedule.after(Duration::from_secs(after));
     }
+    if let Some(at) = command.at {
+        schedule = schedule.at(std::time::UNIX_EPOCH + Duration::from_secs(at));
+    }
+    if let Some(rule) = &command.if_exists {
+        let name = format!("IF_EXISTS_{}", rule.to_uppercase());
+        schedule = schedule.if_exists(v1::IfExists::from_str_name(&name).expect("a rule"));
+    }
     if command.max_attempts > 0 {
         schedule = schedule.retry(v1::RetryPolicy { max_attempts: command.max_attempts, ..Default::default() });
     }
@@ -248,7 +258,8 @@ fn schedule<'a>(client: &'a Client, command: &Command) -> Schedule<'a> {
     if let Some(key) = &command.concurrency_key {
         schedule = schedule.concurrency(key, command.concurrency_limit);
     }
-    let flags: [(bool, fn(_) -> _); 4] = [
+    let flags: [(bool, fn(_) -> _); 5] = [
+        (command.allow_past, Schedule::allow_past),
         (command.ignore_failed_dependencies, Schedule::ignore_failed_dependencies),
         (command.children, Schedule::children),
         (command.wait_for_dead_letters, Schedule::wait_for_dead_letters),

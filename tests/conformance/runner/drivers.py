@@ -12,8 +12,8 @@ The values of `op`, with their fields (optional ones in brackets) and replies:
 
 - `connect`: `namespace`, `timeout`, and either `access` (a file) or `addresses` and `api_key` -> `{}`, without a
   call
-- `schedule`: `topic`, (`after`, `id`, `payload` or `json`, `traceparent`, `max_attempts`, and the links as in
-  Python) -> `id`, `generation`, `replayed`
+- `schedule`: `topic`, (`after` or `at` in Unix seconds, `allow_past`, `id`, `if_exists`, `payload` or `json`,
+  `traceparent`, `max_attempts`, and the links as in Python) -> `id`, `generation`, `replayed`
 - `schedule_many`, `transact`: `items`, each with the fields of `schedule` -> `ids`, `generations`. If the library
   raises its batch error, the reply describes the first failed item, and `results` has the id or the `error` of each
 - `close_children`: `id` -> `child_counts`

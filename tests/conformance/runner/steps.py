@@ -123,7 +123,8 @@ class Run:
 
 def schedule(**fields):
     """Adds the defaults of a schedule. One with a link has no time, and is therefore due now."""
-    return {"topic": TOPIC} | ({} if LINKS & fields.keys() else {"after": 3600}) | fields
+    needs_time = "at" not in fields and LINKS.isdisjoint(fields)
+    return {"topic": TOPIC} | ({"after": 3600} if needs_time else {}) | fields
 
 
 def repeated(count=None, **fields):

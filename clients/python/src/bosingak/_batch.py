@@ -36,11 +36,12 @@ class Schedule:
         id: str | None = None,
         at: datetime | LocalTime | None = None,
         after: Duration | None = None,
+        allow_past: bool = False,
         if_exists: IfExists = "same",
         request_id: str | None = None,
         **content: Unpack[LinkedContent],
     ) -> None:
-        body = _requests.retryable_schedule(topic, id, at, after, if_exists, request_id, content)
+        body = _requests.retryable_schedule(topic, id, at, after, allow_past, if_exists, request_id, content)
         self._topic, self._body = str(topic), json.dumps(body).encode()
         self._id: str = body["id"]
         self._request_id: str = body.get("requestId") or self._id

@@ -90,25 +90,30 @@ class Client:
         id: str | None = None,
         at: datetime | LocalTime | None = None,
         after: Duration | None = None,
+        allow_past: bool = False,
         if_exists: IfExists = "same",
         request_id: str | None = None,
         **content: Unpack[LinkedContent],
     ) -> Scheduled:
         """Schedules a trigger `at` a time or `after` a delay. A random id is generated if none is given.
 
+        A past time fires at once. One more than 30 days ago raises `InvalidError`, unless `allow_past` is set.
+
         With a link (see `LinkedContent`), the time defaults to now, and a random id has the link's tag.
 
         `if_exists` decides what happens when a trigger already has the id:
 
-        - "same": the same request gets the first response. Other content raises `AlreadyExistsError`.
+        - "same": the same request gets the first response. Other content raises `AlreadyExistsError`. A trigger that
+          was stopped, or that has run and is asked for at a future time, raises `AlreadyEndedError`.
         - "keep": nothing changes, whatever the content.
-        - "replace": replaces the trigger. Raises `AlreadyFiredError` or `AlreadyEndedError` when it is too late.
+        - "replace": replaces the trigger. Raises `AlreadyFiredError` or `AlreadyEndedError` when it is too late,
+          and `AlreadyExistsError` if the trigger is in another topic.
         - "restart": like "replace", but starts a new trigger if the old one has ended, is a dead letter or waits for a
           retry.
 
         The last two need an `id`. Their retries are recognized by `request_id`, which is random by default.
         """
-        body = _requests.retryable_schedule(topic, id, at, after, if_exists, request_id, content)
+        body = _requests.retryable_schedule(topic, id, at, after, allow_past, if_exists, request_id, content)
         try:
             return Scheduled._read(body["id"], self._create(Call("schedule", topic, body["id"]), "triggers", body))
         except UnavailableError as error:
@@ -223,11 +228,12 @@ class Client:
         *,
         at: datetime | LocalTime | None = None,
         after: Duration | None = None,
+        allow_past: bool = False,
         expected_generation: int | None = None,
         request_id: str | None = None,
     ) -> Scheduled:
         """Changes a trigger's due time, and gives it a new generation. Raises the same errors as `cancel`."""
-        body = {"when": _requests.when(at, after)}
+        body = _requests.due(at, after, allow_past)
         return Scheduled._read(id, self._change(id, "reschedule", body, expected_generation, request_id))
 
     @intercepted("run_now")

@@ -138,11 +138,20 @@ def when(at: datetime | LocalTime | None, after: Duration | None) -> Json:
     return {"at": moment("at", at)}
 
 
+def due(at: datetime | LocalTime | None, after: Duration | None, allow_past: bool) -> Json:
+    """Returns the fields of a schedule or a reschedule that concern its due time."""
+    fields: Json = {"when": when(at, after)}
+    if allow_past:
+        fields["allowPast"] = True
+    return fields
+
+
 def schedule(
     topic: str,
     id: str | None,
     at: datetime | LocalTime | None,
     after: Duration | None,
+    allow_past: bool,
     if_exists: IfExists,
     given: LinkedContent,
 ) -> Json:
@@ -156,7 +165,7 @@ def schedule(
         id = _random_id(body)
     # The server would replace an empty id with a new random one in each attempt.
     segment("id", id)
-    return {"id": id, "topic": topic, "when": when(at, after), "ifExists": if_exists, **body}
+    return {"id": id, "topic": topic, **due(at, after, allow_past), "ifExists": if_exists, **body}
 
 
 def is_linked(body: Json) -> bool:
@@ -218,6 +227,7 @@ def retryable_schedule(
     id: str | None,
     at: datetime | LocalTime | None,
     after: Duration | None,
+    allow_past: bool,
     if_exists: IfExists,
     request_id: str | None,
     given: LinkedContent,
@@ -226,10 +236,10 @@ def retryable_schedule(
     if if_exists in ("replace", "restart"):
         if id is None:
             raise invalid("id", f"expected the id of the trigger to {if_exists}")
-        return {**schedule(topic, id, at, after, if_exists, given), "requestId": or_random(request_id)}
+        return {**schedule(topic, id, at, after, allow_past, if_exists, given), "requestId": or_random(request_id)}
     if request_id is not None:
         raise invalid("request_id", 'expected it only with if_exists "replace" or "restart"; pass it as id')
-    return schedule(topic, id, at, after, if_exists, given)
+    return schedule(topic, id, at, after, allow_past, if_exists, given)
 
 
 def content(given: Mapping[str, Any], known: Collection[str] = Content.__annotations__) -> Json:

@@ -27,11 +27,12 @@ class Transaction:
         id: str,
         at: datetime | LocalTime | None = None,
         after: Duration | None = None,
+        allow_past: bool = False,
         if_exists: IfExists = "same",
         **content: Unpack[LinkedContent],
     ) -> Self:
         _requests.segment("id", id)
-        return self._add("schedule", _requests.schedule(topic, id, at, after, if_exists, content))
+        return self._add("schedule", _requests.schedule(topic, id, at, after, allow_past, if_exists, content))
 
     def cancel(self, id: str, *, expected_generation: int | None = None) -> Self:
         return self._add("cancel", {"id": id, "expectedGeneration": expected_generation})
@@ -42,10 +43,11 @@ class Transaction:
         *,
         at: datetime | LocalTime | None = None,
         after: Duration | None = None,
+        allow_past: bool = False,
         expected_generation: int | None = None,
     ) -> Self:
-        when = _requests.when(at, after)
-        return self._add("reschedule", {"id": id, "when": when, "expectedGeneration": expected_generation})
+        due = _requests.due(at, after, allow_past)
+        return self._add("reschedule", {"id": id, **due, "expectedGeneration": expected_generation})
 
     def run_now(self, id: str, *, expected_generation: int | None = None) -> Self:
         return self._add("runNow", {"id": id, "expectedGeneration": expected_generation})

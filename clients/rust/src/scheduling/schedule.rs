@@ -65,7 +65,7 @@ impl<'a> Schedule<'a> {
         Schedule { transport, request, error: None }
     }
 
-    /// Sets the due time, rounded up to a millisecond. A time in the past fires at once.
+    /// Sets the due time, rounded up to a millisecond. A time in the last 30 days fires at once.
     pub fn at(mut self, due: impl Into<prost_types::Timestamp>) -> Self {
         self.request.when = Some(When { when: Some(when::When::At(due.into())) });
         self
@@ -116,6 +116,12 @@ impl<'a> Schedule<'a> {
             Some(When { when: Some(when::When::Local(local)) }) => local.policy = policy.into(),
             _ => self.error = Some(Error::invalid("local_policy", "call at_local first")),
         }
+        self
+    }
+
+    /// Accepts a due time more than 30 days ago, which is otherwise rejected as a mistake. It fires at once.
+    pub fn allow_past(mut self) -> Self {
+        self.request.allow_past = true;
         self
     }
 
@@ -252,7 +258,7 @@ impl<'a> Schedule<'a> {
 
     /// Schedules the trigger. `Ok` means that it is durable on a majority of its partition's replicas.
     ///
-    /// If the id was used before, check the `state` of the response: the trigger may have run or been cancelled since.
+    /// Fails with ALREADY_ENDED if the id's trigger was stopped, or has run and the due time is in the future.
     /// [`IfExists::Restart`] starts a new trigger in that case.
     pub async fn send(self) -> Result<ScheduleResponse, Error> {
         let transport = self.transport;

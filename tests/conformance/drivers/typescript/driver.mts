@@ -92,6 +92,9 @@ function options(command: Command): ScheduleOptions {
   return {
     ...{ id, json, traceparent, parent },
     after: seconds(after),
+    at: command.at && new Date(command.at * 1000),
+    allowPast: command.allow_past,
+    ifExists: command.if_exists,
     payload: payload && Buffer.from(payload, 'base64'),
     retry: maxAttempts && { maxAttempts },
     dependsOn: command.depends_on,

@@ -52,6 +52,11 @@ public final class RescheduleBuilder<R> {
         return set("when", When.after(delay, clock));
     }
 
+    /** Accepts a due time more than 30 days ago, which is otherwise rejected as a mistake. It fires at once. */
+    public RescheduleBuilder<R> allowPast() {
+        return set("allowPast", true);
+    }
+
     /** Makes the call fail with {@link VersionMismatchException} if the trigger has another generation. */
     public RescheduleBuilder<R> expectedGeneration(long generation) {
         return set("expectedGeneration", Long.toUnsignedString(generation));
@@ -65,6 +70,7 @@ public final class RescheduleBuilder<R> {
     /** Returns the command without sending it. */
     public Command build() {
         When.require(fields);
+        When.requireRecent(fields, clock);
         return CancelBuilder.change(Command.Operation.RESCHEDULE, namespace, id, fields, clock);
     }
 

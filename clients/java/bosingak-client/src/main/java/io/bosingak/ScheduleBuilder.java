@@ -61,7 +61,7 @@ public final class ScheduleBuilder<R> extends ContentBuilder<ScheduleBuilder<R>>
         this.sink = sink;
     }
 
-    /** Makes the trigger due at a timestamp within ten years. A past one fires at once. */
+    /** Makes the trigger due at a timestamp within ten years. One in the last 30 days fires at once. */
     public ScheduleBuilder<R> at(Instant due) {
         return set(content, "when", When.at(due, clock));
     }
@@ -79,6 +79,11 @@ public final class ScheduleBuilder<R> extends ContentBuilder<ScheduleBuilder<R>>
     /** Makes the trigger due after a delay of up to ten years. */
     public ScheduleBuilder<R> after(Duration delay) {
         return set(content, "when", When.after(delay, clock));
+    }
+
+    /** Accepts a due time more than 30 days ago, which is otherwise rejected as a mistake. It fires at once. */
+    public ScheduleBuilder<R> allowPast() {
+        return set(content, "allowPast", true);
     }
 
     /** Sets the rule for an id that is taken. Only RESTART can schedule a cancelled id again. */
@@ -180,6 +185,7 @@ public final class ScheduleBuilder<R> extends ContentBuilder<ScheduleBuilder<R>>
         } else {
             checkRoomFor(links.labels());
         }
+        When.requireRecent(content, clock);
         boolean replaces = ifExists == IfExists.REPLACE || ifExists == IfExists.RESTART;
         Checks.require(
                 replaces || requestId == null || requestId.equals(id),

@@ -2,7 +2,6 @@ package io.bosingak;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.bosingak.error.AlreadyExistsException;
 import io.bosingak.error.BosingakException;
 import io.bosingak.error.InvalidException;
 import io.bosingak.error.Problem;
@@ -62,13 +61,6 @@ final class Sender {
                 result = new Command.Result(command, null, null, null);
                 return;
             }
-            // The server replays the first response, which would hide that the trigger will never fire.
-            if ("TRIGGER_STATE_CANCELLED".equals(response.get("state"))
-                    && !"restart"
-                            .equals(Json.parse(command.body().getBytes(UTF_8)).get("ifExists"))) {
-                fail(cancelled(null));
-                return;
-            }
             response.put("id", command.id());
             Scheduled scheduled =
                     command.operation() == Command.Operation.CANCEL ? null : Records.read(Scheduled.class, response);
@@ -76,17 +68,6 @@ final class Sender {
                     ? Records.read(Receipt.class, response.get("receipt"))
                     : scheduled.receipt();
             result = new Command.Result(command, receipt, scheduled, null);
-        }
-
-        void reject(BosingakException error) {
-            Receipt receipt = error.receipt();
-            boolean isCancelled = receipt != null && receipt.outcome() == Receipt.Outcome.CANCELLED;
-            fail(error instanceof AlreadyExistsException && isCancelled ? cancelled(receipt) : error);
-        }
-
-        private BosingakException cancelled(@Nullable Receipt receipt) {
-            String detail = command.id() + " was cancelled; use IfExists.RESTART to schedule it again";
-            return new Problem(409, "ALREADY_ENDED", detail, List.of(), Map.of(), receipt, null).toException();
         }
     }
 
@@ -117,7 +98,7 @@ final class Sender {
                     "POST", Request.path(command.namespace(), path), Closes.httpBody(command), command.requestId());
             item.succeed(transport.send(request, until(deadline), item.unknown).body());
         } catch (BosingakException e) {
-            item.reject(e);
+            item.fail(e);
         }
         return item.result;
     }
@@ -218,8 +199,7 @@ final class Sender {
                 items.get(i).succeed(Json.asObject(result.get("response")));
             } else {
                 items.get(i)
-                        .reject(Records.read(Problem.class, result.get("problem"))
-                                .toException());
+                        .fail(Records.read(Problem.class, result.get("problem")).toException());
             }
         }
         return true;

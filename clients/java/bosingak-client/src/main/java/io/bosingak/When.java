@@ -23,6 +23,7 @@ import org.jspecify.annotations.Nullable;
  */
 final class When {
     private static final Duration HORIZON = Duration.ofDays(3653);
+    private static final Duration AGE_MAX = Duration.ofDays(30);
     private static final Instant YEAR_ZERO = Instant.parse("0000-01-01T00:00:00Z");
     private static final Pattern REGION =
             Pattern.compile("(Africa|America|Antarctica|Arctic|Asia|Atlantic|Australia|Europe|Indian|Pacific)/.+");
@@ -67,6 +68,30 @@ final class When {
         if (!body.containsKey("when")) {
             throw new InvalidException("when", "expected a call of at or after; after(Duration.ZERO) means now");
         }
+    }
+
+    /** Rejects a due time more than 30 days ago by both the application's clock and the real one. */
+    static void requireRecent(Map<String, Object> body, @Nullable Clock clock) {
+        if (clock == null || body.containsKey("allowPast") || !body.containsKey("when")) {
+            return;
+        }
+        Instant due = instantOf(Json.asObject(body.get("when")));
+        Checks.require(
+                !due.isBefore(Instant.now().minus(AGE_MAX))
+                        || !due.isBefore(clock.instant().minus(AGE_MAX)),
+                "when",
+                "a time at most 30 days ago, or a call of allowPast",
+                due);
+    }
+
+    /** Returns the timestamp of a due time that was built with a clock, and so is not a delay. */
+    private static Instant instantOf(Map<String, Object> when) {
+        if (when.get("at") instanceof Instant at) {
+            return at;
+        }
+        Map<String, Object> local = Json.asObject(when.get("local"));
+        ZoneId zone = ZoneId.of((String) local.get("timeZone"));
+        return ((LocalDateTime) local.get("dateTime")).atZone(zone).toInstant();
     }
 
     /** The cluster may follow the application's clock or the real one, so a time must be too late by both. */

@@ -117,9 +117,12 @@ public final class RecordedCall {
     /** The client leaves some checks of a due time to the server, but makes them for a command that is sent later. */
     private Instant resolve(Map<String, Object> when, Clock clock) {
         RescheduleBuilder<Command> check = client.commands(clock, command -> {}).reschedule(id());
+        if (body.containsKey("allowPast")) {
+            check.allowPast();
+        }
         if (when.get("at") instanceof String text) {
             Instant at = Instant.parse(text);
-            check.at(at);
+            check.at(at).build();
             return at;
         } else if (when.containsKey("after")) {
             return created.plus(Records.duration(when.get("after")));
@@ -129,7 +132,7 @@ public final class RecordedCall {
         ZoneId zone = ZoneId.of((String) local.get("timeZone"));
         ClockChange policy =
                 ClockChange.valueOf(((String) local.getOrDefault("policy", "compatible")).toUpperCase(Locale.ROOT));
-        check.at(time, zone, policy);
+        check.at(time, zone, policy).build();
         ZoneOffsetTransition change = zone.getRules().getTransition(time);
         // By default, a skipped time becomes the later timestamp, and a repeated one the earlier.
         return change != null && policy == (change.isGap() ? ClockChange.EARLIER : ClockChange.LATER)

@@ -6,6 +6,7 @@ import io.bosingak.Bosingak;
 import io.bosingak.CancelBuilder;
 import io.bosingak.Command;
 import io.bosingak.PayloadCodec;
+import io.bosingak.IfExists;
 import io.bosingak.RescheduleBuilder;
 import io.bosingak.ScheduleBuilder;
 import io.bosingak.TriggerQuery;
@@ -37,8 +38,10 @@ import java.io.InputStreamReader;
 import java.lang.reflect.Type;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.Base64;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Queue;
@@ -176,6 +179,11 @@ public final class ConformanceDriver {
         ScheduleBuilder<Scheduled> call =
                 command.optional("id").map(id -> client.schedule(topic, id)).orElseGet(() -> client.schedule(topic));
         command.optional("after").ifPresent(given -> call.after(command.seconds("after")));
+        command.optional("at").map(Long::valueOf).map(Instant::ofEpochSecond).ifPresent(call::at);
+        command.ifSet("allow_past", call::allowPast);
+        command.optional("if_exists")
+                .map(rule -> IfExists.valueOf(rule.toUpperCase(Locale.ROOT)))
+                .ifPresent(call::ifExists);
         command.optional("payload").map(Base64.getDecoder()::decode).ifPresent(call::payload);
         Optional.ofNullable(command.fields().get("json")).ifPresent(call::payload);
         command.optional("traceparent").ifPresent(call::traceparent);

@@ -10,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.bosingak.Bosingak;
 import io.bosingak.Command;
+import io.bosingak.Commands;
 import io.bosingak.model.ClockChange;
 import io.bosingak.model.Receipt;
 import io.bosingak.model.Scheduled;
@@ -94,6 +95,19 @@ class RecorderTest {
         assertEquals(List.of(), recorder.calls());
         client.sendAll(commands).forEach(Command.Result::orThrow);
         assertEquals(List.of("id-0", "id-1", "id-2"), ids(recorder.calls()));
+    }
+
+    @Test
+    void aTimeMoreThan30DaysAgoNeedsAllowPast() {
+        Instant old = NOW.minus(HOUR.multipliedBy(31 * 24));
+        LocalDateTime local = LocalDateTime.ofInstant(old, ZoneOffset.UTC);
+        Commands later = client.commands(Clock.fixed(NOW, ZoneOffset.UTC), command -> {});
+        assertInvalid("when", () -> later.schedule("remind", "a").at(old).build());
+        assertInvalid("when", () -> client.schedule("remind").at(old).send());
+        assertInvalid("when", () -> client.reschedule("a")
+                .at(local, ZoneId.of("Asia/Seoul"))
+                .send());
+        assertEquals(old, client.schedule("remind").at(old).allowPast().send().due());
     }
 
     @Test

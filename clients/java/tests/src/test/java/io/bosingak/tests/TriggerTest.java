@@ -94,12 +94,19 @@ class TriggerTest {
     void onlyRestartSchedulesACancelledId() {
         client.schedule("t", "a").after(HOUR).send();
         client.cancel("a");
-        for (IfExists rule : List.of(IfExists.SAME, IfExists.KEEP, IfExists.REPLACE)) {
+        for (IfExists rule : List.of(IfExists.SAME, IfExists.REPLACE)) {
             assertThrows(
                     AlreadyEndedException.class,
                     client.schedule("t", "a").after(HOUR).ifExists(rule)::send);
         }
         assertThrows(AlreadyEndedException.class, client.schedule("other", "a").after(HOUR)::send);
+        assertEquals(
+                Trigger.State.CANCELLED,
+                client.schedule("t", "a")
+                        .after(HOUR)
+                        .ifExists(IfExists.KEEP)
+                        .send()
+                        .state());
         Command restart =
                 client.schedule("t", "a").after(HOUR).ifExists(IfExists.RESTART).build();
         client.send(restart);

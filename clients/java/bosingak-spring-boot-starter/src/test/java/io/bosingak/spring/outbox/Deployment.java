@@ -25,7 +25,7 @@ import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 /** One test's own database and namespace on the shared servers, and the instances that it has started. */
 final class Deployment implements AutoCloseable {
     /** A due time in the past, which fires at once. */
-    static final Instant NOW = Instant.EPOCH;
+    static final Instant NOW = Instant.ofEpochSecond(Instant.now().getEpochSecond() - 86_400);
     /** A due time that no test reaches. */
     static final Instant LATER = Instant.ofEpochSecond(Instant.now().getEpochSecond() + 30 * 86_400);
 
