@@ -70,6 +70,8 @@ pub const HISTORY_BLOCK: u8 = 0x25;
 pub const HISTORY_BLOCK_EXPIRY: u8 = 0x26;
 /// Lane → counter of the triggers that were aborted at their deadlines. Since feature level 8.
 pub const EXPIRED_COUNT: u8 = 0x27;
+/// (first generation of a parent, that of its child) → a child that is pending. Since feature level 8.
+pub const PENDING_CHILD: u8 = 0x28;
 /// Tags from here on belong to the business domains.
 pub const FIRST_DOMAIN_TABLE_TAG: u8 = 0x80;
 
@@ -273,6 +275,14 @@ pub fn topic_of_counter(key: &[u8]) -> Option<TopicId> {
 /// Returns the key of the counts of a parent's children.
 pub fn parent_row(parent: IdHash) -> [u8; 17] {
     hash_key(PARENT_ROW, parent)
+}
+
+/// Returns the key of a child in the index of its parent's pending children.
+pub fn pending_child(parent_first_generation: u64, child_first_generation: u64) -> [u8; 17] {
+    let mut key = [PENDING_CHILD; 17];
+    write_field(&mut key, 1, &parent_first_generation.to_be_bytes());
+    write_field(&mut key, 9, &child_first_generation.to_be_bytes());
+    key
 }
 
 /// Returns the key of a concurrency key's row.

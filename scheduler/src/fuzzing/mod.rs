@@ -86,6 +86,7 @@ fn fuzz_values(bytes: &[u8]) -> bool {
     is_decoded |=
         link_row_round_trips::<links::ParentRow>(bytes) | link_row_round_trips::<links::ConcurrencyKeyRow>(bytes);
     is_decoded |= link_row_round_trips::<links::QueuedTrigger>(bytes) | link_row_round_trips::<links::FollowUp>(bytes);
+    is_decoded |= link_row_round_trips::<links::PendingChild>(bytes);
     is_decoded |= round_trips(campaign::Campaign::from_value(bytes), campaign::Campaign::to_value, |encoded| {
         campaign::Campaign::from_value(&encoded)
     });

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use super::*;
 use crate::record::links::{
     self, ConcurrencyKeyMember, ConcurrencyKeyRow, Dependency, Dependent, FollowUp, FollowUpMoves, ParentRow,
-    QueuedTrigger, ResultForDependents,
+    PendingChild, QueuedTrigger, ResultForDependents, StoppedParent,
 };
 use crate::reply::{ChildCounts, TriggerStatus};
 
@@ -73,8 +73,14 @@ pub(super) fn new_tables(golden: &mut Golden) {
         is_known_to_have_fired: has_fired,
     };
     let (id, first_generation) = ("p".into(), 4_096);
-    let parent =
-        ParentRow { namespace: namespace(), id, first_generation, wait_for_dead_letters: true, counts: COUNTS };
+    let parent = ParentRow {
+        namespace: namespace(),
+        id,
+        first_generation,
+        wait_for_dead_letters: true,
+        counts: COUNTS,
+        has_child_index: false,
+    };
     row(golden, "children", parent);
     let (name, holders, head) = ("shop-3".into(), vec![member("a", true)], Some(member("b", false)));
     let key = ConcurrencyKeyRow {
@@ -98,6 +104,20 @@ pub(super) fn new_tables(golden: &mut Golden) {
     }
 }
 
+pub(super) fn child_index(golden: &mut Golden) {
+    golden.assert_matches_and_read("key-pending-child", &keys::pending_child(4_096, 4_097));
+    row(golden, "pending-child", PendingChild { namespace: "shop".into(), id: "c".into(), first_generation: 4_097 });
+    row(golden, "children-with-index", ParentRow { has_child_index: true, ..Default::default() });
+    row(
+        golden,
+        "links-of-indexed-child",
+        links::TriggerLinks { indexed_parent_generation: 4_096, ..Default::default() },
+    );
+    let stopped = StoppedParent { id: "p".into(), first_generation: 4_096, next_child_generation: 4_098 };
+    let moves = Some(FollowUpMoves::StopChildren(stopped));
+    row(golden, "follow-up-stop", FollowUp { namespace: "shop".into(), moves });
+}
+
 pub(super) fn old_tables(golden: &mut Golden) {
     let meta = Meta { stored_follow_ups_start: 3, stored_follow_ups_end: 9, ..Meta::initial() };
     golden.value("meta-with-follow-ups", meta, Meta::to_value, |kept| Meta::from_value(&kept).unwrap());
@@ -115,6 +135,7 @@ pub(super) fn old_tables(golden: &mut Golden) {
         limit_set_by_generation: 4_098,
         relinked_generation: 0,
         retry_due_ms: 0,
+        indexed_parent_generation: 0,
     };
     let linked = ("c".to_owned(), Trigger { links: Some(Box::new(links)), blocked_ms: 700, ..Trigger::default() });
     golden.value(

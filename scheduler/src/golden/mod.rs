@@ -608,6 +608,7 @@ fn golden_bytes_survive_a_round_trip() {
     deletions(&mut golden);
     linked::entries(&mut golden);
     linked::new_tables(&mut golden);
+    linked::child_index(&mut golden);
     linked::old_tables(&mut golden);
     campaigns::rows(&mut golden);
     deadlines::rows_and_entries(&mut golden);

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::command::{Concurrency, ParentOptions};
+use crate::keys;
 use crate::lane::{Class, LaneId, Position};
 use crate::reply::{ChildCounts, TriggerStatus};
 use crate::store::{Read, StoreError};
@@ -71,6 +72,9 @@ pub struct TriggerLinks {
     /// then orders it in its key. Since feature level 8.
     #[prost(uint64, tag = "13")]
     pub retry_due_ms: u64,
+    /// The first generation of its parent while it has a [`PendingChild`] row, and otherwise 0. Since feature level 8.
+    #[prost(uint64, tag = "14")]
+    pub indexed_parent_generation: u64,
 }
 
 impl TriggerLinks {
@@ -78,6 +82,16 @@ impl TriggerLinks {
     pub fn to_dependent_entry(&self, id: &str) -> Dependent {
         let TriggerLinks { first_generation, relinked_generation, .. } = *self;
         Dependent { id: id.to_owned(), first_generation, relinked_generation }
+    }
+
+    pub fn to_pending_child(&self, namespace: &str, id: &str) -> PendingChild {
+        PendingChild { namespace: namespace.to_owned(), id: id.to_owned(), first_generation: self.first_generation }
+    }
+
+    /// Returns the key of its [`PendingChild`] row, if it has one.
+    pub fn child_index_key(&self) -> Option<[u8; 17]> {
+        (self.indexed_parent_generation != 0)
+            .then(|| keys::pending_child(self.indexed_parent_generation, self.first_generation))
     }
 
     /// Returns whether it waits for a dependency or for children. It asks for a slot of its key only afterwards.
@@ -172,14 +186,33 @@ pub struct ParentRow {
     pub wait_for_dead_letters: bool,
     #[prost(message, required, tag = "5")]
     pub counts: ChildCounts,
+    /// Whether its pending children have [`PendingChild`] rows. True if it was created at feature level 8 or later.
+    #[prost(bool, tag = "6")]
+    pub has_child_index: bool,
 }
 
 impl ParentRow {
+    /// Returns the [`TriggerLinks::indexed_parent_generation`] of its pending children.
+    pub fn generation_in_child_index(&self) -> u64 {
+        if self.has_child_index { self.first_generation } else { 0 }
+    }
+
     /// Returns whether this trigger is its child. The id is not enough, because an earlier parent may have had the same
     /// one. A child of that parent was linked before this parent's first generation.
     pub fn has_child(&self, child: &TriggerLinks) -> bool {
         child.parent_id == self.id && child.first_generation.max(child.relinked_generation) > self.first_generation
     }
+}
+
+/// The row by which a parent finds a child that has not ended and is not a dead letter.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct PendingChild {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub id: String,
+    #[prost(uint64, tag = "3")]
+    pub first_generation: u64,
 }
 
 /// The row of a concurrency key. It is deleted when no trigger holds a slot or waits for one.
@@ -241,7 +274,7 @@ pub struct QueuedTrigger {
 pub struct FollowUp {
     #[prost(string, tag = "1")]
     pub namespace: String,
-    #[prost(oneof = "FollowUpMoves", tags = "2, 3, 4")]
+    #[prost(oneof = "FollowUpMoves", tags = "2, 3, 4, 5")]
     pub moves: Option<FollowUpMoves>,
 }
 
@@ -258,6 +291,22 @@ pub enum FollowUpMoves {
     /// Gives the free slots of this key to its queue.
     #[prost(string, tag = "4")]
     FillConcurrencySlots(String),
+    /// Stops the pending children of a parent that was cancelled or aborted. Since feature level 8.
+    #[prost(message, tag = "5")]
+    StopChildren(StoppedParent),
+}
+
+/// A parent whose children are being stopped.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct StoppedParent {
+    #[prost(string, tag = "1")]
+    pub id: String,
+    #[prost(uint64, tag = "2")]
+    pub first_generation: u64,
+    /// The children with a lower first generation have been stopped. Scans start here, so that they need not step over
+    /// deleted rows.
+    #[prost(uint64, tag = "3")]
+    pub next_child_generation: u64,
 }
 
 /// The result of a dependency, and the triggers that receive it.
@@ -272,7 +321,7 @@ pub struct ResultForDependents {
     pub dependents: Vec<Dependent>,
 }
 
-/// Encodes a [`ParentRow`], [`ConcurrencyKeyRow`], [`QueuedTrigger`] or [`FollowUp`] row.
+/// Encodes a [`ParentRow`], [`PendingChild`], [`ConcurrencyKeyRow`], [`QueuedTrigger`] or [`FollowUp`] row.
 pub fn encode(row: &impl Message) -> Vec<u8> {
     encode_message(row)
 }

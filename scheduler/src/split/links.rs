@@ -1,14 +1,14 @@
 //! Divides the rows of links when a restore splits a partition: the child counts of parent triggers, concurrency keys
 //! and follow-ups. Linked triggers share one hash slot, so each row goes with any one of the triggers that it names.
 //!
-//! `self.parent` is the partition that is split, and a `child` is one of the new partitions. Only the row type
-//! [`ParentRow`] and its table `PARENT_ROW` are about parent and child triggers.
+//! `self.parent` is the partition that is split, and a `child` is one of the new partitions. Only the row types
+//! [`ParentRow`] and [`PendingChild`] and their tables are about parent and child triggers.
 
 use prost::Message;
 
 use crate::keys;
 use crate::read;
-use crate::record::links::{self, ConcurrencyKeyRow, FollowUp, FollowUpMoves, ParentRow, QueuedTrigger};
+use crate::record::links::{self, ConcurrencyKeyRow, FollowUp, FollowUpMoves, ParentRow, PendingChild, QueuedTrigger};
 use crate::record::{Meta, corrupt_row_error};
 use crate::store::StoreError;
 
@@ -17,6 +17,10 @@ use super::{RowOwner, Split};
 impl Split<'_> {
     pub(super) fn divide_parent_triggers(&mut self) -> Result<(), StoreError> {
         self.divide_by_id(keys::PARENT_ROW, |row: ParentRow| (row.namespace, row.id))
+    }
+
+    pub(super) fn divide_child_triggers(&mut self) -> Result<(), StoreError> {
+        self.divide_by_id(keys::PENDING_CHILD, |row: PendingChild| (row.namespace, row.id))
     }
 
     pub(super) fn divide_concurrency_keys(&mut self) -> Result<(), StoreError> {
@@ -35,6 +39,7 @@ impl Split<'_> {
             let id = match moves.ok_or_else(|| corrupt_row_error("follow-up"))? {
                 FollowUpMoves::PassResultToDependents(ending) => ending.dependency.id,
                 FollowUpMoves::FinalizeChildCounts(id) | FollowUpMoves::FillConcurrencySlots(id) => id,
+                FollowUpMoves::StopChildren(stopped) => stopped.id,
             };
             let child = split.child_of(RowOwner::Id { namespace: &namespace, id: &id })?;
             follow_up_counts[child] += 1;

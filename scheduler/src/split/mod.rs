@@ -83,6 +83,7 @@ pub fn divide_partition(
             Some(TableRule::Expiries) => triggers.divide_expiries(&mut split)?,
             Some(TableRule::Ids) => triggers.count_ids_for_final_check(&mut split)?,
             Some(TableRule::ParentTriggers) => split.divide_parent_triggers()?,
+            Some(TableRule::ChildTriggers) => split.divide_child_triggers()?,
             Some(TableRule::ConcurrencyKeys) => split.divide_concurrency_keys()?,
             Some(TableRule::ConcurrencyQueues) => split.divide_concurrency_queues()?,
             Some(TableRule::FollowUps) => split.divide_follow_ups()?,
@@ -124,6 +125,8 @@ enum TableRule {
     Ids,
     /// The counts of a parent trigger's child triggers go by the slot of that parent trigger.
     ParentTriggers,
+    /// By the slot of the pending child trigger.
+    ChildTriggers,
     /// By the slot of the concurrency key, which is that of its triggers.
     ConcurrencyKeys,
     /// By the slot of the trigger that waits.
@@ -159,6 +162,7 @@ fn rule_for_table(tag: u8) -> Option<TableRule> {
         keys::ENDED_TRIGGER_EXPIRY => TableRule::Expiries,
         keys::ID => TableRule::Ids,
         keys::PARENT_ROW => TableRule::ParentTriggers,
+        keys::PENDING_CHILD => TableRule::ChildTriggers,
         keys::CONCURRENCY_KEY => TableRule::ConcurrencyKeys,
         keys::CONCURRENCY_QUEUE => TableRule::ConcurrencyQueues,
         keys::FOLLOW_UP => TableRule::FollowUps,

@@ -140,6 +140,8 @@ crate::define_apply_rules! {
         RejectScheduleOfEndedId,
         /// REPLACE and RESTART cannot change the topic of a caller's trigger that has not ended.
         ReplacementKeepsTopic,
+        /// A new parent has an index of its pending children, and stops them when it is cancelled or aborted.
+        StopDescendants,
         /// RESTART aborts a trigger that waits for a retry.
         RestartAbortsWaitingRetry,
         /// The PostponeRetry command exists.

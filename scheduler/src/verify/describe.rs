@@ -19,6 +19,7 @@ pub const IMPACT_CAMPAIGN_WRONG: &str =
     "a campaign's progress is wrong, or is not deleted on time; delivery is not affected";
 pub const IMPACT_STAYS_BLOCKED: &str = "a trigger may stay blocked forever on this replica";
 pub const IMPACT_FIRES_EARLY: &str = "a trigger may fire on this replica before its links allow it";
+pub const IMPACT_OUTLIVES_PARENT: &str = "a trigger may run on this replica although its parent was stopped";
 pub const IMPACT_LISTS_WRONG: &str = "an ended trigger may be missing from lists, be listed twice, or never be deleted";
 
 /// Describes the row that has this key. `topics` is indexed by topic number, with `None` for an unreadable topic.
@@ -82,6 +83,7 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
             None => "counter of triggers with links with a malformed key".to_owned(),
         },
         Some(&keys::PARENT_ROW) => format!("counts of the parent with the hash {}", hex(&key[1..])),
+        Some(&keys::PENDING_CHILD) => format!("place {} among the children of a parent", hex(&key[1..])),
         Some(&keys::CONCURRENCY_KEY) => format!("concurrency key with the hash {}", hex(&key[1..])),
         Some(&keys::CONCURRENCY_QUEUE) => format!("place {} in the queue of a concurrency key", hex(&key[1..])),
         Some(&keys::FOLLOW_UP) => format!("follow-up 0x{}", hex(&key[1..])),

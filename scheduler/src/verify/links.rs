@@ -35,6 +35,8 @@ pub(super) enum PendingMove {
 #[derive(Default)]
 pub(super) struct LinkFacts {
     pub pending_moves: BTreeSet<PendingMove>,
+    /// For each parent whose children are being stopped, the child to continue with. Both are first generations.
+    pub next_child_to_stop: BTreeMap<u64, u64>,
     /// For each parent, its pending children, and the dead letters that it counts as failed.
     child_counts: BTreeMap<[u8; 16], (u32, u32)>,
 }
@@ -84,6 +86,12 @@ impl Verifier<'_> {
                 }
                 Some(FollowUpMoves::FillConcurrencySlots(name)) => {
                     pending_moves.extend([PendingMove::FillConcurrencySlots(hash(&name))])
+                }
+                Some(FollowUpMoves::StopChildren(parent)) => {
+                    verifier
+                        .link_facts
+                        .next_child_to_stop
+                        .insert(parent.first_generation, parent.next_child_generation);
                 }
                 _ => verifier.report_unreadable(key, "it has no valid move"),
             }
@@ -148,7 +156,10 @@ impl Verifier<'_> {
         if !links.parent_id.is_empty() {
             let hash = IdHash::of(&namespace, &links.parent_id);
             let parent: Option<ParentRow> = self.get_link_row_if_readable(&keys::parent_row(hash))?;
-            if let Some(parent) = parent.filter(|parent| parent.has_child(links)) {
+            let parent = parent.filter(|parent| parent.has_child(links));
+            let child = links.to_pending_child(&namespace, id);
+            self.check_child_is_indexed(key, lane.class(), &child, links, parent.as_ref())?;
+            if let Some(parent) = parent {
                 let (pending, failed) = self.link_facts.child_counts.entry(hash.0).or_default();
                 *(if lane.class() == Class::Dead && !parent.wait_for_dead_letters { failed } else { pending }) += 1;
             }

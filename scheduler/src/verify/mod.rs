@@ -18,6 +18,7 @@
 //! completed rows above the floor, and counters that are zero.
 
 mod campaigns;
+mod child_index;
 mod concurrency;
 mod counters;
 mod describe;
@@ -112,6 +113,7 @@ pub fn check_rows(store: &dyn Read, on_problem: &mut dyn FnMut(Problem)) -> Resu
     verifier.check_follow_ups()?;
     verifier.check_triggers()?;
     verifier.check_parents()?;
+    verifier.check_child_index()?;
     verifier.check_concurrency_keys()?;
     verifier.check_link_counters()?;
     verifier.check_campaigns()?;
@@ -279,8 +281,8 @@ impl Verifier<'_> {
     /// Reports rows that belong to no known table, and counts the domain rows.
     fn check_unknown_rows(&mut self) -> Result<(), StoreError> {
         let store = self.store;
-        // `EXPIRED_COUNT` is the highest tag of the scheduler's tables.
-        let first_unused_tag = keys::EXPIRED_COUNT + 1;
+        // `PENDING_CHILD` is the highest tag of the scheduler's tables.
+        let first_unused_tag = keys::PENDING_CHILD + 1;
         // The first byte of a key is the tag of its table. These are the gaps between the tags in use.
         for (from, to) in
             [(0, keys::META), (keys::LANE_MARKS + 1, keys::TRIGGER), (first_unused_tag, keys::FIRST_DOMAIN_TABLE_TAG)]

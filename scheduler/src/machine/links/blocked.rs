@@ -45,6 +45,7 @@ impl Linker<'_, '_, '_> {
         if !blocked.links.waits_for_dependencies_or_children()
             && self.try_take_concurrency_slot(namespace, &blocked.id, &blocked.links)?
         {
+            self.follow_ups.record_unblocking(namespace, &blocked);
             return unblock(self.partition, blocked);
         }
         let BlockedTrigger { id, record, trigger, links, .. } = blocked;

@@ -19,16 +19,18 @@ use crate::machine::idempotency::RequestKind;
 use crate::machine::triggers::target::require_generation;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter};
 use crate::record::corrupt_row_error;
-use crate::record::links::{self, FollowUpMoves, ParentRow, TriggerLinks};
+use crate::record::links::{self, FollowUpMoves, ParentRow, StoppedParent, TriggerLinks};
 use crate::reply::{ChildCounts, LinkProblem, Receipt, Refusal, Reply};
 use crate::store::StoreError;
+use crate::upgrade::ApplyRule;
 
 use super::blocked::load_blocked;
+use super::descendants::remove_from_child_index;
 use super::follow_up::FollowUpWorkDone;
 use super::{Linker, links_of};
 
 /// The state of a child, as far as its parent distinguishes it.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ChildState {
     Pending,
     DeadLetter,
@@ -97,6 +99,7 @@ impl Linker<'_, '_, '_> {
                 first_generation: links.first_generation,
                 wait_for_dead_letters: children.wait_for_dead_letters,
                 counts: ChildCounts::default(),
+                has_child_index: self.partition.has(ApplyRule::StopDescendants),
             });
         }
     }
@@ -105,7 +108,7 @@ impl Linker<'_, '_, '_> {
     pub(super) fn count_as_pending_child(
         &mut self,
         namespace: &str,
-        child: &TriggerLinks,
+        child: &mut TriggerLinks,
     ) -> Result<Option<ParentRow>, CommandError> {
         let id = &child.parent_id;
         if id.is_empty() {
@@ -119,6 +122,9 @@ impl Linker<'_, '_, '_> {
         }
         parent.counts.pending += 1;
         self.store_parent(&parent);
+        // A replaced trigger may still be in the index of an earlier parent. Inserting its row adds it to the new one.
+        remove_from_child_index(self.partition, child);
+        child.indexed_parent_generation = parent.generation_in_child_index();
         Ok(Some(parent))
     }
 
@@ -126,19 +132,41 @@ impl Linker<'_, '_, '_> {
     pub(super) fn move_child_in_parent_counts(
         &mut self,
         namespace: &str,
-        child: &TriggerLinks,
+        child: &mut TriggerLinks,
         from: ChildState,
         to: ChildState,
     ) -> Result<(), StoreError> {
         if child.parent_id.is_empty() {
             return Ok(());
         }
+        remove_from_child_index(self.partition, child);
         let parent = load_parent_if_still_counting(self.partition, namespace, &child.parent_id)?;
         let Some(mut parent) = parent.filter(|parent| parent.has_child(child)) else { return Ok(()) };
         let old_count = count_for(&mut parent, from);
         *old_count = old_count.checked_sub(1).ok_or_else(|| corrupt_row_error("children"))?;
         *count_for(&mut parent, to) += 1;
         self.store_parent(&parent);
+        if to == ChildState::Pending {
+            child.indexed_parent_generation = parent.generation_in_child_index();
+        }
+        Ok(())
+    }
+
+    /// Deletes the counts of a parent that ends before its children, and queues the follow-up that stops them.
+    pub(super) fn stop_waiting_for_children(
+        &mut self,
+        namespace: &str,
+        id: &str,
+        links: &TriggerLinks,
+    ) -> Result<(), StoreError> {
+        if !links.waits_for_children() {
+            return Ok(());
+        }
+        let parent = load_parent_if_still_counting(self.partition, namespace, id)?;
+        self.partition.buffered_store.delete(&keys::parent_row(IdHash::of(namespace, id)));
+        if let Some(ParentRow { id, first_generation, has_child_index: true, .. }) = parent {
+            self.follow_ups.push_stop(namespace, StoppedParent { id, first_generation, next_child_generation: 0 });
+        }
         Ok(())
     }
 
@@ -168,18 +196,6 @@ impl Linker<'_, '_, '_> {
         if are_children_finished(parent) {
             self.follow_ups.push(&parent.namespace, FollowUpMoves::FinalizeChildCounts(parent.id.clone()));
         }
-    }
-}
-
-/// Stops counting the children of a parent that ends before them.
-pub(super) fn stop_counting_children(
-    partition: &mut PartitionWriter<'_, '_>,
-    namespace: &str,
-    id: &str,
-    links: &TriggerLinks,
-) {
-    if links.waits_for_children() {
-        partition.buffered_store.delete(&keys::parent_row(IdHash::of(namespace, id)));
     }
 }
 

@@ -207,6 +207,7 @@ impl Linker<'_, '_, '_> {
             work_done.count_move(blocked.row_bytes());
             dequeue(self.partition, &mut key, next.queue_position())?;
             key.add_holder(next);
+            self.follow_ups.record_unblocking(namespace, &blocked);
             unblock(self.partition, blocked)?;
         }
         if key.row.queue_length < queued_before {

@@ -4,6 +4,9 @@
 //! queue these **moves**, and the entry runs them in order after its last command. A move may queue further ones. What
 //! exceeds the entry's budget is stored, and the next entries run it first.
 //!
+//! The follow-ups that stop the children of a parent run before the entry's other ones, which might unblock those
+//! children. They are stored after the others, so that a large tree delays no other trigger for long.
+//!
 //! A Schedule with links, or one that may reuse the id of an ended trigger (`IfExists::Restart`), must see the effects
 //! of the entry's earlier commands on their dependents. So before it runs, the queued **results**, which record how
 //! dependencies have ended, are passed to those dependents **early**. That work has a separate budget of the same size.
@@ -13,9 +16,11 @@ use std::collections::VecDeque;
 use crate::keys;
 use crate::machine::ApplyContext;
 use crate::overlay::Overlay;
-use crate::record::links::{self, FollowUp, FollowUpMoves, ResultForDependents};
+use crate::record::links::{self, FollowUp, FollowUpMoves, PendingChild, ResultForDependents, StoppedParent};
 use crate::record::{Meta, corrupt_row_error};
 use crate::store::StoreError;
+
+use super::blocked::BlockedTrigger;
 
 /// An entry begins no further follow-up after this many moves, or after it has moved rows of this size.
 const MOVES_MAX: usize = 1_024;
@@ -35,7 +40,7 @@ impl FollowUpWorkDone {
         self.bytes += bytes;
     }
 
-    fn is_within_budget(&self) -> bool {
+    pub fn is_within_budget(&self) -> bool {
         self.moves < MOVES_MAX && self.bytes < BYTES_MAX
     }
 }
@@ -43,24 +48,35 @@ impl FollowUpWorkDone {
 /// The follow-ups that the current entry has queued.
 #[derive(Default)]
 pub(in crate::machine) struct FollowUpQueue {
+    /// The follow-ups that stop children.
+    stops: VecDeque<FollowUp>,
+    /// All other follow-ups.
     pending: VecDeque<FollowUp>,
     /// The number of follow-ups at the front whose results were already passed to dependents, between the commands.
     examined_early_count: usize,
     /// The work of passing them.
     early_work: FollowUpWorkDone,
+    /// The children that follow-ups have unblocked. Some may have changed again since.
+    unblocked_children: Vec<PendingChild>,
 }
 
 pub(in crate::machine) struct QueueSavepoint {
+    stop_count: usize,
     length: usize,
     examined_early_count: usize,
 }
 
 impl FollowUpQueue {
     pub fn savepoint(&self) -> QueueSavepoint {
-        QueueSavepoint { length: self.pending.len(), examined_early_count: self.examined_early_count }
+        QueueSavepoint {
+            stop_count: self.stops.len(),
+            length: self.pending.len(),
+            examined_early_count: self.examined_early_count,
+        }
     }
 
     pub fn rollback(&mut self, savepoint: QueueSavepoint) {
+        self.stops.truncate(savepoint.stop_count);
         self.pending.truncate(savepoint.length);
         self.examined_early_count = savepoint.examined_early_count;
     }
@@ -82,6 +98,27 @@ impl FollowUpQueue {
         }
     }
 
+    /// Queues the stopping of a parent's children.
+    pub(super) fn push_stop(&mut self, namespace: &str, parent: StoppedParent) {
+        let moves = Some(FollowUpMoves::StopChildren(parent));
+        self.stops.push_back(FollowUp { namespace: namespace.to_owned(), moves });
+    }
+
+    pub(super) fn stop_count(&self) -> usize {
+        self.stops.len()
+    }
+
+    /// Remembers a trigger that is about to be unblocked, if a stopped parent could reach it.
+    pub(super) fn record_unblocking(&mut self, namespace: &str, blocked: &BlockedTrigger) {
+        if blocked.links.child_index_key().is_some() {
+            self.unblocked_children.push(blocked.links.to_pending_child(namespace, &blocked.id));
+        }
+    }
+
+    pub(super) fn take_unblocked_children(&mut self) -> Vec<PendingChild> {
+        std::mem::take(&mut self.unblocked_children)
+    }
+
     /// Removes the follow-ups that have already run between the commands.
     fn drop_early_results(&mut self) {
         let mut rest = self.pending.split_off(self.examined_early_count);
@@ -93,7 +130,7 @@ impl FollowUpQueue {
     fn pop(&mut self, overlay: &mut Overlay<'_>, meta: &mut Meta) -> Result<Option<FollowUp>, StoreError> {
         // `meta` has the range of the stored follow-ups' sequence numbers, which is `0..0` if there are none.
         if meta.stored_follow_ups_end == 0 {
-            return Ok(self.pending.pop_front());
+            return Ok(self.stops.pop_front().or_else(|| self.pending.pop_front()));
         }
         let key = keys::follow_up(meta.stored_follow_ups_start);
         let stored = links::get(overlay, &key)?.ok_or_else(|| corrupt_row_error("follow-up"))?;
@@ -152,11 +189,13 @@ impl ApplyContext<'_, '_> {
                 FollowUpMoves::FillConcurrencySlots(concurrency_key) => {
                     self.linker().fill_concurrency_slots(&namespace, &concurrency_key, &mut work)?
                 }
+                FollowUpMoves::StopChildren(parent) => self.stop_children(&namespace, parent, &mut work)?,
             }
             // A follow-up that finds nothing to move has still read rows.
             work.moves = work.moves.max(moves_before + 1);
         }
-        for follow_up in self.follow_ups.pending.drain(..) {
+        self.stop_unblocked_descendants()?;
+        for follow_up in self.follow_ups.pending.drain(..).chain(self.follow_ups.stops.drain(..)) {
             self.partition.buffered_store.put(&keys::follow_up(meta.stored_follow_ups_end), links::encode(&follow_up));
             meta.stored_follow_ups_end += 1;
         }

@@ -19,12 +19,13 @@
 //! This file has the functions that commands call. They update counts and slots at once. Other triggers are unblocked
 //! or cancelled later, in `follow_up`, which bounds that work. `blocked` moves the rows. `rebind` points the links of a
 //! replaced trigger at the triggers that now have the ids of its parent and dependencies. `retries` passes on the slot
-//! of a trigger that has failed.
+//! of a trigger that has failed. `descendants` stops the children of a parent that is stopped.
 
 mod blocked;
 mod children;
 mod concurrency;
 mod dependencies;
+mod descendants;
 mod follow_up;
 mod rebind;
 mod retries;
@@ -47,9 +48,10 @@ use crate::time::Timestamp;
 use crate::upgrade::ApplyRule;
 
 use super::{CommandError, PartitionWriter, invalid};
-use children::{ChildState, stop_counting_children};
+use children::ChildState;
 use concurrency::PlaceInKey;
 use dependencies::add_dependency;
+use descendants::add_to_child_index;
 
 pub(super) use concurrency::{has_kept_strict_slot, links_if_failed_with_strict_slot};
 pub(super) use follow_up::FollowUpQueue;
@@ -97,7 +99,7 @@ impl Linker<'_, '_, '_> {
             links.queue_due_ms = QUEUE_DUE_UNSET;
             links.limit_set_by_generation = links.first_generation;
         }
-        let parent = self.count_as_pending_child(namespace, &links)?;
+        let parent = self.count_as_pending_child(namespace, &mut links)?;
         for dependency in requested_links.depends_on {
             let dependency = add_dependency(self.partition, namespace, id, &links, parent.as_ref(), dependency)?;
             links.dependencies.push(dependency);
@@ -170,6 +172,7 @@ impl Linker<'_, '_, '_> {
             links.queue_due_ms = links.queue_due_ms.min(record.position.due.as_millis());
         }
         let namespace = namespace_of(self.partition, record.lane)?;
+        add_to_child_index(self.partition, &namespace, id, links);
         if links.waits_for_dependencies_or_children() || !self.try_take_concurrency_slot(&namespace, id, links)? {
             record.stage = Stage::Blocked;
             record.lane = LaneId::new(record.lane.topic(), Class::Blocked);
@@ -265,7 +268,7 @@ impl Linker<'_, '_, '_> {
     fn detach(
         &mut self,
         namespace: &str,
-        links: TriggerLinks,
+        mut links: TriggerLinks,
         place: PlaceInKey,
         result: Dependency,
     ) -> Result<(), StoreError> {
@@ -274,13 +277,13 @@ impl Linker<'_, '_, '_> {
         if injected_bugs::is_enabled(Bug::ForgetsSuccessor) && result.outcome() == Some(TriggerStatus::Cancelled) {
             self.follow_ups.rollback(savepoint);
         }
-        stop_counting_children(self.partition, namespace, &result.id, &links);
+        self.stop_waiting_for_children(namespace, &result.id, &links)?;
         let (from, to) = match result.outcome() {
             Some(TriggerStatus::Completed) => (ChildState::Pending, ChildState::Completed),
             Some(TriggerStatus::DeadLettered) => (ChildState::DeadLetter, ChildState::DroppedDeadLetter),
             _ => (ChildState::Pending, ChildState::Cancelled),
         };
-        self.move_child_in_parent_counts(namespace, &links, from, to)?;
+        self.move_child_in_parent_counts(namespace, &mut links, from, to)?;
         self.follow_ups.push_dependency_ending(
             namespace,
             ResultForDependents { dependency: result, may_be_requeued: false, dependents: links.dependents },

@@ -20,7 +20,7 @@ impl ApplyContext<'_, '_> {
     }
 
     /// Like [`abort`](Self::abort). The ended trigger shows `cause` as its error.
-    pub(super) fn abort_with_cause(&mut self, command: Abort, cause: &str) -> Result<Reply, CommandError> {
+    pub(crate) fn abort_with_cause(&mut self, command: Abort, cause: &str) -> Result<Reply, CommandError> {
         let Abort { namespace, id, expected_generation, request_id, undelivered_generation } = command;
         let lookup =
             match self.find_trigger_or_replay(&namespace, &id, expected_generation, &request_id, RequestKind::Abort)? {

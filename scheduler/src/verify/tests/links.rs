@@ -91,6 +91,7 @@ fn missing_and_unreadable_rows_of_links_are_reported() {
         keys::CONCURRENCY_QUEUE,
         keys::CONCURRENCY_QUEUE,
         keys::FOLLOW_UP,
+        keys::PENDING_CHILD,
     ];
     assert_eq!(new.iter().map(|key| key[0]).collect::<Vec<_>>(), tags);
     for key in new {
@@ -151,6 +152,9 @@ fn inconsistent_links_are_reported() {
         (follow_ups(&whole, 3, 3), "number 3 is missing"),
         (follow_up(0, Some(FollowUpMoves::FillConcurrencySlots("k".into()))), "is not in the sequence"),
         (follow_up(0, None), "no valid move"),
+        (links("child", |links| links.indexed_parent_generation = 0), "does not match the index"),
+        (links("dead", |links| links.indexed_parent_generation = 1), "does not match the index"),
+        (links("child", |links| links.indexed_parent_generation = 1), "not a pending child"),
     ];
     for (number, (write, words)) in cases.into_iter().enumerate() {
         let reported = problems_after(&whole, vec![write]);

@@ -135,13 +135,6 @@ fn a_parent_accepts_children_until_its_counts_are_final() {
     assert_eq!((linked.state("p"), linked.get("p").child_counts.unwrap().total()), ("Fired".into(), 0));
 }
 
-#[test]
-fn cancelling_a_parent_leaves_its_children_alone() {
-    let mut linked = Linked::with([new("p", parent(false)), new("a", child_of("p")), cancel("p")]);
-    linked.complete("a", "");
-    assert_no_links(&linked.partition.store);
-}
-
 /// Fails if the request id is remembered from the creation of the parent instead of from the request.
 #[test]
 fn a_duplicate_close_does_not_close_a_later_parent() {

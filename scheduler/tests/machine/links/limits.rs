@@ -98,7 +98,7 @@ fn outputs_that_do_not_fit_beside_the_payload_are_omitted() {
 }
 
 /// Applies empty entries while moves are owed, each after a restart. Returns their number.
-fn finish(store: MemoryStore) -> (Partition, usize) {
+pub fn finish(store: MemoryStore) -> (Partition, usize) {
     let (mut partition, mut entries) = (Partition::of(store), 0);
     while read::meta(&partition.store).unwrap().stored_follow_ups_end > 0 {
         assert_verified(&partition.store);

@@ -1,5 +1,6 @@
 //! Tests of dependencies, parents and concurrency keys: examples, limits, and comparison with a model.
 
+mod descendants;
 mod examples;
 mod limits;
 mod model;
@@ -117,6 +118,7 @@ fn assert_verified(store: &MemoryStore) {
 fn assert_no_links(store: &MemoryStore) {
     let is_left = |(key, value): &(&Vec<u8>, &Bytes)| match key[0] {
         keys::LINKED_COUNT => value.iter().any(|byte| *byte != 0),
+        keys::PENDING_CHILD => true,
         tag => [keys::PARENT_ROW, keys::CONCURRENCY_KEY, keys::CONCURRENCY_QUEUE, keys::FOLLOW_UP].contains(&tag),
     };
     assert_eq!(store.rows().iter().find(is_left), None);

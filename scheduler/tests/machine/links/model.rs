@@ -40,6 +40,7 @@ pub struct Job {
     pub due: u64,
     pub failed: u32,
     pub output: Bytes,
+    /// The dependency or the parent that has ended it.
     pub cancelled_by: Option<String>,
     /// The job that each dependency names, and its result.
     pub dependencies: Vec<(usize, Dependency)>,
@@ -82,6 +83,8 @@ pub struct Model {
     /// The limit of each key in use, and the request that set it.
     limits: BTreeMap<String, (Generation, usize)>,
     news: VecDeque<News>,
+    /// The parents that have ended, and whose children have not been stopped yet.
+    stopped_parents: VecDeque<usize>,
 }
 
 impl Job {
@@ -156,7 +159,7 @@ impl Model {
         let links = command.links.as_deref().cloned().unwrap_or_default();
         let Some(When::At(due)) = command.when else { unreachable!() };
         if command.links.is_some() || command.if_exists() == IfExists::Restart {
-            self.pass_results_on();
+            while self.pass_next_result_on() {}
         }
         let mut slot_holder = None;
         match self.find(&command.id).map(|old| (old, self.jobs[old].state, command.if_exists())) {
@@ -313,6 +316,7 @@ impl Model {
 
     pub fn requeue(&mut self, at: usize, generation: Generation) {
         self.jobs[at].failed = 0;
+        self.jobs[at].parent = self.jobs[at].parent.filter(|parent| !self.jobs[*parent].has_ended());
         if self.jobs[at].in_key {
             self.keep_slot(at, self.now, generation);
         } else {
@@ -363,6 +367,9 @@ impl Model {
     }
 
     pub fn end(&mut self, at: usize, outcome: TriggerStatus) {
+        if self.jobs[at].awaits_children() {
+            self.stopped_parents.push_back(at);
+        }
         self.jobs[at].state = State::Ended(outcome, self.now);
         self.leave_key(at);
         self.news.push_back(News { job: at, outcome, is_final: true });
@@ -374,31 +381,57 @@ impl Model {
         self.jobs[at].links.options_as_parent.is_some() || self.jobs[at].has_ended()
     }
 
-    fn pass_results_on(&mut self) {
-        while let Some(News { job: from, outcome, is_final }) = self.news.pop_front() {
-            let (id, output) = (self.jobs[from].id.clone(), self.jobs[from].output.clone());
-            let mut in_link_order: Vec<_> = (0..self.jobs.len()).collect();
-            in_link_order.sort_by_key(|at| self.jobs[*at].limit_of);
-            for at in in_link_order {
-                let job = &mut self.jobs[at];
-                let awaited =
-                    job.dependencies.iter_mut().find(|(other, result)| *other == from && result.is_result_pending());
-                let (Some((_, result)), State::Blocked) = (awaited, job.state) else { continue };
-                if outcome == TriggerStatus::Completed || job.links.ignore_failed_dependencies {
-                    let output = if is_final { output.clone() } else { Bytes::new() };
-                    *result = Dependency::ended(id.clone(), outcome, output);
-                    self.go_on(at, self.now + 1);
-                } else if is_final {
-                    job.cancelled_by = Some(id.clone());
-                    self.end(at, TriggerStatus::Cancelled);
+    /// Stops children in order of arrival. A nested parent has its turn before its next sibling.
+    fn stop_descendants(&mut self) {
+        while let Some(parent) = self.stopped_parents.pop_front() {
+            let is_pending_child =
+                |job: &Job| job.parent == Some(parent) && !job.has_ended() && job.state != State::Dead;
+            let mut children: Vec<_> = (0..self.jobs.len()).filter(|at| is_pending_child(&self.jobs[*at])).collect();
+            children.sort_by_key(|at| self.jobs[*at].arrival);
+            for at in children {
+                let is_parent = self.jobs[at].awaits_children();
+                self.jobs[at].cancelled_by = Some(self.jobs[parent].id.clone());
+                self.end(
+                    at,
+                    if self.jobs[at].is_unfired() { TriggerStatus::Cancelled } else { TriggerStatus::Aborted },
+                );
+                if is_parent {
+                    self.stopped_parents.push_back(parent);
+                    break;
                 }
             }
         }
     }
 
+    /// Returns false if there was no result to pass on.
+    fn pass_next_result_on(&mut self) -> bool {
+        let Some(News { job: from, outcome, is_final }) = self.news.pop_front() else { return false };
+        let (id, output) = (self.jobs[from].id.clone(), self.jobs[from].output.clone());
+        let mut in_link_order: Vec<_> = (0..self.jobs.len()).collect();
+        in_link_order.sort_by_key(|at| self.jobs[*at].limit_of);
+        for at in in_link_order {
+            let job = &mut self.jobs[at];
+            let awaited =
+                job.dependencies.iter_mut().find(|(other, result)| *other == from && result.is_result_pending());
+            let (Some((_, result)), State::Blocked) = (awaited, job.state) else { continue };
+            if outcome == TriggerStatus::Completed || job.links.ignore_failed_dependencies {
+                let output = if is_final { output.clone() } else { Bytes::new() };
+                *result = Dependency::ended(id.clone(), outcome, output);
+                self.go_on(at, self.now + 1);
+            } else if is_final {
+                job.cancelled_by = Some(id.clone());
+                self.end(at, TriggerStatus::Cancelled);
+            }
+        }
+        true
+    }
+
     /// Moves the other jobs after the commands of an entry.
     pub fn settle(&mut self) {
-        self.pass_results_on();
+        self.stop_descendants();
+        while self.pass_next_result_on() {
+            self.stop_descendants();
+        }
         for at in 0..self.jobs.len() {
             self.jobs[at].final_counts = self.counts(at).filter(|counts| counts.closed && counts.pending == 0);
             if self.jobs[at].state == State::Blocked && !self.jobs[at].in_key && !self.jobs[at].awaits_others() {

@@ -398,6 +398,14 @@ impl World {
         {
             job.due = view.due.as_millis();
         }
+        // A child may get or lose a slot among the moves of an entry, before a dependency cancels its parent.
+        let is_stopped_by_parent = !before.jobs[at].has_ended() && job.cancelled_by.as_ref() == Some(&job.links.parent);
+        if is_stopped_by_parent
+            && before.jobs[at].is_unfired()
+            && [job.own_due, job.own_due.max(now + 1)].contains(&view.due.as_millis())
+        {
+            job.due = view.due.as_millis();
+        }
         if let (State::Retrying(Some(earlier)), State::Retrying(Some(_)), Some(due)) =
             (before.jobs[at].state, job.state, job.retry_due)
             && let Some(shown) = view.retry_at.map(Timestamp::as_millis)

@@ -73,8 +73,10 @@ fn a_restart_cannot_make_a_cycle() {
     assert_eq!(invalid_field(linked.refused(restart("b", after("a")))), "depends_on");
 
     let below = |id: &str| Links { parent: id.into(), ..parent(false) };
-    linked.all([new("p", parent(false)), new("q", below("p")), cancel("p"), restart("p", below("q"))]);
-    assert_eq!(invalid_field(linked.refused(restart("q", below("p")))), "parent");
+    linked.all([new("p", parent(false)), new("q", below("p"))]);
+    // A child of a cancelled parent is stopped only after the commands of the entry.
+    let replies = linked.entry(vec![cancel("p"), restart("p", below("q")), restart("q", below("p"))]);
+    assert!(matches!(replies[2], Reply::Refused(Refusal::Invalid { field: "parent", .. })), "{replies:?}");
 }
 
 #[test]
@@ -164,7 +166,7 @@ fn a_parent_lists_its_ended_children_but_not_those_of_its_predecessor() {
     let mut linked = Linked::with([new("p", parent(false)), new("old", child_of("p")), tomorrow("a", child_of("p"))]);
     linked.all([cancel("p"), restart("p", parent(false)), plain("other")]);
     linked.all(["a", "b", "c"].map(|id| restart(id, child_of("p"))));
-    ["old", "other", "a"].into_iter().for_each(|id| linked.complete(id, "1"));
+    ["other", "a"].into_iter().for_each(|id| linked.complete(id, "1"));
     let b = linked.get("b");
     linked.all([run(b.lane.number(), &[b.position]), abort("c"), close("p")]);
     assert_eq!(linked.get("p").child_counts.unwrap().completed, 2);

@@ -48,6 +48,10 @@ pub struct Linked {
     /// The number of each dependency, and the result that this trigger has received.
     dependencies: Vec<(usize, v1::Dependency)>,
     children: Vec<usize>,
+    /// Whether it stops its children when it ends before them, as a parent of feature level 8 does.
+    stops_children: bool,
+    /// The parent whose end would stop it.
+    stopped_by: Option<usize>,
     is_closed: bool,
     final_counts: Option<v1::ChildCounts>,
     /// Whether it was in the queue of its key at the last check, and has not been moved since.
@@ -111,7 +115,7 @@ pub struct Model {
     pub has_level_5: bool,
     /// Whether a repaired dead letter keeps its strict slot when it is moved, as from feature level 7 on.
     pub has_level_7: bool,
-    /// Whether a trigger that fails gives up its slot in a key with several slots, as from feature level 8 on.
+    /// Whether the rules of feature level 8 apply to the slots of failed triggers, and to new parents.
     pub has_level_8: bool,
     triggers: Vec<Linked>,
     by_id: BTreeMap<String, usize>,
@@ -201,6 +205,8 @@ impl Model {
             requested: generation,
             dependencies: Vec::new(),
             children: Vec::new(),
+            stops_children: self.has_level_8,
+            stopped_by: None,
             is_closed: false,
             final_counts: None,
             was_queued: false,
@@ -247,6 +253,7 @@ impl Model {
         if let Some(parent) = parent.filter(|&parent| !self.triggers[parent].children.contains(&at)) {
             self.situations.children_after_close += u64::from(self.triggers[parent].is_closed);
             self.triggers[parent].children.push(at);
+            self.triggers[at].stopped_by = self.triggers[parent].stops_children.then_some(parent);
         }
         is_valid
     }
@@ -256,6 +263,12 @@ impl Model {
         let Some(&at) = self.by_id.get(id).filter(|_| !self.by_generation.contains_key(&generation)) else { return };
         self.by_generation.insert(generation, at);
         self.has_changed = true;
+        if self.triggers[at].stage == Stage::Dead {
+            let parent = self.triggers[at].stopped_by.map(|parent| &self.triggers[parent]);
+            if !parent.is_some_and(|parent| parent.stage == Stage::Waiting && parent.waits_for_children()) {
+                self.triggers[at].stopped_by = None;
+            }
+        }
         let trigger = &mut self.triggers[at];
         let (stage, has_slot) = (trigger.stage, trigger.key().is_some());
         let keeps_place = due_ms <= now_ms && (stage != Stage::Dead || has_slot || self.has_level_5);
@@ -371,13 +384,32 @@ impl Model {
         self.triggers[at].stage = Stage::Ready;
     }
 
+    /// Cancels one dependent whose dependency has failed. Returns false if there is none.
+    fn cancel_a_dependent(&mut self) -> bool {
+        let is_doomed = |trigger: &Linked| trigger.stage == Stage::Waiting && trigger.is_doomed();
+        let Some(at) = self.open.iter().copied().find(|&at| is_doomed(&self.triggers[at])) else { return false };
+        self.situations.cancellations_spread += 1;
+        self.decide(self.triggers[at].generation, TriggerState::Cancelled, Vec::new());
+        true
+    }
+
+    /// Stops one child whose parent has ended. Returns false if there is none.
+    fn stop_a_child(&mut self, get: impl Fn(&str) -> v1::Trigger) -> bool {
+        let is_orphan = |child: &Linked| {
+            let has_parent_ended = child.stopped_by.is_some_and(|parent| self.triggers[parent].stage == Stage::Ended);
+            has_parent_ended && !matches!(child.stage, Stage::Dead | Stage::Ended)
+        };
+        let Some(at) = self.open.iter().copied().find(|&at| is_orphan(&self.triggers[at])) else { return false };
+        // The child may have fired in this entry. `decide` checks that it was allowed to.
+        let has_fired = get(&self.triggers[at].request.id).state() == TriggerState::Aborted;
+        let state = if has_fired { TriggerState::Aborted } else { TriggerState::Cancelled };
+        self.decide(self.triggers[at].generation, state, Vec::new());
+        true
+    }
+
     /// Spreads cancellations, and then lets dependents go on.
     pub fn move_dependents(&mut self) {
-        let is_doomed = |trigger: &Linked| trigger.stage == Stage::Waiting && trigger.is_doomed();
-        while let Some(at) = self.open.iter().copied().find(|&at| is_doomed(&self.triggers[at])) {
-            self.situations.cancellations_spread += 1;
-            self.decide(self.triggers[at].generation, TriggerState::Cancelled, Vec::new());
-        }
+        while self.cancel_a_dependent() {}
         for at in self.open.clone() {
             if self.triggers[at].stage == Stage::Waiting {
                 self.go_on(at);
@@ -385,7 +417,8 @@ impl Model {
         }
     }
 
-    fn settle(&mut self) {
+    fn settle(&mut self, get: impl Fn(&str) -> v1::Trigger) {
+        while self.stop_a_child(&get) || self.cancel_a_dependent() {}
         self.move_dependents();
         for at in self.open.clone() {
             if self.triggers[at].stage == Stage::Waiting {
@@ -401,7 +434,7 @@ impl Model {
         if !std::mem::take(&mut self.has_changed) && self.overdue(now_ms).is_none() {
             return;
         }
-        self.settle();
+        self.settle(&get);
         let visible = self.open.iter().filter(|&&at| self.by_id[&self.triggers[at].request.id] == at);
         let seen: BTreeMap<usize, v1::Trigger> = visible.map(|&at| (at, get(&self.triggers[at].request.id))).collect();
         for (&at, shown) in &seen {

@@ -239,8 +239,8 @@ pub fn warning_before_action(cx: &Cx, trigger: &Trigger, action: TriggerAction) 
             "It is blocked. At a new time, it still waits for the other triggers.",
         ),
         TriggerAction::Cancel if trigger.child_counts.is_some() => cx.t(
-            "이 트리거에 의존하는 트리거가 있으면 함께 취소됩니다. 자식 트리거는 취소되지 않습니다.",
-            "Any triggers that depend on it are cancelled too. Its children are not.",
+            "이 트리거에 의존하는 트리거가 있으면 함께 취소됩니다. 자식과 그 아래의 트리거도 모두 중단됩니다.",
+            "Any triggers that depend on it are cancelled too. All its descendants are stopped.",
         ),
         // The API does not list a trigger's dependents, so always warn.
         TriggerAction::Cancel => cx.t(
