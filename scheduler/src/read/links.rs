@@ -1,11 +1,13 @@
 //! Reads the present state of a trigger's links: its obstacles, its children, and the triggers that wait for it.
 
+use std::ops::ControlFlow;
+
 use crate::keys::{self, IdHash};
 use crate::lane::Class;
-use crate::record::links::{self, ConcurrencyKeyRow, Dependent, ParentRow, TriggerLinks};
+use crate::record::links::{self, ConcurrencyKeyRow, Dependent, ParentRow, PendingChild, TriggerLinks};
 use crate::record::{IdRecord, Stage, decode_links};
 use crate::state::trigger_state::read_encoded_row;
-use crate::store::{Read, StoreError};
+use crate::store::{Read, StoreError, try_scan};
 
 use super::view::TriggerView;
 
@@ -38,6 +40,33 @@ pub(super) fn add_link_state(store: &dyn Read, mut view: TriggerView) -> Result<
     Ok(view)
 }
 
+/// Returns the ids of up to `max` triggers that stopping this one stops directly: its pending children, and the
+/// dependents that need its success.
+pub fn ids_stopped_with(store: &dyn Read, view: &TriggerView, max: usize) -> Result<Vec<String>, StoreError> {
+    let mut ids = Vec::new();
+    let Some(links) = view.content.as_ref().and_then(|content| content.links.as_deref()) else { return Ok(ids) };
+    if links.waits_for_children() {
+        let [from, to] = [0, u64::MAX].map(|child| keys::pending_child(links.first_generation, child));
+        try_scan(store, &from, &to, |_, value| {
+            if ids.len() == max {
+                return Ok(ControlFlow::Break(()));
+            }
+            ids.push(links::decode::<PendingChild>(value)?.id);
+            Ok(ControlFlow::Continue(()))
+        })?;
+    }
+    for dependent in &links.dependents {
+        if ids.len() == max {
+            break;
+        }
+        let waiting = links_if_waiting(store, &view.namespace, dependent, &view.id)?;
+        if waiting.is_some_and(|links| !links.ignore_failed_dependencies) {
+            ids.push(dependent.id.clone());
+        }
+    }
+    Ok(ids)
+}
+
 fn obstacles(store: &dyn Read, namespace: &str, links: &TriggerLinks) -> Result<Obstacles, StoreError> {
     let awaited = links.dependencies.iter().filter(|dependency| dependency.is_result_pending());
     let key =
@@ -62,25 +91,26 @@ fn blocks_others(store: &dyn Read, namespace: &str, id: &str, links: &TriggerLin
         return Ok(true);
     }
     for dependent in &links.dependents {
-        if waits_for(store, namespace, dependent, id)? {
+        if links_if_waiting(store, namespace, dependent, id)?.is_some() {
             return Ok(true);
         }
     }
     Ok(false)
 }
 
-fn waits_for(
+/// Returns the links of a dependent, if it still waits for the dependency.
+fn links_if_waiting(
     store: &dyn Read,
     namespace: &str,
     dependent: &Dependent,
     dependency_id: &str,
-) -> Result<bool, StoreError> {
-    let Some(value) = store.get(&keys::id_record(IdHash::of(namespace, &dependent.id)))? else { return Ok(false) };
-    let (Stage::Blocked, lane, position) = IdRecord::decode_location(&value)? else { return Ok(false) };
+) -> Result<Option<Box<TriggerLinks>>, StoreError> {
+    let Some(value) = store.get(&keys::id_record(IdHash::of(namespace, &dependent.id)))? else { return Ok(None) };
+    let (Stage::Blocked, lane, position) = IdRecord::decode_location(&value)? else { return Ok(None) };
     let links = decode_links(&read_encoded_row(store, lane, position)?)?;
     // The first generation stays the same until a trigger ends, so it tells the dependent from a later trigger with the
     // same id.
-    Ok(links.is_some_and(|links| {
+    Ok(links.filter(|links| {
         links.first_generation == dependent.first_generation && links.awaited_dependency_index(dependency_id).is_some()
     }))
 }

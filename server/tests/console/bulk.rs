@@ -91,16 +91,22 @@ async fn a_change_covers_only_the_state_the_error_and_the_time_of_its_list() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_preview_counts_the_fired_work_and_leads_to_its_abort() {
+async fn a_cancellation_stops_a_campaign_that_has_begun() {
     let shop = Shop::start().await;
-    shop.schedule("mail", 3, json!({ "topic": "campaign.mail", "when": { "after": "0s" } })).await;
-    let cancel = "bulk?topic=campaign.mail&action=cancel";
-    let marketer = shop.person("marketer").await;
-    marketer.open(cancel).await.assert_shows(&["left alone: 3 triggers", "An operator can stop them"], &["Abort"]);
-    let operator = shop.person("operator").await;
-    let of_scheduled = operator.open(&format!("{cancel}&state=SCHEDULED")).await;
-    of_scheduled.assert_shows(&["left alone: 3 triggers"], &["Abort"]);
-    operator.open(of_scheduled.href("Show all pending")).await.assert_shows(&["mail-2", "Change all"], &[]);
-    let abort = operator.open(operator.open(cancel).await.href("Abort all")).await;
-    operator.submit(&abort.post_form("bulk").with("reason", "wrong")).await.assert_shows(&["Aborted 3 triggers"], &[]);
+    for (person, state) in [("marketer", ""), ("operator", "SCHEDULED")] {
+        shop.schedule(person, 3, json!({ "topic": "campaign.mail", "when": { "after": "0s" } })).await;
+        let dependent =
+            json!({ "id": format!("log-{{{person}-0}}"), "topic": "log", "dependsOn": [format!("{person}-0")] });
+        shop.api("POST triggers", dependent).await;
+        let browser = shop.person(person).await;
+        let shift = browser.open(&format!("{SHIFT}&state={state}")).await;
+        shift.assert_shows(&["left alone: 3 triggers"], &[]);
+        browser.open(shift.href("Cancel all instead")).await.assert_shows(&["Cancel 3 triggers"], &[]);
+
+        let preview = browser.open(&format!("bulk?topic=campaign.mail&action=cancel&state={state}")).await;
+        preview.assert_shows(&["Cancel 3 triggers", "dependents or descendants: 1 trigger"], &["left alone"]);
+        let done = browser.submit(&preview.post_form("bulk").with("reason", "wrong")).await;
+        done.assert_shows(&["Cancelled 3 triggers"], &[]);
+        assert_eq!(shop.api(&format!("GET triggers/{person}-2"), Value::Null).await["state"], "TRIGGER_STATE_ABORTED");
+    }
 }

@@ -74,9 +74,9 @@ async fn no_bulk_change_reaches_beyond_its_list() {
     operator.open("triggers?topic=mail").await.assert_shows(&["Change all"], &[]);
     let list = operator.open("triggers?topic=mail&state=RETRYING").await;
     assert_eq!(prefixes(&list), ["failing"]);
-    let forced = operator.open("bulk?topic=mail&state=RETRYING&action=abort").await;
+    let forced = operator.open("bulk?topic=mail&state=RETRYING&action=cancel").await;
     assert_eq!(forced.status, 400, "{}", forced.text);
-    forced.assert_shows(&[], &["Abort"]);
+    forced.assert_shows(&[], &["Cancel 1 trigger"]);
 
     let preview = operator.submit(&operator.open(list.href("Change all")).await.get_form("bulk")).await;
     let done = operator.submit(&preview.post_form("bulk").with("reason", "repaired")).await;
@@ -150,7 +150,7 @@ async fn each_count_of_a_tab_is_the_length_of_its_list() {
     assert_eq!((listed["triggers"].as_array().unwrap().len(), &listed["total"]["count"]), (2, &json!("2")));
 
     let page = operator.open(retrying.href("again-0")).await;
-    page.assert_shows(&["Abort trigger Last error HTTP 503 at Mailer.send It is retried"], &[]);
+    page.assert_shows(&["Cancel trigger Last error HTTP 503 at Mailer.send It is retried"], &[]);
     assert!(page.html.contains("HTTP 503\n\tat Mailer.send</pre>"));
 }
 

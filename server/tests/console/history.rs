@@ -42,7 +42,7 @@ async fn a_search_by_label_finds_ended_triggers_and_names_what_it_has_not_search
     assert_eq!(prefixes(&operator.open(first.href("Search them")).await), ["future"]);
     let with_end = operator.open(&format!("{}&to=2028-01-01+00:00", first.url)).await;
     with_end.assert_shows(&["future-0"], &["not searched"]);
-    let bulk = operator.open(with_end.href("Change all")).await.get_form("bulk").with("action", "abort");
+    let bulk = operator.open(with_end.href("Change all")).await.get_form("bulk").with("action", "cancel");
     operator.submit(&bulk).await.assert_shows(&["This changes 1 trigger"], &["old-", "new-"]);
 
     let search = "triggers?label=customer%3D44&state=UNSPECIFIED";
@@ -187,12 +187,12 @@ async fn the_audit_log_finds_who_cancelled_a_job() {
         operator.submit(&page.post_form("trigger-change")).await;
     }
     let form = operator.open("audit").await.get_form("audit");
-    let found = operator.submit(&form.clone().with("words", "JOB-1 cancel")).await;
-    found.assert_shows(&["operator Cancel", "id=job-1"], &["job-0", "operator Get", "SignIn"]);
+    let found = operator.submit(&form.clone().with("words", "JOB-1 abort")).await;
+    found.assert_shows(&["operator Abort", "id=job-1"], &["job-0", "operator Get", "SignIn"]);
     operator.submit(&form.with("words", "job-2")).await.assert_shows(&["No entry matches"], &["Next page"]);
 
     let linked = operator.open(operator.open("trigger?id=job-1").await.href("who cancelled")).await;
-    linked.assert_shows(&["operator Cancel", "id=job-1"], &["job-0"]);
+    linked.assert_shows(&["operator Abort", "id=job-1"], &["job-0"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

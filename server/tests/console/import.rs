@@ -145,7 +145,7 @@ async fn a_row_that_has_fired_names_the_way_to_send_it() {
     // A mistyped topic is noticed after the due time.
     import(&person, row("stuck", past).await.with("topic", "campaign.ssm"), "Schedule 1").await;
     until(async || (states(&shop, &["stuck"]).await == ["FIRED spring"]).then_some(())).await;
-    person.submit(&row("stuck", later).await).await.assert_shows(&["ask an operator to abort it"], &[]);
+    person.submit(&row("stuck", later).await).await.assert_shows(&["cancel its campaign"], &[]);
     shop.api("POST triggers/stuck/abort", json!({})).await;
     import(&person, row("stuck", later).await, "Schedule 1 trigger again").await;
     assert_eq!(states(&shop, &["stuck"]).await, ["SCHEDULED spring"]);

@@ -92,8 +92,8 @@ async fn an_action_on_selected_rows_spares_what_has_changed_and_is_safe_to_repea
     let list = operator.open("triggers?topic=mail").await;
     operator.submit(&select(&list, &[], "cancel")).await.assert_shows(&["First select"], &[]);
     postpone("job-0").await;
-    let confirmation = operator.submit(&select(&list, &["job-0", "job-1", "job-2", "slow-0"], "cancel")).await;
-    confirmation.assert_shows(&["Cancel 2 triggers", "job-0 It has changed", "slow-0 It has already fired"], &[]);
+    let confirmation = operator.submit(&select(&list, &["job-0", "job-1", "job-2"], "cancel")).await;
+    confirmation.assert_shows(&["Cancel 2 triggers", "job-0 It has changed"], &[]);
     postpone("job-1").await;
     let results = operator.submit(&confirmation.post_form("selected")).await;
     results.assert_shows(&["Cancelled 1 trigger.", "job-1 Not changed", "job-2 Changed"], &["Send again"]);
@@ -107,7 +107,7 @@ async fn an_action_on_selected_rows_spares_what_has_changed_and_is_safe_to_repea
         ("job-3", "cancel", "Cancelled 1 trigger."),
         ("job-4", "run", "Made 1 trigger due now."),
         ("slow-0", "retry", "Made 1 trigger due now."),
-        ("slow-1", "abort", "Aborted 1 trigger."),
+        ("slow-1", "cancel", "Cancelled 1 trigger."),
     ] {
         let form = operator.submit(&select(&list, &[id], action)).await.post_form("selected");
         // A further field makes the node run the form again, as another node would.

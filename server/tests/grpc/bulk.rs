@@ -81,6 +81,9 @@ struct Bulk {
     kept: u64,
     left_pending: u64,
     past_deadline: u64,
+    running: u64,
+    /// The count, and whether there may be more.
+    dependents: (u64, bool),
 }
 
 impl Bulk {
@@ -96,15 +99,19 @@ impl Bulk {
         let (mut counted, mut kept) = (0, 0);
         let mut left_pending = 0;
         let mut past_deadline = 0;
+        let mut running = 0;
+        let mut dependents = (0, false);
         loop {
             let page = client.preview_bulk(request.clone()).await.unwrap().into_inner();
             counted += page.topics.values().sum::<u64>();
             kept += page.kept;
             left_pending += page.left_pending;
             past_deadline += page.past_deadline;
+            running += page.running;
+            dependents = (dependents.0 + page.dependents, dependents.1 || page.has_more_dependents);
             if page.next_page_token.is_empty() {
                 let request = v1::ApplyBulkRequest { change, token: page.token, ..Default::default() };
-                return Bulk { client, request, counted, kept, left_pending, past_deadline };
+                return Bulk { client, request, counted, kept, left_pending, past_deadline, running, dependents };
             }
             request.page_token = page.next_page_token;
         }
@@ -551,6 +558,46 @@ async fn an_abort_stops_the_work_that_a_cancellation_leaves() {
         assert_eq!(one.get(id).await.state(), state, "{id}");
     }
     assert_eq!(one.get("t0").await.receipt.unwrap().execution(), v1::Execution::NeverDelivered);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_preview_of_an_abort_counts_running_jobs_and_the_others_that_it_stops() {
+    let one = &World::without_executors(|_| {}).await.one;
+    let jobs = [
+        json!({ "id": "{t}running", "topic": TOPIC, "when": { "after": "0s" } }),
+        json!({ "id": "{t}root", "topic": TOPIC, "children": {} }),
+        json!({ "id": "{t}selected", "topic": TOPIC, "parent": "{t}root", "when": { "after": "1h" } }),
+        json!({ "id": "{t}shop", "topic": "other", "parent": "{t}root", "children": {} }),
+        json!({ "id": "{t}pay", "topic": "other", "parent": "{t}shop" }),
+        json!({ "id": "{t}both", "topic": "other", "dependsOn": ["{t}running", "{t}pay"] }),
+        json!({ "id": "{t}anyway", "topic": "other", "dependsOn": ["{t}root"], "ignoreFailedDependencies": true }),
+    ];
+    schedule_all(&one.channel, jobs).await;
+    let polled = within(one.executor().poll(poll_request("worker", TOPIC, 1, 10))).await.unwrap().into_inner();
+    assert_eq!(polled.deliveries.len(), 1);
+    schedule(one, 0..1, Duration::ZERO).await;
+
+    let mut abort = Bulk::preview(one, BulkAction::Abort, of_topic(TOPIC)).await;
+    assert_eq!((abort.counted, abort.running, abort.dependents), (4, 1, (3, false)));
+    assert_eq!(abort.apply().await.1, Some(4));
+    use v1::TriggerState::{Aborted, Cancelled};
+    for (id, state) in [("{t}running", Aborted), ("{t}shop", Cancelled), ("{t}pay", Aborted), ("{t}both", Cancelled)] {
+        assert_eq!(one.get(id).await.state(), state, "{id}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_preview_stops_counting_dependents_at_its_limit() {
+    let one = &World::without_executors(|_| {}).await.one;
+    schedule_all(&one.channel, [json!({ "id": "{t}root", "topic": TOPIC, "children": {} })]).await;
+    let child = |number: u64| json!({ "id": format!("{{t}}{number}"), "topic": "other", "parent": "{t}root" });
+    for first in (0..10_100).step_by(505) {
+        schedule_all(&one.channel, (first..first + 505).map(child)).await;
+    }
+    let mut abort = Bulk::preview(one, BulkAction::Abort, of_topic(TOPIC)).await;
+    assert_eq!(abort.dependents, (10_000, true));
+    assert_eq!(abort.apply().await, (1, Some(1)));
+    until(async || (one.get("{t}10099").await.state() == v1::TriggerState::Aborted).then_some(())).await;
 }
 
 /// Returns a job of the key `k`. The jobs alternate between two topics, beginning with the newer one.

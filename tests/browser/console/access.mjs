@@ -89,7 +89,7 @@ await check('the API limits marketers to their topics, and hides codes from supp
   const change = { action: 'cancel', filter: { labels: { source: 'app' } } };
   assert.equal(await status('POST', 'bulk/preview', { change }, 'marketer'), 403);
   const abort = { action: 'abort', filter: { topic: trigger.topic } };
-  assert.equal(await status('POST', 'bulk/preview', { change: abort }, 'marketer'), 403);
+  assert.equal(await status('POST', 'bulk/preview', { change: abort }, 'marketer'), 200);
   const path = 'sales/concert/orders/tickets-1';
   const { code } = (await api('GET', path)).vouchers[0];
   const hidden = [await api('GET', path, undefined, 'support'), await api('POST', 'vouchers/get', { code }, 'support')];

@@ -72,7 +72,7 @@ await check('a shift moves exactly the previewed triggers, once', async () => {
   assert.equal((await audit()).filter((entry) => entry.reason === 'the mail is not ready').length, 1);
 });
 
-await check('a cancellation that comes after midnight leads to a skip', async () => {
+await check('a cancellation that comes after midnight covers the fired work, as a skip does', async () => {
   await schedule('late.send', 3, { after: '0s' });
   await until('the firing', async () => (await all('triggers?topic=late.send&state=fired', 'triggers')).length === 3);
   const page = await signIn('operator', 'pause?topic=late.send');
@@ -80,7 +80,7 @@ await check('a cancellation that comes after midnight leads to a skip', async ()
   await button(page, 'Pause topic late.send').click();
   await shows(page, '#pauses', 'too late');
   await page.goto(urlOf('bulk?topic=late.send&action=cancel'));
-  await shows(page, '#result', 'already fired');
+  await shows(page, '#result', 'This changes 3 triggers');
   await page.goto(urlOf('bulk?topic=late.send&action=skip'));
   await page.getByLabel('Reason').fill('wrong coupon');
   await button(page, 'Skip 3 triggers').click();

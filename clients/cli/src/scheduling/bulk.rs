@@ -17,15 +17,12 @@ use crate::scheduling::trigger::list::{FilterOptions, parse_label};
 
 #[derive(Subcommand)]
 pub enum BulkSubcommand {
-    /// Cancels triggers that have not fired.
+    /// Stops triggers, whether they wait, retry or run, with their dependents and descendants.
     ///
-    /// Debounced triggers, the timers of series, and the triggers of gifts and orders are left out.
-    Cancel(BulkOptions),
-    /// Stops triggers, whether they wait, retry or run.
-    ///
-    /// It cancels triggers that have not fired, and tells running handlers to stop. Debounced triggers, the timers of
+    /// Those that have fired end as ABORTED, and running handlers are signalled. Debounced triggers, the timers of
     /// series, and the triggers of gifts and orders are left out.
-    Abort(BulkOptions),
+    #[command(visible_alias = "abort")]
+    Cancel(BulkOptions),
     /// Shifts the due time of triggers that have not fired.
     ///
     /// Pause their topic first if they must not fire meanwhile. Debounced triggers, the timers of series, and the
@@ -104,8 +101,7 @@ pub async fn run(context: &mut Context, subcommand: BulkSubcommand) -> Result<u8
         _ => None,
     };
     let (action, ongoing_verb, past_verb, by, options) = match subcommand {
-        BulkSubcommand::Cancel(options) => (BulkAction::Cancel, "cancelling", "cancelled", None, options),
-        BulkSubcommand::Abort(options) => (BulkAction::Abort, "aborting", "aborted or cancelled", None, options),
+        BulkSubcommand::Cancel(options) => (BulkAction::Abort, "cancelling", "cancelled", None, options),
         BulkSubcommand::Shift { by, options } => (BulkAction::Shift, "shifting", "shifted", Some(by), options),
         BulkSubcommand::Skip(options) => (BulkAction::Skip, "skipping", "skipped", None, options),
         BulkSubcommand::RetryNow(options) => (BulkAction::RetryNow, "retrying", "retried", None, options),
@@ -246,10 +242,11 @@ fn print_preview(
     dry_run: bool,
 ) -> Result<(), Failure> {
     let out = &mut context.out;
+    let remarks = [describe_consequences(preview), describe_excluded_triggers(action, preview)].concat();
     if out.is_json() && dry_run {
         return out.write_as_json(preview);
     } else if out.is_json() {
-        describe_excluded_triggers(action, preview).iter().for_each(|line| warn(out.format, line));
+        remarks.iter().for_each(|line| warn(out.format, line));
         return Ok(());
     }
     let mut table = Table::new(&["FIRST", "TOPIC", "DUE"]);
@@ -264,7 +261,7 @@ fn print_preview(
     for (topic, count) in &preview.topics {
         out.write_line(&format!("{} of {}", count_with_noun(action, *count), escape_controls(topic)))?;
     }
-    describe_excluded_triggers(action, preview).iter().try_for_each(|line| out.write_line(line))?;
+    remarks.iter().try_for_each(|line| out.write_line(line))?;
     if dry_run {
         out.write_line(&format!(
             "nothing was changed; to change exactly these, use --token {}",
@@ -274,9 +271,23 @@ fn print_preview(
     out.flush()
 }
 
+/// Returns the lines about the running triggers of a cancellation, and about the others that end with it.
+fn describe_consequences(preview: &PreviewBulkResponse) -> Vec<String> {
+    let mut lines = Vec::new();
+    if preview.running > 0 {
+        lines.push(format!("running: {}; a handler may still finish its work", plural(preview.running, "trigger")));
+    }
+    if preview.dependents > 0 || preview.has_more_dependents {
+        let at_least = if preview.has_more_dependents { "at least " } else { "" };
+        let count = plural(preview.dependents, "other trigger");
+        lines.push(format!("also stopped, as dependents or descendants: {at_least}{count}"));
+    }
+    lines
+}
+
 /// Returns a line for each kind of matching trigger that the change leaves alone, with the way to change it.
 fn describe_excluded_triggers(action: BulkAction, preview: &PreviewBulkResponse) -> Vec<String> {
-    const ABORT_ADVICE: &str = "; to stop such work, use `bosingak bulk abort` with the same filter";
+    const CANCEL_ADVICE: &str = "; to stop such work, use `bosingak bulk cancel` with the same filter";
     // `kept` counts the triggers that are excluded because of their kind. `left_pending` counts those that are excluded
     // because of their state, and will still run.
     let debounced = preview.kept_debounced;
@@ -294,14 +305,14 @@ fn describe_excluded_triggers(action: BulkAction, preview: &PreviewBulkResponse)
     } else if action == BulkAction::RetryNow {
         vec![(others, "trigger", " of gifts, orders or other records; each is retried after its own backoff")]
     } else if action == BulkAction::Skip {
-        vec![(preview.kept, "blocked trigger", ABORT_ADVICE), (preview.left_pending, "future trigger", ABORT_ADVICE)]
+        vec![(preview.kept, "blocked trigger", CANCEL_ADVICE), (preview.left_pending, "future trigger", CANCEL_ADVICE)]
     } else {
         let advice = match action {
             BulkAction::Shift => "; only a further `bosingak trigger debounce` moves one",
             _ => "; `bosingak trigger list` shows the ids, and `bosingak trigger abort ID` stops one",
         };
         vec![
-            (preview.left_pending, "fired trigger", ABORT_ADVICE),
+            (preview.left_pending, "fired trigger", CANCEL_ADVICE),
             (debounced, "debounced trigger", advice),
             (series, "series timer", "; `bosingak series pause ID` stops a series"),
             (
@@ -325,24 +336,38 @@ mod tests {
         for (action, blocked, left_pending, expected) in [
             (BulkAction::Skip, 2, 0, "2 blocked triggers"),
             (BulkAction::Skip, 0, 1, "1 future trigger"),
-            (BulkAction::Cancel, 0, 990, "990 fired triggers"),
+            (BulkAction::Shift, 0, 990, "990 fired triggers"),
         ] {
             let lines = describe_excluded_triggers(
                 action,
                 &PreviewBulkResponse { kept: blocked, left_pending, ..Default::default() },
             );
             assert!(
-                matches!(&lines[..], [line] if line.contains(expected) && line.contains("bulk abort")),
+                matches!(&lines[..], [line] if line.contains(expected) && line.contains("bulk cancel")),
                 "{lines:?}"
             );
         }
     }
 
     #[test]
+    fn a_preview_names_running_triggers_and_dependents() {
+        assert_eq!(describe_consequences(&PreviewBulkResponse::default()), [""; 0]);
+        let preview =
+            PreviewBulkResponse { running: 1, dependents: 7, has_more_dependents: true, ..Default::default() };
+        assert_eq!(
+            describe_consequences(&preview),
+            [
+                "running: 1 trigger; a handler may still finish its work",
+                "also stopped, as dependents or descendants: at least 7 other triggers"
+            ]
+        );
+    }
+
+    #[test]
     fn triggers_that_are_left_alone_are_named_by_their_owner() {
         let counts = |kept, kept_debounced, kept_series| {
             let preview = PreviewBulkResponse { kept, kept_debounced, kept_series, ..Default::default() };
-            let lines = super::describe_excluded_triggers(BulkAction::Cancel, &preview);
+            let lines = super::describe_excluded_triggers(BulkAction::Abort, &preview);
             lines.iter().filter_map(|line| line.split([':', ';']).nth(1)).collect::<String>()
         };
         assert_eq!(counts(0, 0, 0), "");

@@ -20,7 +20,7 @@ fn control_over_fired_work_is_reported() {
         ("topic update t --max-run-time 90s", "MAX RUN TIME     1m 30s"),
         ("executor list", "polls"),
         // The response of the page with the other trigger was lost.
-        ("bulk cancel --topic gift --yes", "2 cancelled, 0 had fired, 0 had changed or ended"),
+        ("bulk cancel --topic gift --yes", "2 cancelled, 0 had changed or ended"),
         ("bulk requeue --topic gift --token t", "2 requeued (1 of them by earlier calls)"),
     ] {
         let output = run(&command.split(' ').collect::<Vec<_>>());

@@ -26,6 +26,9 @@ impl Client {
             total.kept_series += page.kept_series;
             total.left_pending += page.left_pending;
             total.past_deadline += page.past_deadline;
+            total.running += page.running;
+            total.dependents += page.dependents;
+            total.has_more_dependents |= page.has_more_dependents;
             total.first.extend(page.first);
             total.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
             total.first.truncate(SAMPLES_MAX);

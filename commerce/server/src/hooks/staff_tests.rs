@@ -45,11 +45,7 @@ fn example(message_type: &MessageDescriptor, is_selected: &dyn Fn(&FieldDescript
             Kind::Bool => Value::Bool(true),
             Kind::String => Value::String("x".into()),
             Kind::Bytes => Value::Bytes("x".into()),
-            Kind::Enum(enumeration) => {
-                // An abort is the one bulk action with a rule of its own.
-                let value = enumeration.get_value_by_name("BULK_ACTION_ABORT").or(enumeration.values().last());
-                Value::EnumNumber(value.expect("a value").number())
-            }
+            Kind::Enum(enumeration) => Value::EnumNumber(enumeration.values().last().expect("a value").number()),
             Kind::Message(inner) => Value::Message(example(&inner, &|_| true)),
             _ => continue,
         };

@@ -56,16 +56,20 @@ fn describe_data(largest: &LargestKind) -> String {
 fn remedy(report: &OverloadReport, largest: &LargestKind) -> String {
     let program = format!("bosingak -n {}", report.full_disk_namespace);
     let topic = &largest.topic;
+    // Without this bound, the command would also cancel the other work of the topic.
+    let first_not_due =
+        jiff::Timestamp::from_millisecond(report.full_disk_watermark_ms.cast_signed() + 1).unwrap_or_default();
     match largest.kind() {
-        DataKind::Scheduled => format!("`{program} bulk cancel --topic {topic}` cancels them"),
+        DataKind::Scheduled => {
+            format!("`{program} bulk cancel --topic {topic} --due-from {first_not_due}` cancels them")
+        }
         DataKind::Due | DataKind::Retrying => {
-            // Without this bound, the command would also cancel all the later work of the topic.
-            let after_watermark = report.full_disk_watermark_ms.cast_signed() + 1;
-            let due_to = jiff::Timestamp::from_millisecond(after_watermark).unwrap_or_default();
-            format!("`{program} bulk abort --topic {topic} --due-to {due_to}` aborts all its triggers that are due")
+            format!(
+                "`{program} bulk cancel --topic {topic} --due-to {first_not_due}` stops all its triggers that are due"
+            )
         }
         DataKind::Blocked => {
-            format!("`{program} bulk abort --topic {topic}` aborts all its triggers, also those that are not blocked")
+            format!("`{program} bulk cancel --topic {topic}` stops all its triggers, also those that are not blocked")
         }
         DataKind::DeadLetters => format!("`{program} bulk drop --topic {topic}` deletes them"),
         DataKind::Ended => format!(
@@ -94,12 +98,16 @@ mod tests {
 
     #[test]
     fn each_kind_of_data_is_named_with_what_frees_it() {
-        let abort_due = "`bosingak -n noisy bulk abort --topic doc --due-to 2027-01-15T08:00:00.001Z`";
+        let cancel_due = "`bosingak -n noisy bulk cancel --topic doc --due-to 2027-01-15T08:00:00.001Z`";
         for (kind, data, command) in [
-            (DataKind::Scheduled, "triggers that are not due", "`bosingak -n noisy bulk cancel --topic doc`"),
-            (DataKind::Due, "triggers that are due", abort_due),
-            (DataKind::Retrying, "triggers that wait for a retry", abort_due),
-            (DataKind::Blocked, "blocked triggers", "`bosingak -n noisy bulk abort --topic doc`"),
+            (
+                DataKind::Scheduled,
+                "triggers that are not due",
+                "bulk cancel --topic doc --due-from 2027-01-15T08:00:00.001Z`",
+            ),
+            (DataKind::Due, "triggers that are due", cancel_due),
+            (DataKind::Retrying, "triggers that wait for a retry", cancel_due),
+            (DataKind::Blocked, "blocked triggers", "`bosingak -n noisy bulk cancel --topic doc`"),
             (DataKind::DeadLetters, "dead letters", "`bosingak -n noisy bulk drop --topic doc`"),
             (DataKind::Ended, "outputs and history", "`bosingak -n noisy topic update doc --retention DURATION`"),
             (DataKind::BusinessRecords, "records", "the disk must grow"),

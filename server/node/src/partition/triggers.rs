@@ -188,7 +188,8 @@ impl Partition {
         with_delivery.collect()
     }
 
-    async fn delivery_states(&self, rows: Vec<(LaneId, Position)>) -> Vec<dispatch::DeliveryState> {
+    /// Asks the dispatcher which of these rows are in flight. Without a dispatcher, the result is empty.
+    pub async fn delivery_states(&self, rows: Vec<(LaneId, Position)>) -> Vec<dispatch::DeliveryState> {
         let Some(dispatcher) = self.dispatcher().filter(|_| !rows.is_empty()) else { return Vec::new() };
         // If the term has ended, no delivery is known to be in flight.
         dispatcher

@@ -12,9 +12,7 @@ use node::security::api_keys::{DeniableRight, Role};
 use prost::Message;
 use proto::call::v1::{self as declared, StaffPolicy, TopicRule};
 use proto::calls::{CALLS, Call};
-use proto::v1::{
-    BulkAction, BulkChange, IfExists, ListCampaignsRequest, ListCampaignsResponse, ScheduleRequest, Trigger,
-};
+use proto::v1::{BulkChange, IfExists, ListCampaignsRequest, ListCampaignsResponse, ScheduleRequest, Trigger};
 use protojson::DESCRIPTOR_POOL;
 use protojson::prost_reflect::{DynamicMessage, Value};
 
@@ -119,9 +117,6 @@ fn check_topics(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Err
         TopicRule::Bulk => {
             let change: BulkChange =
                 to_typed(&decode_dynamic_request(call, request)?.get_field_by_name("change").expect("declared"));
-            if caller.role() == Some(Role::Marketer) && change.action() == BulkAction::Abort {
-                return Err(Error::ResourceDenied { why: "a marketer's key cannot abort triggers".into() });
-            }
             caller.check_marketer_topic(&change.filter.unwrap_or_default().topic)
         }
         // A trigger is checked in the response, and a sale by the gateway's hooks.

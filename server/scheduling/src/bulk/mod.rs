@@ -12,12 +12,14 @@
 //!
 //! - `plan`: the validated filter and change.
 //! - `preview`, `apply`: the two calls. `token` is the format of their preview and page tokens.
+//! - `consequences`: the running triggers and the dependents in a preview.
 //! - `passes`, `concurrency_queues`: the order in which linked triggers are changed.
 //! - `shifts`: the record of recent *shifts*, which move due times by a duration.
 //! - `total`: the number of changed triggers, including pages whose response was lost.
 
 mod apply;
 mod concurrency_queues;
+mod consequences;
 mod passes;
 mod plan;
 mod preview;

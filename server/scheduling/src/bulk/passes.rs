@@ -23,7 +23,7 @@ use scheduler::record::Topic;
 use scheduler::store::{Read, StoreError};
 
 use super::concurrency_queues;
-use super::plan::{BulkAction, BulkEffect, BulkPlan};
+use super::plan::{BulkAction, BulkPlan};
 use super::token::{PreviewLogPosition, encode_cursor};
 
 /// The most rows that a page reads.
@@ -118,8 +118,7 @@ pub(super) fn retain_without_selected_waiters(
     preview_position: &PreviewLogPosition,
     mut views: Vec<TriggerView>,
 ) -> Result<Vec<TriggerView>, StoreError> {
-    let is_selected =
-        |view: &TriggerView| plan.matches(view) && plan.effect_on(view, preview_position) == BulkEffect::Change;
+    let is_selected = |view: &TriggerView| plan.selects(view, preview_position);
     // The obstacles of the selected triggers that were read, and for each of them the triggers that it waits for.
     let mut obstacles: BTreeMap<&str, _> = views.iter().map(|view| (&view.id[..], view.blocked_by.clone())).collect();
     let mut awaited: BTreeMap<&str, Vec<&str>> = BTreeMap::new();

@@ -157,6 +157,11 @@ impl BulkPlan {
             && self.trigger_filter.matches_except_namespace_and_topic(view)
     }
 
+    /// Returns whether the change applies to a trigger of the namespace.
+    pub fn selects(&self, view: &TriggerView, preview: &PreviewLogPosition) -> bool {
+        self.matches(view) && self.effect_on(view, preview) == BulkEffect::Change
+    }
+
     /// Returns the effect of the change on a trigger that matches the filter.
     pub fn effect_on(&self, view: &TriggerView, preview: &PreviewLogPosition) -> BulkEffect {
         let is_unfinished =

@@ -7,6 +7,7 @@ use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::read::{self, ListQuery, TriggerView};
 
+use super::consequences::{count_dependents, count_running};
 use super::plan::{BulkAction, BulkEffect, BulkPlan};
 use super::token::{BulkToken, PreviewLogPosition, encode_cursor};
 use super::{BulkHandler, shifts};
@@ -35,6 +36,9 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
             sum.kept_series += page.kept_series;
             sum.left_pending += page.left_pending;
             sum.past_deadline += page.past_deadline;
+            sum.running += page.running;
+            sum.dependents += page.dependents;
+            sum.has_more_dependents |= page.has_more_dependents;
             sum.first.extend(page.first);
             sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
             sum.first.truncate(SAMPLES_MAX);
@@ -83,8 +87,9 @@ impl BulkHandler {
             });
         }
         let mut response = v1::PreviewBulkResponse::default();
+        let mut counted_views = Vec::new();
+        let preview_position = &progress.preview_log_positions[progress.partition as usize];
         for view in page.items {
-            let preview_position = &progress.preview_log_positions[progress.partition as usize];
             match plan.effect_on(&view, preview_position) {
                 BulkEffect::Change | BulkEffect::FiredAfterPreview
                     if may_be_counted_already(&view, preview_position) => {}
@@ -96,10 +101,11 @@ impl BulkHandler {
                         Some(progress.oldest_created_ms.unwrap_or(u64::MAX).min(view.first_scheduled_at.as_millis()));
                     *response.topics.entry(view.topic.clone()).or_default() += 1;
                     response.first.push(v1::BulkSample {
-                        id: view.id,
-                        topic: view.topic,
+                        id: view.id.clone(),
+                        topic: view.topic.clone(),
                         due: Some(wire::timestamp_to_proto(view.due)),
                     });
+                    counted_views.push(view);
                 }
                 BulkEffect::ExemptFromBulkChange => {
                     response.kept += 1;
@@ -112,9 +118,17 @@ impl BulkHandler {
                 BulkEffect::Ignore => {}
             }
         }
-        // Here `first` still has a sample for every counted trigger of the page.
+        if plan.ends_triggers() {
+            let dependents =
+                partition.read_local(|rows| count_dependents(rows, plan, preview_position, &counted_views))?;
+            response.dependents = dependents.count;
+            response.has_more_dependents = dependents.is_incomplete;
+        }
+        if plan.action == BulkAction::Abort {
+            response.running = count_running(partition, &counted_views).await;
+        }
         let counted = &mut progress.preview_log_positions[progress.partition as usize].trigger_count;
-        *counted = counted.saturating_add(response.first.len() as u64);
+        *counted = counted.saturating_add(counted_views.len() as u64);
         response.next_page_token =
             progress.next_page_token(page.next_cursor.map(encode_cursor), self.node.config().partition_count);
         if response.next_page_token.is_empty() {

@@ -141,7 +141,7 @@ async fn only_what_was_previewed_is_changed_and_only_once(scene: &mut Scene) {
     let token = json(scene, "bulk cancel --topic later --dry-run").await["token"].as_str().unwrap().to_owned();
     schedule(scene, "later", 3..5, |_| start).await;
     json(scene, "topic pause window").await;
-    expect(scene, &format!("bulk cancel --topic later --token {token}"), 0, &["3 cancelled, 0 had fired"]).await;
+    expect(scene, &format!("bulk cancel --topic later --token {token}"), 0, &["3 cancelled"]).await;
 }
 
 async fn pauses_survive_a_restart_and_work_on_a_full_disk(scene: &mut Scene) {

@@ -4,8 +4,8 @@ use commerce_rules::triggers::{self as business, OwningRecordKind};
 use node::error::Error;
 use node::validate::{INTERNAL_NAME_PREFIX, is_application_trigger};
 use proto::v1::{
-    AbortRequest, CancelRequest, CloseChildrenRequest, DropDeadLetterRequest, RequeueDeadLetterRequest,
-    RescheduleRequest, RetryNowRequest, RunNowRequest, Trigger, TriggerState, When, when,
+    AbortRequest, CloseChildrenRequest, DropDeadLetterRequest, RequeueDeadLetterRequest, RescheduleRequest,
+    RetryNowRequest, RunNowRequest, Trigger, TriggerState, When, when,
 };
 
 use crate::context::Cx;
@@ -18,9 +18,8 @@ pub enum TriggerAction {
     RunNow,
     RetryNow,
     Requeue,
+    /// Stops a trigger, whether it waits, retries or runs.
     Cancel,
-    /// Cancels a trigger that has already fired.
-    Abort,
     DropDeadLetter,
     /// Declares that a parent gets no further children.
     CloseChildren,
@@ -28,12 +27,11 @@ pub enum TriggerAction {
 
 impl TriggerAction {
     /// The actions that apply to several rows at once.
-    pub const MULTI_ROW_ACTIONS: [TriggerAction; 6] = [
+    pub const MULTI_ROW_ACTIONS: [TriggerAction; 5] = [
         TriggerAction::RunNow,
         TriggerAction::RetryNow,
         TriggerAction::Requeue,
         TriggerAction::Cancel,
-        TriggerAction::Abort,
         TriggerAction::DropDeadLetter,
     ];
 
@@ -47,7 +45,7 @@ impl TriggerAction {
 
     /// Returns the value of the request parameter `action`.
     pub fn param_value(self) -> &'static str {
-        ["move", "run", "retry", "requeue", "cancel", "abort", "drop", "close"][self as usize]
+        ["move", "run", "retry", "requeue", "cancel", "drop", "close"][self as usize]
     }
 
     pub fn button_text(self, cx: &Cx) -> &'static str {
@@ -57,14 +55,13 @@ impl TriggerAction {
             TriggerAction::RetryNow => cx.t("지금 재시도", "Retry now"),
             TriggerAction::Requeue => cx.t("재처리", "Requeue"),
             TriggerAction::Cancel => cx.t("트리거 취소", "Cancel trigger"),
-            TriggerAction::Abort => cx.t("트리거 중단", "Abort trigger"),
             TriggerAction::DropDeadLetter => cx.t("데드 레터 폐기", "Drop dead letter"),
             TriggerAction::CloseChildren => cx.t("부모 트리거 마감", "Close parent"),
         }
     }
 
     pub fn is_dangerous(self) -> bool {
-        matches!(self, TriggerAction::Cancel | TriggerAction::Abort | TriggerAction::DropDeadLetter)
+        matches!(self, TriggerAction::Cancel | TriggerAction::DropDeadLetter)
     }
 
     pub fn tone(self) -> Tone {
@@ -78,10 +75,10 @@ impl TriggerAction {
 
     fn is_allowed_in_state(self, trigger: &Trigger) -> bool {
         match self {
-            TriggerAction::Reschedule | TriggerAction::Cancel => trigger.state() == TriggerState::Scheduled,
+            TriggerAction::Reschedule => trigger.state() == TriggerState::Scheduled,
             TriggerAction::RunNow => trigger.state() == TriggerState::Scheduled && trigger.blocked.is_none(),
             TriggerAction::RetryNow => trigger.retry_at.is_some() && !trigger.delivered,
-            TriggerAction::Abort => trigger.state() == TriggerState::Fired,
+            TriggerAction::Cancel => matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired),
             TriggerAction::Requeue | TriggerAction::DropDeadLetter => {
                 trigger.state() == TriggerState::DeadLettered && !trigger.dropped
             }
@@ -123,14 +120,6 @@ impl TriggerAction {
         let (text, link) = match self {
             _ if self.applies_to(trigger) => return None,
             _ if trigger.dropped => (cx.t("이미 폐기되었습니다.", "It has been dropped."), None),
-            TriggerAction::Cancel if TriggerAction::Abort.applies_to(trigger) => (
-                cx.t("이미 발동되어 취소할 수 없습니다. 대신 중단하세요.", "It has already fired. Abort it instead."),
-                TriggerAction::Abort.form_link_if_applicable(cx, trigger),
-            ),
-            TriggerAction::Abort if TriggerAction::Cancel.applies_to(trigger) => (
-                cx.t("아직 발동되지 않았습니다. 대신 취소하세요.", "It has not fired yet. Cancel it instead."),
-                TriggerAction::Cancel.form_link_if_applicable(cx, trigger),
-            ),
             TriggerAction::RunNow if trigger.blocked.is_some() => {
                 (cx.t("다른 트리거를 기다리고 있습니다.", "It waits for other triggers."), None)
             }
@@ -180,9 +169,6 @@ impl TriggerAction {
                 cx.call(RequeueDeadLetterRequest { id, expected_generation, ..Default::default() }).await.map(drop)
             }
             TriggerAction::Cancel => {
-                cx.call(CancelRequest { id, expected_generation, ..Default::default() }).await.map(drop)
-            }
-            TriggerAction::Abort => {
                 cx.call(AbortRequest { id, expected_generation, ..Default::default() }).await.map(drop)
             }
             TriggerAction::DropDeadLetter => {

@@ -17,11 +17,10 @@ use crate::view::{Block, Cell, Notice, NoticeLine, Page, ScreenResult, Section, 
 const SAMPLES_SHOWN: usize = 5;
 const SHIFT_DAYS_MAX: u64 = 3_650;
 /// The parameter value, the API's action, and the Korean and English name. Marketers get only the first three.
-const ACTIONS: [(&str, BulkAction, &str, &str); 8] = [
-    ("cancel", BulkAction::Cancel, "취소", "Cancel"),
+const ACTIONS: [(&str, BulkAction, &str, &str); 7] = [
+    ("cancel", BulkAction::Abort, "취소", "Cancel"),
     ("later", BulkAction::Shift, "미루기", "Shift to later"),
     ("earlier", BulkAction::Shift, "앞당기기", "Shift to earlier"),
-    ("abort", BulkAction::Abort, "중단 (발동된 작업 포함)", "Abort, including fired work"),
     ("skip", BulkAction::Skip, "중지된 토픽의 밀린 작업 건너뛰기", "Skip what is due in paused topics"),
     ("retry-now", BulkAction::RetryNow, "실패한 작업 지금 재시도", "Retry failed work now"),
     ("requeue", BulkAction::Requeue, "데드 레터 재처리", "Requeue dead letters"),
@@ -121,17 +120,9 @@ fn still_pending_line(cx: &Cx, action: BulkAction, count: u64) -> NoticeLine {
     } else {
         tr!(cx, "이미 발동된 {count}는 그대로 둡니다.", "Triggers that have already fired are left alone: {count}.")
     };
-    if !cx.may_open_screen("triggers") {
-        return (text + cx.t(" 중단하려면 운영자에게 요청하세요.", " An operator can stop them.")).into();
-    }
     let conditions = cx.current_params_named(&["topic", "label", "from", "to", "blocked"]);
-    if !filter::applicable_bulk_actions(cx).contains(&"abort") {
-        // An abort would reach beyond the list from which the person came, so the wider list comes first.
-        let wider_list = cx.link_if_permitted(cx.t("미완료 트리거 보기", "Show all pending"), "triggers", &conditions);
-        return NoticeLine::new(text, wider_list);
-    }
-    let abort = [conditions, vec![("action", "abort")]].concat();
-    NoticeLine::new(text, cx.link_if_permitted(cx.t("모두 중단", "Abort all"), "bulk", &abort))
+    let cancel = [conditions, vec![("action", "cancel")]].concat();
+    NoticeLine::new(text, cx.link_if_permitted(cx.t("대신 모두 취소", "Cancel all instead"), "bulk", &cancel))
 }
 
 /// The sums over all pages of a preview.
@@ -144,7 +135,17 @@ struct Preview {
     apply_token: String,
     /// Shifts that were started earlier, which the person may be about to repeat by mistake.
     past_shifts: Vec<BulkShift>,
+    consequences: Consequences,
     unchanged: UnchangedCounts,
+}
+
+/// What a cancellation does besides ending the triggers that wait.
+#[derive(Default)]
+struct Consequences {
+    running: u64,
+    /// The dependents and descendants that are stopped too.
+    dependents: u64,
+    has_more_dependents: bool,
 }
 
 /// The numbers of triggers that match the filter, but would not change.
@@ -164,7 +165,7 @@ async fn read_preview(cx: &Cx, change: &BulkChange) -> Result<Preview, Error> {
     let mut preview = Preview::default();
     loop {
         let page = retry_idempotent_call(|| cx.call_unaudited(request.clone())).await?;
-        let Preview { topics, earliest_samples: earliest, unchanged, .. } = &mut preview;
+        let Preview { topics, earliest_samples: earliest, consequences, unchanged, .. } = &mut preview;
         page.topics.into_iter().for_each(|(topic, count)| *topics.entry(topic).or_default() += count);
         // The API's `kept` counts unchanged triggers, including those of debounced calls and series.
         unchanged.other += page.kept.saturating_sub(page.kept_debounced + page.kept_series);
@@ -172,6 +173,9 @@ async fn read_preview(cx: &Cx, change: &BulkChange) -> Result<Preview, Error> {
         unchanged.series += page.kept_series;
         unchanged.will_still_run += page.left_pending;
         unchanged.past_deadline += page.past_deadline;
+        consequences.running += page.running;
+        consequences.dependents += page.dependents;
+        consequences.has_more_dependents |= page.has_more_dependents;
         earliest.extend(page.first);
         earliest.sort_by_key(|sample| from_proto_time(sample.due));
         earliest.truncate(SAMPLES_SHOWN);
@@ -183,8 +187,14 @@ async fn read_preview(cx: &Cx, change: &BulkChange) -> Result<Preview, Error> {
 }
 
 async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error> {
-    let Preview { topics, earliest_samples: earliest, apply_token: token, past_shifts: shifts, unchanged } =
-        read_preview(cx, &change).await?;
+    let Preview {
+        topics,
+        earliest_samples: earliest,
+        apply_token: token,
+        past_shifts: shifts,
+        consequences,
+        unchanged,
+    } = read_preview(cx, &change).await?;
     let mut blocks = earlier_shifts::warning_blocks(cx, &shifts, &change_params(cx));
     let identical_shifts: Vec<_> = shifts.iter().filter(|shift| shift.change.as_ref() == Some(&change)).collect();
     // The same shift is unfinished. Starting another would move some triggers twice.
@@ -196,6 +206,9 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
     let shift_by = jiff::SignedDuration::from_millis(duration_ms(change.by) as i64);
     let mut lines: Vec<NoticeLine> =
         topics.iter().map(|(topic, count)| format!("{topic}: {}", cx.format_trigger_count(*count)).into()).collect();
+    if change.action() == BulkAction::Abort && total > 0 {
+        lines.extend(cancellation_lines(cx, &consequences));
+    }
     lines.extend(unchanged_lines(cx, &change, unchanged));
     if change.action() == BulkAction::Skip {
         lines.push(
@@ -215,7 +228,7 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
     let shifted_due = |sample: &BulkSample| {
         to_proto_time(from_proto_time(sample.due)?.checked_add(if change.earlier { -shift_by } else { shift_by }).ok()?)
     };
-    if matches!(change.action(), BulkAction::Cancel | BulkAction::Abort | BulkAction::Drop) {
+    if change.action() == BulkAction::Drop {
         let text =
             cx.t("이들에 의존하는 트리거가 있으면 함께 취소됩니다.", "Any triggers that depend on them are cancelled.");
         lines.push(text.to_owned().into());
@@ -244,7 +257,6 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
     let button = match change.action() {
         BulkAction::Shift if !identical_shifts.is_empty() => tr!(cx, "{count} 한 번 더 옮기기", "Shift {count} again"),
         BulkAction::Shift => tr!(cx, "{count} 옮기기", "Shift {count}"),
-        BulkAction::Abort => tr!(cx, "{count} 중단", "Abort {count}"),
         BulkAction::Skip => tr!(cx, "{count} 건너뛰기", "Skip {count}"),
         BulkAction::RetryNow => tr!(cx, "{count} 지금 재시도", "Retry {count} now"),
         BulkAction::Requeue => tr!(cx, "{count} 재처리", "Requeue {count}"),
@@ -265,6 +277,32 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
         .into(),
     ]);
     Ok(blocks)
+}
+
+fn cancellation_lines(cx: &Cx, consequences: &Consequences) -> Vec<NoticeLine> {
+    let mut lines = vec![tr!(
+        cx,
+        "이미 발동되었지만 끝나지 않은 트리거도 포함됩니다.",
+        "This includes the triggers that have fired, but not ended."
+    )];
+    if consequences.running > 0 {
+        let count = cx.format_trigger_count(consequences.running);
+        lines.push(tr!(
+            cx,
+            "실행 중: {count}. 핸들러가 작업을 끝까지 수행할 수도 있습니다.",
+            "Running: {count}. A handler may still finish its work."
+        ));
+    }
+    if consequences.dependents > 0 || consequences.has_more_dependents {
+        let at_least = if consequences.has_more_dependents { cx.t("최소 ", "at least ") } else { "" };
+        let count = cx.format_trigger_count(consequences.dependents);
+        lines.push(tr!(
+            cx,
+            "함께 취소되는 의존 트리거와 하위 트리거: {at_least}{count}.",
+            "Also stopped, as dependents or descendants: {at_least}{count}."
+        ));
+    }
+    lines.into_iter().map(NoticeLine::from).collect()
 }
 
 fn unchanged_lines(cx: &Cx, change: &BulkChange, unchanged: UnchangedCounts) -> Vec<NoticeLine> {
@@ -344,7 +382,6 @@ pub async fn apply(cx: &Cx) -> ScreenResult {
     let count = cx.format_trigger_count(page.changed_total());
     let mut notice = match action {
         BulkAction::Shift => tr!(cx, "{count}를 옮겼습니다.", "Shifted {count}."),
-        BulkAction::Abort => tr!(cx, "{count}를 중단했습니다.", "Aborted {count}."),
         BulkAction::Skip => tr!(cx, "{count}를 건너뛰었습니다.", "Skipped {count}."),
         BulkAction::RetryNow => tr!(cx, "{count}를 지금 재시도합니다.", "Retrying {count} now."),
         BulkAction::Requeue => tr!(cx, "{count}를 다시 대기열에 넣었습니다.", "Requeued {count}."),

@@ -123,7 +123,9 @@ fn read_time_range(cx: &Cx, from: &str, to: &str) -> Result<(OptionalTime, Optio
 }
 
 /// Returns the bulk actions that would change only triggers which the request's filter lists. `later` and `earlier`
-/// shift the due times, `abort` also cancels fired triggers, and `skip` moves due triggers to the dead letters.
+/// shift the due times, and `skip` moves due triggers to the dead letters.
+///
+/// The exception is `cancel` for scheduled triggers. It also stops the fired ones, which would otherwise still run.
 pub fn applicable_bulk_actions(cx: &Cx) -> &'static [&'static str] {
     bulk_actions_for(&cx.current_params_named(&PARAMS))
 }
@@ -132,10 +134,10 @@ fn bulk_actions_for(params: &[(&str, &str)]) -> &'static [&'static str] {
     let selects_dead_letters = DEAD_LETTER_PARAMS.iter().any(|name| !param_value(params, name).is_empty());
     match param_value(params, "state") {
         "" | "UNSPECIFIED" if !selects_dead_letters => {
-            &["cancel", "later", "earlier", "abort", "skip", "retry-now", "requeue", "drop"]
+            &["cancel", "later", "earlier", "skip", "retry-now", "requeue", "drop"]
         }
-        // An abort and a skip take both scheduled and fired triggers.
-        NOT_ENDED => &["cancel", "later", "earlier", "abort", "skip", "retry-now"],
+        // A skip takes both scheduled and fired triggers.
+        NOT_ENDED => &["cancel", "later", "earlier", "skip", "retry-now"],
         RETRYING => &["retry-now"],
         "SCHEDULED" => &["cancel", "later", "earlier"],
         "" | "UNSPECIFIED" | DEAD_LETTERED => &["requeue", "drop"],

@@ -39,7 +39,6 @@ pub fn make_selectable(cx: &Cx, list: &str, table: Block, triggers: &[Trigger]) 
 fn short_button_text(cx: &Cx, action: TriggerAction) -> &'static str {
     match action {
         TriggerAction::Cancel => cx.t("취소", "Cancel"),
-        TriggerAction::Abort => cx.t("중단", "Abort"),
         TriggerAction::DropDeadLetter => cx.t("폐기", "Drop"),
         _ => action.button_text(cx),
     }
@@ -161,7 +160,6 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     let count = cx.format_trigger_count(results.iter().flatten().count() as u64);
     let summary = match action {
         TriggerAction::Cancel => tr!(cx, "{count}를 취소했습니다.", "Cancelled {count}."),
-        TriggerAction::Abort => tr!(cx, "{count}를 중단했습니다.", "Aborted {count}."),
         TriggerAction::Requeue => tr!(cx, "{count}를 다시 대기열에 넣었습니다.", "Requeued {count}."),
         TriggerAction::DropDeadLetter => tr!(cx, "{count}를 폐기했습니다.", "Dropped {count}."),
         _ => tr!(cx, "{count}를 지금 실행하도록 했습니다.", "Made {count} due now."),

@@ -62,15 +62,15 @@ pub fn section(cx: &Cx, trigger: &Trigger) -> Section {
 
 /// A trigger does not store who cancelled it, so this links to a search of the audit log.
 fn cancellation_audit_link(cx: &Cx, trigger: &Trigger) -> Option<Link> {
-    let receipt = trigger.receipt.as_ref().filter(|_| trigger.state() == TriggerState::Cancelled)?;
+    let is_stopped = matches!(trigger.state(), TriggerState::Cancelled | TriggerState::Aborted);
+    let receipt = trigger.receipt.as_ref().filter(|_| is_stopped)?;
     // The entry's time may come from the clock of another node.
     let since =
         cx.format_time_for_input(to_proto_time(from_proto_time(receipt.decided)? - SignedDuration::from_mins(1)));
-    let words = format!("cancel {}", trigger.id);
     cx.link_if_permitted(
         cx.t("취소한 사람 찾기", "Find who cancelled it"),
         "audit",
-        &[("since", &since), ("words", &words)],
+        &[("since", &since), ("words", &trigger.id)],
     )
 }
 

@@ -273,7 +273,6 @@ pub async fn submit_change(cx: &Cx) -> ScreenResult {
         TriggerAction::RetryNow => cx.t("재시도 시각을 지금으로 바꿨습니다.", "The next attempt is due now."),
         TriggerAction::Requeue => cx.t("트리거를 다시 대기열에 넣었습니다.", "The trigger is requeued."),
         TriggerAction::Cancel => cx.t("트리거를 취소했습니다.", "The trigger is cancelled."),
-        TriggerAction::Abort => cx.t("트리거를 중단했습니다.", "The trigger is aborted."),
         TriggerAction::CloseChildren => cx.t("부모 트리거를 마감했습니다.", "The parent is closed."),
         TriggerAction::DropDeadLetter => {
             return Ok(cx.redirect_with_notice(

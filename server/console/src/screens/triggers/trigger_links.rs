@@ -238,22 +238,15 @@ pub fn warning_before_action(cx: &Cx, trigger: &Trigger, action: TriggerAction) 
             "차단된 트리거입니다. 시각을 바꿔도 다른 트리거를 계속 기다립니다.",
             "It is blocked. At a new time, it still waits for the other triggers.",
         ),
-        TriggerAction::Cancel if trigger.child_counts.is_some() => cx.t(
-            "이 트리거에 의존하는 트리거가 있으면 함께 취소됩니다. 자식과 그 아래의 트리거도 모두 중단됩니다.",
-            "Any triggers that depend on it are cancelled too. All its descendants are stopped.",
-        ),
-        // The API does not list a trigger's dependents, so always warn.
+        // The API does not list a trigger's dependents, and it may fire before the form is sent. So always warn.
         TriggerAction::Cancel => cx.t(
-            "이 트리거에 의존하는 트리거가 있으면 함께 취소됩니다.",
-            "Any triggers that depend on it are cancelled too.",
+            "이미 발동된 트리거는 일부 또는 전부 실행되었을 수 있습니다. 이 트리거에 의존하는 트리거와 모든 하위 트리거도 취소됩니다.",
+            "A trigger that has fired may already have run, fully or in part. Any triggers that depend on it are \
+             cancelled too, as are all its descendants.",
         ),
         TriggerAction::DropDeadLetter if trigger.blocks_others => cx.t(
             "이 트리거에 의존하는 트리거는 취소됩니다. 부모와 같은 동시 실행 키의 트리거는 계속 진행됩니다.",
             "Triggers that depend on it are cancelled. Its parent and the triggers of its concurrency key go on.",
-        ),
-        TriggerAction::Abort => cx.t(
-            "이미 일부 또는 전부 실행되었을 수 있습니다. 이 트리거에 의존하는 트리거가 있으면 취소됩니다.",
-            "It may already have run, fully or in part. Any triggers that depend on it are cancelled.",
         ),
         TriggerAction::CloseChildren => cx.t(
             "지금까지 추가된 자식이 모두 종료되면 발동되고, 그 뒤에는 자식을 추가할 수 없습니다.",

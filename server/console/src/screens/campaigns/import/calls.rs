@@ -166,9 +166,9 @@ fn result_for_existing(cx: &Cx, stored: &Trigger, request: &ScheduleRequest, due
         }
         (Some(field), _) if state == TriggerState::Fired => tr!(
             cx,
-            "같은 ID가 발동되어 발송을 기다리고 있고 {field} 값이 다릅니다. 바꾸려면 운영자에게 중단을 요청한 뒤 파일을 다시 검사하세요. \
+            "같은 ID가 발동되어 발송을 기다리고 있고 {field} 값이 다릅니다. 바꾸려면 그 캠페인을 취소한 뒤 파일을 다시 검사하세요. \
              ‘ID 접두사’를 입력하면 따로 예약되므로 두 번 발송될 수 있습니다.",
-            "It has fired with another {field}, and is waiting to be sent. To correct it, ask an operator to abort it, \
+            "It has fired with another {field}, and is waiting to be sent. To correct it, cancel its campaign, \
              and check the file again. A ‘Prefix for ids’ schedules it separately, so both may be sent.",
         ),
         (Some(field), _) if state == TriggerState::DeadLettered => tr!(
