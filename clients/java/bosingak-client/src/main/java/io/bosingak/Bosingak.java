@@ -2,6 +2,7 @@ package io.bosingak;
 
 import io.bosingak.error.AlreadyEndedException;
 import io.bosingak.error.AlreadyFiredException;
+import io.bosingak.error.BatchException;
 import io.bosingak.error.BosingakException;
 import io.bosingak.error.ConfigurationException;
 import io.bosingak.error.NotFoundException;
@@ -31,6 +32,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Consumer;
+import java.util.function.LongSupplier;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 import javax.net.ssl.SSLContext;
@@ -156,17 +158,18 @@ public final class Bosingak {
      * <p>Each command succeeds or fails by itself, and those of one id apply in order. So do all those of a tag if one
      * of them has a link. The timeout applies to each call. Once a command has failed with
      * {@link UnavailableException}, so do all that have not been sent.
+     *
+     * @throws BatchException with all results, if any command has failed
      */
     public List<Command.Result> sendAll(List<Command> commands) {
-        return context.observe("batch", null, () -> sender.all(commands, sender::deadline));
+        return sendBatch(commands, sender::deadline);
     }
 
     /** Like {@link #sendAll(List)}, but does not retry beyond {@code limit}, which applies to all calls together. */
     public List<Command.Result> sendAll(List<Command> commands, Duration limit) {
         Checks.range("limit", limit, Duration.ZERO, Duration.ofDays(1));
         long end = System.nanoTime() + limit.toNanos();
-        return context.observe(
-                "batch", null, () -> sender.all(commands, () -> end + Math.min(sender.deadline() - end, 0)));
+        return sendBatch(commands, () -> end + Math.min(sender.deadline() - end, 0));
     }
 
     /** Starts a call that creates or changes a series. */
@@ -302,6 +305,15 @@ public final class Bosingak {
     private Scheduled send(String topic, ScheduleBuilder.Draft draft) {
         CallInterceptor.Call call = new CallInterceptor.Call("schedule", topic, draft.id());
         return context.observe(call, () -> sendNow(draft.command().get())).scheduled();
+    }
+
+    /** Throws outside the interceptors, which would count an outbox's cancel of an absent trigger as a failed call. */
+    private List<Command.Result> sendBatch(List<Command> commands, LongSupplier deadlines) {
+        List<Command.Result> results = context.observe("batch", null, () -> sender.all(commands, deadlines));
+        if (results.stream().anyMatch(result -> result.error() != null)) {
+            throw new BatchException(results);
+        }
+        return results;
     }
 
     private Command.Result sendNow(Command command) {

@@ -59,7 +59,7 @@ final class Schedules {
                 for (int i = 0; i < batch; i++) {
                     commands.add(next().build());
                 }
-                client.sendAll(commands).forEach(Command.Result::orThrow);
+                client.sendAll(commands);
             }
             acknowledged.addAndGet(batch);
         }

@@ -31,7 +31,7 @@ final class WorkerEngine implements Burst.Engine {
                             .payload(Payloads.of(number))
                             .build())
                     .toList();
-            client.sendAll(commands).forEach(Command.Result::orThrow);
+            client.sendAll(commands);
         });
     }
 

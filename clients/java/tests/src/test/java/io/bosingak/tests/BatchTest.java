@@ -4,6 +4,7 @@ import static io.bosingak.tests.Support.HOUR;
 import static io.bosingak.tests.Support.await;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -12,6 +13,7 @@ import io.bosingak.Bosingak;
 import io.bosingak.Command;
 import io.bosingak.IfExists;
 import io.bosingak.error.AlreadyExistsException;
+import io.bosingak.error.BatchException;
 import io.bosingak.error.UnavailableException;
 import io.bosingak.json.Json;
 import io.bosingak.model.Scheduled;
@@ -57,10 +59,10 @@ class BatchTest {
             assertEquals(
                     many.stream().map(Command::id).toList(),
                     client.sendAll(many).stream()
-                            .map(result -> result.orThrow().scheduled().id())
+                            .map(result -> result.scheduled().id())
                             .toList());
             assertEquals(2, proxy.calls("batch/schedule").size());
-            client.sendAll(schedules(proxy.client(), 14, 65_536)).forEach(Command.Result::orThrow);
+            client.sendAll(schedules(proxy.client(), 14, 65_536));
             assertEquals(4, proxy.calls("batch/schedule").size());
             assertEquals(List.of(), proxy.calls("triggers"));
         }
@@ -70,7 +72,7 @@ class BatchTest {
     void commandsFailSeparatelyAndApplyInOrder() throws IOException {
         try (Proxy proxy = new Proxy(Proxy.Call::forward)) {
             Bosingak client = proxy.client();
-            List<Command.Result> results = client.sendAll(List.of(
+            List<Command> commands = List.of(
                     client.cancellation("none").build(),
                     client.schedule("t", "a").after(HOUR).build(),
                     client.cancellation("a").build(),
@@ -83,7 +85,12 @@ class BatchTest {
                     client.schedule("t", "b").after(HOUR).build(),
                     new Command(
                             Command.Operation.SCHEDULE, client.namespace(), "c", "c", "{\"id\":\"c\",\"topic\":\"t\"}"),
-                    client.reschedule("a").after(HOUR).build()));
+                    client.reschedule("a").after(HOUR).build());
+            BatchException failure = assertThrows(BatchException.class, () -> client.sendAll(commands));
+            List<Command.Result> results = failure.results();
+            assertTrue(failure.getMessage().startsWith("3 of 9 commands failed, first CANCEL "), failure.getMessage());
+            assertEquals(results.get(0).error(), failure.getCause());
+            assertFalse(failure.isTransient());
             assertEquals(
                     List.of("NOT_FOUND", "ok", "ok", "ok", "ok", "ok", "ALREADY_ENDED", "INVALID_FIELD", "ok"),
                     reasons(results));
@@ -112,7 +119,7 @@ class BatchTest {
             assertEquals(
                     List.of(false, true, false),
                     client.sendAll(schedules(client, 3, 0)).stream()
-                            .map(result -> result.orThrow().scheduled().replayed())
+                            .map(result -> result.scheduled().replayed())
                             .toList());
         }
     }
@@ -126,7 +133,9 @@ class BatchTest {
                     .build();
             List<Command> commands = new ArrayList<>(schedules(client, 2, 0));
             commands.add(client.cancellation("id-0").requestId("key").build());
-            List<String> errors = client.sendAll(commands).stream()
+            BatchException failure = assertThrows(BatchException.class, () -> client.sendAll(commands));
+            assertTrue(failure.isTransient());
+            List<String> errors = failure.results().stream()
                     .map(result -> (UnavailableException) result.error())
                     .map(error -> error.requestId() + " " + error.outcomeUnknown())
                     .toList();

@@ -12,6 +12,7 @@ import io.bosingak.Command;
 import io.bosingak.Commands;
 import io.bosingak.IfExists;
 import io.bosingak.ScheduleBuilder;
+import io.bosingak.error.BatchException;
 import io.bosingak.error.BosingakException;
 import io.bosingak.error.InvalidException;
 import io.bosingak.internal.Checks;
@@ -207,7 +208,7 @@ class CommandChecksTest {
     void commandsThatTheLastReleaseStoredAreStillSent() {
         String body =
                 "{\"id\":\"%s\",\"ifExists\":\"restart\",\"requestId\":\"r\",\"topic\":\"t\",\"labels\":{},\"when\":{\"at\":\"%s\"}}";
-        List<Command.Result> results = client.sendAll(List.of(
+        List<Command.Result> results = resultsOf(List.of(
                 new Command(Command.Operation.SCHEDULE, "default", "old", "r", body.formatted("old", now.plus(HOUR))),
                 new Command(
                         Command.Operation.SCHEDULE,
@@ -370,10 +371,18 @@ class CommandChecksTest {
     }
 
     private void expectAcceptance(List<Command> commands) {
-        for (Command.Result result : client.sendAll(commands)) {
+        for (Command.Result result : resultsOf(commands)) {
             if (result.error() != null && !dependsOnState(result.error())) {
                 differences.add("only the node rejects: " + result.error().getMessage());
             }
+        }
+    }
+
+    private List<Command.Result> resultsOf(List<Command> commands) {
+        try {
+            return client.sendAll(commands);
+        } catch (BatchException e) {
+            return e.results();
         }
     }
 

@@ -13,6 +13,7 @@ import io.bosingak.TriggerQuery;
 import io.bosingak.error.AlreadyEndedException;
 import io.bosingak.error.AlreadyExistsException;
 import io.bosingak.error.AlreadyFiredException;
+import io.bosingak.error.BatchException;
 import io.bosingak.error.BosingakException;
 import io.bosingak.error.InvalidException;
 import io.bosingak.error.NotFoundException;
@@ -39,7 +40,9 @@ import java.lang.reflect.Type;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.Base64;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -125,6 +128,8 @@ public final class ConformanceDriver {
             Map<String, Object> reply;
             try {
                 reply = driver.execute(new Line(Json.parse(line.getBytes(UTF_8))));
+            } catch (BatchException e) {
+                reply = describeBatch(e);
             } catch (BosingakException e) {
                 reply = describe(e);
             }
@@ -212,7 +217,7 @@ public final class ConformanceDriver {
 
     private Map<String, Object> scheduleMany(Line command) {
         return allScheduled(client.sendAll(items(command)).stream()
-                .map(result -> result.orThrow().scheduled())
+                .map(Command.Result::scheduled)
                 .toList());
     }
 
@@ -493,6 +498,19 @@ public final class ConformanceDriver {
 
     private static Map<String, Object> receipt(Receipt receipt) {
         return Map.of("outcome", receipt.outcome().name(), "generation", Long.toString(receipt.generation()));
+    }
+
+    private static Map<String, Object> describeBatch(BatchException failure) {
+        List<Object> results = new ArrayList<>();
+        for (Command.Result result : failure.results()) {
+            results.add(
+                    result.error() == null
+                            ? result.scheduled().id()
+                            : describe(result.error()).get("error"));
+        }
+        Map<String, Object> reply = new HashMap<>(describe((BosingakException) failure.getCause()));
+        reply.put("results", results);
+        return reply;
     }
 
     private static Map<String, Object> describe(BosingakException error) {

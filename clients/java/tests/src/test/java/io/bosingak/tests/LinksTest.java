@@ -56,9 +56,8 @@ class LinksTest {
     private static List<String> scheduleNow(Bosingak client, String prefix, int count) {
         List<String> ids = IntStream.range(0, count).mapToObj(n -> prefix + n).toList();
         client.sendAll(ids.stream()
-                        .map(id -> client.schedule("t", id).after(Duration.ZERO).build())
-                        .toList())
-                .forEach(Command.Result::orThrow);
+                .map(id -> client.schedule("t", id).after(Duration.ZERO).build())
+                .toList());
         return ids;
     }
 
@@ -170,7 +169,7 @@ class LinksTest {
                 .parent("p-{x}")
                 .send();
         client.commands(Clock.systemUTC(), commands::add).closeChildren("p-{x}");
-        client.sendAll(commands).forEach(Command.Result::orThrow);
+        client.sendAll(commands);
         assertEquals(List.of("a-{x}"), client.get("b-{x}").blocked().dependencies());
         assertEquals(new ChildCounts(true, 1, 1, 0, 0, 0), client.get("p-{x}").childCounts());
     }

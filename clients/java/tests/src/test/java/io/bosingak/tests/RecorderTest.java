@@ -93,7 +93,7 @@ class RecorderTest {
                 .mapToObj(i -> client.schedule("remind", "id-" + i).after(HOUR).build())
                 .toList();
         assertEquals(List.of(), recorder.calls());
-        client.sendAll(commands).forEach(Command.Result::orThrow);
+        client.sendAll(commands);
         assertEquals(List.of("id-0", "id-1", "id-2"), ids(recorder.calls()));
     }
 

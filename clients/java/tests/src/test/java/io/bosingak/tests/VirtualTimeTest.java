@@ -77,12 +77,11 @@ class VirtualTimeTest {
         for (Runnable wait : List.<Runnable>of(time::settle, () -> time.advance(Duration.ZERO))) {
             runs.clear();
             client.sendAll(ids.stream()
-                            .map(id -> client.schedule("linked", id)
-                                    .concurrency("v")
-                                    .ifExists(IfExists.RESTART)
-                                    .build())
-                            .toList())
-                    .forEach(Command.Result::orThrow);
+                    .map(id -> client.schedule("linked", id)
+                            .concurrency("v")
+                            .ifExists(IfExists.RESTART)
+                            .build())
+                    .toList());
             wait.run();
             assertEquals(ids, runs);
         }

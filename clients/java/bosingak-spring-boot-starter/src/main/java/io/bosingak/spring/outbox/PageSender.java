@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.bosingak.Bosingak;
 import io.bosingak.Command;
 import io.bosingak.IfExists;
+import io.bosingak.error.BatchException;
 import io.bosingak.error.InvalidException;
 import io.bosingak.error.Problem;
 import io.bosingak.json.Json;
@@ -291,14 +292,20 @@ final class PageSender {
         try {
             if (!limit.isNegative()) {
                 Iterator<Long> seqs = commands.keySet().iterator();
-                client.get()
-                        .sendAll(List.copyOf(commands.values()), limit)
-                        .forEach(result -> results.put(seqs.next(), result));
+                sendAll(List.copyOf(commands.values()), limit).forEach(result -> results.put(seqs.next(), result));
             }
         } catch (RuntimeException e) {
             LOG.warn("A call of the outbox failed unexpectedly, and will be retried", e);
         }
         return results;
+    }
+
+    private List<Command.Result> sendAll(List<Command> commands, Duration limit) {
+        try {
+            return client.get().sendAll(commands, limit);
+        } catch (BatchException e) {
+            return e.results();
+        }
     }
 
     /** Reports a rejection, and parks the row if that is its verdict. */
