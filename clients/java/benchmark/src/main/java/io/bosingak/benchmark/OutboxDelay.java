@@ -71,7 +71,7 @@ class OutboxDelay {
 
     private double delayMs(Outbox outbox, TransactionTemplate transactions, String id) throws InterruptedException {
         long commit = transactions.execute(status -> {
-            outbox.schedule("outbox", id)
+            outbox.scheduleOrReplace("outbox", id)
                     .after(Duration.ofHours(1))
                     .payload(Payloads.of(0))
                     .send();

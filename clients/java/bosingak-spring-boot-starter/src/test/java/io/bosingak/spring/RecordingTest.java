@@ -23,7 +23,7 @@ class RecordingTest {
     @Test
     void payloadsAreJson() {
         Reminder reminder = new Reminder(7, LocalDate.of(2027, 1, 1));
-        outbox.schedule("remind", "remind-7")
+        outbox.scheduleOrReplace("remind", "remind-7")
                 .after(Duration.ofDays(1))
                 .payload(reminder)
                 .send();

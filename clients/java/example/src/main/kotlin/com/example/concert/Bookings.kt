@@ -1,7 +1,8 @@
 package com.example.concert
 
 import io.bosingak.Bosingak
-import io.bosingak.IfExists
+import io.bosingak.Command
+import io.bosingak.ScheduleBuilder
 import io.bosingak.model.Order
 import io.bosingak.model.OrderEvent
 import io.bosingak.spring.TriggerHandler
@@ -40,7 +41,8 @@ class Bookings(private val bosingak: Bosingak, private val jdbc: JdbcClient, pri
         if (changed == 0) return
 
         // A later event, such as the use of the ticket, must not send the reminder again.
-        remind(order.id, Reminder(order.userId, order.saleId, seat), startsAt.takeIf { booked }, IfExists.KEEP)
+        val reminder = Reminder(order.userId, order.saleId, seat)
+        remind(order.id, reminder, startsAt.takeIf { booked }, outbox::scheduleOnce)
     }
 
     /** Returns the concert's start, or null while it has none. If that has changed, it moves all reminders. */
@@ -60,22 +62,26 @@ class Bookings(private val bosingak: Bosingak, private val jdbc: JdbcClient, pri
                 row.getString("id") to Reminder(row.getString("user_id"), concert, row.getString("seat"))
             }
             .list()
-            .forEach { (orderId, reminder) -> remind(orderId, reminder, startsAt, IfExists.RESTART) }
+            .forEach { (orderId, reminder) -> remind(orderId, reminder, startsAt, outbox::scheduleOrReplace) }
         return startsAt
     }
 
     /** Schedules an order's reminder, or cancels it if there is no start. */
-    private fun remind(orderId: String, reminder: Reminder, startsAt: Instant?, ifExists: IfExists) {
+    private fun remind(
+        orderId: String,
+        reminder: Reminder,
+        startsAt: Instant?,
+        schedule: (topic: String, id: String) -> ScheduleBuilder<Command>,
+    ) {
         val id = "remind-${reminder.concert}=$orderId"
         if (startsAt == null) {
             outbox.cancel(id)
             return
         }
-        outbox.schedule("concert-reminders", id)
+        schedule("concert-reminders", id)
             .at(startsAt - Duration.ofDays(1))
             .shardKey(reminder.userId)
             .payload(reminder)
-            .ifExists(ifExists)
             .send()
     }
 

@@ -38,7 +38,7 @@ class MoveFromDbScheduler {
             return;
         }
         scheduler.cancel(instance);
-        outbox.schedule("remind", "remind-" + booking)
+        outbox.scheduleOrReplace("remind", "remind-" + booking)
                 .at(job.getExecutionTime())
                 .payload(job.getData() == null ? booking : job.getData())
                 .send();

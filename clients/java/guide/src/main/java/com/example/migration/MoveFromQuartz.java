@@ -59,7 +59,7 @@ class MoveFromQuartz {
                 new HashMap<>(quartz.getJobDetail(trigger.getJobKey()).getJobDataMap());
         data.putAll(trigger.getJobDataMap());
         quartz.unscheduleJob(key);
-        outbox.schedule("remind", "remind-" + booking)
+        outbox.scheduleOrReplace("remind", "remind-" + booking)
                 .at(due.toInstant())
                 .payload(data.isEmpty() ? booking : data)
                 .send();

@@ -38,7 +38,7 @@ class StockSync {
     @EventListener(ApplicationReadyEvent.class)
     public void scheduleNextRun() {
         transaction.executeWithoutResult(status -> {
-            outbox.schedule("sync-stock", "sync-stock").after(DELAY).send();
+            outbox.scheduleOrReplace("sync-stock", "sync-stock").after(DELAY).send();
         });
     }
 }

@@ -23,7 +23,7 @@ class Campaigns {
     @Transactional
     public void start(@PathVariable String name, @PathVariable List<String> users) {
         String summary = "summary-{" + name + "}";
-        outbox.schedule("summarize", summary).children().send();
+        outbox.scheduleOrReplace("summarize", summary).children().send();
         for (String user : users) {
             outbox.schedule("grant-points")
                     .parent(summary)

@@ -27,7 +27,7 @@ class Orders {
     @Transactional
     public void place(@PathVariable long id) {
         jdbc.sql("INSERT INTO orders VALUES (?, 'UNPAID')").param(id).update();
-        outbox.schedule("expire-order", "expire-" + id)
+        outbox.scheduleOnce("expire-order", "expire-" + id)
                 .after(Duration.ofSeconds(10))
                 .payload(new Expiry(id))
                 .send();

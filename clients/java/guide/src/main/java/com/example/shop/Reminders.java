@@ -20,7 +20,7 @@ class Reminders {
     @PostMapping("/users/{userId}/reminder")
     @Transactional
     public void plan(@PathVariable String userId) {
-        outbox.schedule("remind", "remind-" + userId)
+        outbox.scheduleOrReplace("remind", "remind-" + userId)
                 .after(Duration.ofMinutes(1))
                 .shardKey(userId)
                 .payload(new Reminder(userId, "Your cart is waiting"))

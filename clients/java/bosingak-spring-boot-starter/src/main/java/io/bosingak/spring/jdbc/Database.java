@@ -178,14 +178,26 @@ public final class Database {
 
     /** Returns the pool to which the calling thread is routed, or null if it is not HikariCP. */
     public @Nullable Pool pool() {
-        boolean hasHikari = ClassUtils.isPresent("com.zaxxer.hikari.HikariDataSource", Database.class.getClassLoader());
-        return hasHikari ? Hikari.pool(dataSource) : null;
+        return hasHikari() ? Hikari.pool(dataSource) : null;
     }
 
     /** Returns the size of {@link #pool}, if there is one. */
     public OptionalInt poolSize() {
         Pool pool = pool();
         return pool == null ? OptionalInt.empty() : OptionalInt.of(pool.size());
+    }
+
+    DataSource dataSource() {
+        return dataSource;
+    }
+
+    /** Returns whether the DataSource is known to be a pool without a router or a proxy. */
+    boolean isPlainPool() {
+        return hasHikari() && Hikari.isPool(dataSource);
+    }
+
+    private static boolean hasHikari() {
+        return ClassUtils.isPresent("com.zaxxer.hikari.HikariDataSource", Database.class.getClassLoader());
     }
 
     /** Creates the missing tables at startup. A shard or tenant that fails gets them before its next statement. */
@@ -234,6 +246,10 @@ public final class Database {
     private static final class Hikari {
         // Some versions report no size until the pool has started.
         private static final int DEFAULT_SIZE = 10;
+
+        static boolean isPool(DataSource dataSource) {
+            return dataSource instanceof HikariDataSource;
+        }
 
         static @Nullable Pool pool(DataSource dataSource) {
             try {

@@ -4,7 +4,6 @@ import io.bosingak.CancelBuilder;
 import io.bosingak.Command;
 import io.bosingak.Commands;
 import io.bosingak.IfExists;
-import io.bosingak.RescheduleBuilder;
 import io.bosingak.ScheduleBuilder;
 import io.bosingak.error.InvalidException;
 import org.springframework.transaction.IllegalTransactionStateException;
@@ -17,8 +16,10 @@ import org.springframework.transaction.IllegalTransactionStateException;
  * transaction committed before the next call was made. A call with a link follows the calls that affect it. If the
  * cluster rejects a call, that instance publishes an {@link OutboxRefusedEvent}.
  *
- * <p>An invalid argument throws {@link InvalidException}. Without a transaction that can still commit, {@code send}
- * and {@link #cancel} throw {@link IllegalTransactionStateException}. So does a call that is routed to a shard or
+ * <p>After the transaction has ended, as in a {@code @TransactionalEventListener}, a call commits its row at once.
+ *
+ * <p>An invalid argument throws {@link InvalidException}. Without a transaction, or in one that cannot commit, {@code
+ * send} and {@link #cancel} throw {@link IllegalTransactionStateException}. So does a call that is routed to a shard or
  * tenant without a relay. None of these inserts a row.
  */
 public final class Outbox {
@@ -33,11 +34,21 @@ public final class Outbox {
     }
 
     /**
-     * Starts a call that schedules a trigger. {@code after} counts from now, by the application's {@code Clock}. The
-     * default for an id that is taken is {@link IfExists#RESTART}, with which the newest call wins.
+     * Starts a call that schedules a trigger once for its id, such as the points of an order. While the cluster retains
+     * the id, a repeat changes nothing, also after a cancel. This is {@link IfExists#KEEP}.
+     *
+     * <p>In all schedules, {@code after} counts from now, by the application's {@code Clock}.
      */
-    public ScheduleBuilder<Command> schedule(String topic, String id) {
-        return commands.schedule(topic, id);
+    public ScheduleBuilder<Command> scheduleOnce(String topic, String id) {
+        return commands.schedule(topic, id).ifExists(IfExists.KEEP);
+    }
+
+    /**
+     * Starts a call with which the newest schedule of an id wins, such as a reminder that can be moved. It replaces the
+     * whole trigger, and runs one again that has ended. This is {@link IfExists#RESTART}.
+     */
+    public ScheduleBuilder<Command> scheduleOrReplace(String topic, String id) {
+        return commands.schedule(topic, id).ifExists(IfExists.RESTART);
     }
 
     /** Starts a call that schedules a trigger with a random id, which has the tag of its links. */
@@ -46,18 +57,9 @@ public final class Outbox {
     }
 
     /**
-     * Starts a call that changes the due time of a trigger that has not fired. If the relay sends it after the old due
-     * time, the job runs at that time only. The relay then logs a warning, and counts the call in {@code
-     * bosingak.outbox.reschedules.late}.
-     *
-     * <p>To move a deadline whose handler checks its own data, call {@link #schedule(String, String)} again instead.
-     * That needs the whole payload and all options, and runs a job again that has ended.
+     * Stops a trigger that has not ended, even if it has fired or waits for a retry. It may run before the call arrives,
+     * so handlers check their own data. A handler that cancels its own id does not abort its job.
      */
-    public RescheduleBuilder<Command> reschedule(String id) {
-        return commands.reschedule(id);
-    }
-
-    /** Cancels a trigger, if there is one. It may fire before the call arrives, so handlers check their own data. */
     public void cancel(String id) {
         commands.cancel(id);
     }

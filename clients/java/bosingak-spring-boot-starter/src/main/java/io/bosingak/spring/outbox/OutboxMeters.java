@@ -1,7 +1,6 @@
 package io.bosingak.spring.outbox;
 
 import io.bosingak.spring.outbox.OutboxTable.Backlog;
-import io.micrometer.core.instrument.FunctionCounter;
 import io.micrometer.core.instrument.Gauge;
 import io.micrometer.core.instrument.Meter;
 import io.micrometer.core.instrument.MeterRegistry;
@@ -12,7 +11,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.LongAdder;
 import java.util.function.ToDoubleFunction;
 
 /** The meters of each relay. They have the tag {@code target} only if the application has named its targets. */
@@ -49,11 +47,6 @@ final class OutboxMeters implements MeterBinder {
                         .register(registry),
                 TimeGauge.builder("bosingak.outbox.age", relay, TimeUnit.MILLISECONDS, reading(Backlog::ageMs))
                         .description("Age of the oldest row of the outbox that waits to be sent")
-                        .tags(tags)
-                        .register(registry),
-                FunctionCounter.builder(
-                                "bosingak.outbox.reschedules.late", relay.status().lateReschedules, LongAdder::sum)
-                        .description("Reschedules that had no effect, because their triggers had fired or ended")
                         .tags(tags)
                         .register(registry));
     }

@@ -10,10 +10,9 @@ import io.bosingak.error.BosingakException;
  * can repeat after a crash. An exception of a listener is only logged.
  *
  * @param seq the key of the row in {@code bosingak_outbox}
- * @param command the call, with the trigger's id; {@link Command#closesChildren()} distinguishes a close from a
- *     reschedule
+ * @param command the call, with the trigger's id
  * @param error the rejection, with its {@code reason}
- * @param parked whether the row stays for an operator; false for a cancel or reschedule that came too late
+ * @param parked whether the row stays for an operator; false for a call that came too late
  * @param target the name of the shard or tenant that has the row, or "default"
  */
 public record OutboxRefusedEvent(long seq, Command command, BosingakException error, boolean parked, String target) {

@@ -50,8 +50,13 @@ final class OutboxTable {
 
     /** The column {@code request_id} of a sibling has this prefix, and the id of the child that added it. */
     private static final String ADDED_BY = "added-by:";
-    /** The column {@code request_id} of a row that a handler wrote for its own id: the prefix alone. */
+    /** The column {@code request_id} of a schedule that a handler wrote for its own id: the prefix alone. */
     static final String ADDED_BY_ITSELF = ADDED_BY;
+    /**
+     * The column {@code request_id} of a cancel that also aborts. No child has this reserved id. Because of the prefix,
+     * a relay of 0.7.0 sends the row as a plain cancel.
+     */
+    static final String ABORTS = ADDED_BY + "bosingak.abort";
 
     private static final int ID_CHARS_MAX = 128;
     private static final int ERROR_CHARS_MAX = 500;

@@ -5,36 +5,28 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.bosingak.Bosingak;
 import io.bosingak.Command;
 import io.bosingak.IfExists;
-import io.bosingak.error.BatchException;
 import io.bosingak.error.InvalidException;
 import io.bosingak.error.Problem;
 import io.bosingak.json.Json;
 import io.bosingak.spring.outbox.OutboxTable.Row;
-import java.time.Clock;
+import io.bosingak.spring.outbox.SupersededRows.Treatment;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.ArrayList;
-import java.util.Collection;
 import java.util.Collections;
 import java.util.EnumSet;
 import java.util.HashMap;
 import java.util.HashSet;
-import java.util.Iterator;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
-import java.util.concurrent.TimeUnit;
-import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.context.ApplicationEventPublisher;
-import org.springframework.scheduling.concurrent.CustomizableThreadFactory;
 
 /**
  * Sends a page of rows in rounds. A round has at most one row of each trigger, and deletes or parks its rows before the
@@ -57,41 +49,38 @@ final class PageSender {
 
     private static final Logger LOG = LoggerFactory.getLogger(PageSender.class);
 
-    /** The most single calls, such as reschedules, that the relay sends at once. */
-    private static final int CALLS_MAX = 32;
     // A page that needs more rounds has a long run of one tag, for which concurrent reads are faster than single
     // writes.
     private static final int ROUNDS_BEFORE_LOOKUP = 8;
-    private static final long OVERRUN_NANOS = TimeUnit.SECONDS.toNanos(1);
+    // A day less than the cluster accepts without allowPast, because the clocks may differ.
+    private static final Duration OLD_DUE_AGE = Duration.ofDays(29);
+    private static final Duration POSTPONEMENT = Duration.ofDays(1);
 
-    private final Supplier<Bosingak> client;
+    private final ClusterCalls calls;
+    private final Supplier<Instant> clock;
     private final String target;
     private final OutboxTable table;
     private final SupersededRows superseded;
     private final RelayLease lease;
-    private final RelayStatus status;
     private final ApplicationEventPublisher events;
-    private final CustomizableThreadFactory threads = new CustomizableThreadFactory("bosingak-outbox-call-");
     private volatile String lastFailure = "";
     // The tags that have too many waiting rows before the cursor to read them.
     private final Set<String> crowdedTags = new HashSet<>();
 
     PageSender(
             Supplier<Bosingak> client,
-            Supplier<Clock> clock,
+            Supplier<Instant> clock,
             String target,
             OutboxTable table,
             RelayLease lease,
-            RelayStatus status,
             ApplicationEventPublisher events) {
-        this.client = client;
+        calls = new ClusterCalls(client, lease);
+        this.clock = clock;
         this.target = target;
         this.table = table;
         superseded = new SupersededRows(table, clock);
         this.lease = lease;
-        this.status = status;
         this.events = events;
-        threads.setDaemon(true);
     }
 
     /** Returns the latest reason for which a row stayed. */
@@ -101,10 +90,11 @@ final class PageSender {
 
     /** Sends the page that follows the key {@code after}. */
     End send(List<RowSummary> page, long after) throws InterruptedException {
-        List<Long> dropped = superseded.find(page);
-        table.delete(dropped);
-        OpenRows open = new OpenRows(
-                page.stream().filter(row -> !dropped.contains(row.seq())).toList());
+        Map<RowSummary, Treatment> treatments = superseded.find(page);
+        Map<Boolean, List<RowSummary>> byDrop =
+                page.stream().collect(Collectors.partitioningBy(row -> treatments.get(row) == Treatment.DROP));
+        table.delete(byDrop.get(true).stream().map(RowSummary::seq).toList());
+        OpenRows open = new OpenRows(byDrop.get(false));
         Holds holds = earlierHolds(page, after);
         Set<Verdict> verdicts = EnumSet.noneOf(Verdict.class);
         if (open.removeHeld(holds)) {
@@ -117,7 +107,7 @@ final class PageSender {
                 return End.NO_LEASE;
             }
             if (rounds == ROUNDS_BEFORE_LOOKUP) {
-                lookUp(open.uncertain()).forEach((row, found) -> {
+                calls.lookUp(open.uncertain()).forEach((row, found) -> {
                     if (found == TriggerLookup.Result.IDLE) {
                         open.setIdle(row);
                     }
@@ -129,12 +119,18 @@ final class PageSender {
             List<RowSummary> guarded = round.stream()
                     .filter(row -> row.restarts() && (row.isChild() || row.isOwn()) && !open.isIdle(row))
                     .toList();
-            Map<Long, Command.Result> results = callGuardingRestarts(commands, guarded);
+            Map<Long, Command.Result> results = callGuardingRestarts(adjustTimes(round, commands, treatments), guarded);
+            calls.followUp(round, results);
+            // An event must have the application's own command.
+            results.replaceAll((seq, result) -> new Command.Result(commands.get(seq), null, null, result.error()));
             List<Long> finished = new ArrayList<>();
             int unanswered = 0;
             for (RowSummary row : round) {
                 if (commands.containsKey(row.seq())) {
                     Verdict verdict = settle(row.seq(), results.get(row.seq()));
+                    if (verdict == Verdict.TOO_EARLY && treatments.get(row) == Treatment.DROP_IF_HELD) {
+                        verdict = Verdict.DONE;
+                    }
                     switch (verdict) {
                         case DONE, TOO_LATE -> finished.add(row.seq());
                         case TOO_EARLY -> holds.add(row);
@@ -212,6 +208,26 @@ final class PageSender {
     }
 
     /**
+     * Returns the commands as they are sent. The outbox checked each due time when it wrote the row, so the cluster must
+     * accept it however long the row has waited.
+     */
+    private Map<Long, Command> adjustTimes(
+            List<RowSummary> round, Map<Long, Command> commands, Map<RowSummary, Treatment> treatments) {
+        // The cluster may follow the application's clock or the real one.
+        Instant now = Collections.max(List.of(Instant.now(), clock.get()));
+        Map<Long, Command> adjusted = new LinkedHashMap<>(commands);
+        for (RowSummary row : round) {
+            if (treatments.get(row) == Treatment.POSTPONE) {
+                Map<String, Object> when = Map.of("after", POSTPONEMENT);
+                adjusted.computeIfPresent(row.seq(), (seq, command) -> withField(command, "when", when));
+            } else if (row.fields().when() != null && row.earliestDue().isBefore(now.minus(OLD_DUE_AGE))) {
+                adjusted.computeIfPresent(row.seq(), (seq, command) -> withField(command, "allowPast", true));
+            }
+        }
+        return adjusted;
+    }
+
+    /**
      * RESTART would run a completed child again, and would abort a failing job whose own handler wrote the row. So such
      * rows are first sent with REPLACE, which the cluster rejects once a trigger has fired. A handler's own row then
      * waits until its job has ended, and a child is restarted only if it does not repeat a child of its parent.
@@ -219,13 +235,14 @@ final class PageSender {
     private Map<Long, Command.Result> callGuardingRestarts(Map<Long, Command> commands, List<RowSummary> guarded)
             throws InterruptedException {
         Map<Long, Command> first = new LinkedHashMap<>(commands);
-        guarded.forEach(row -> first.computeIfPresent(row.seq(), (seq, command) -> withReplace(command)));
-        Map<Long, Command.Result> results = new HashMap<>(callAll(first));
+        guarded.forEach(row ->
+                first.computeIfPresent(row.seq(), (seq, command) -> withField(command, "ifExists", IfExists.REPLACE)));
+        Map<Long, Command.Result> results = new HashMap<>(calls.callAll(first));
         List<RowSummary> fired = guarded.stream()
                 .filter(row -> Verdict.isLate(results.get(row.seq())))
                 .filter(row -> !row.isOwn() || Verdict.of(results.get(row.seq())) != Verdict.TOO_EARLY)
                 .toList();
-        Map<RowSummary, TriggerLookup.Result> found = lookUp(fired);
+        Map<RowSummary, TriggerLookup.Result> found = calls.lookUp(fired);
         List<RowSummary> restarts = new ArrayList<>();
         for (RowSummary row : fired) {
             Command command = commands.get(row.seq());
@@ -238,74 +255,18 @@ final class PageSender {
         }
         if (!restarts.isEmpty() && lease.hold()) {
             // The lookups may have outlasted the lease, and another relay may have sent the rows since.
-            results.putAll(callAll(read(restarts)));
+            Map<Long, Command> waiting = read(restarts);
+            waiting.replaceAll((seq, stored) -> commands.get(seq));
+            results.putAll(calls.callAll(waiting));
         }
-        // An event must have the application's own command.
-        results.replaceAll((seq, result) -> new Command.Result(commands.get(seq), null, null, result.error()));
         return results;
     }
 
-    private static Command withReplace(Command command) {
+    private static Command withField(Command command, String name, Object value) {
         Map<String, Object> body = Json.parse(command.body().getBytes(UTF_8));
-        body.put("ifExists", IfExists.REPLACE);
+        body.put(name, value);
         return new Command(
                 command.operation(), command.namespace(), command.id(), command.requestId(), Json.write(body));
-    }
-
-    /** Sends the commands concurrently, and ends all calls before the lease does. A command may get no result. */
-    private Map<Long, Command.Result> callAll(Map<Long, Command> commands) throws InterruptedException {
-        Map<String, Map<Long, Command>> calls = new LinkedHashMap<>();
-        commands.forEach((seq, command) -> {
-            boolean hasBatchCall = command.kind() == Command.Kind.SCHEDULE || command.kind() == Command.Kind.CANCEL;
-            String call = hasBatchCall ? command.kind() + " " + command.namespace() : seq.toString();
-            calls.computeIfAbsent(call, key -> new LinkedHashMap<>()).put(seq, command);
-        });
-        Map<Long, Command.Result> results = new ConcurrentHashMap<>();
-        long deadline = lease.deadlineNanos();
-        forEachUntil(deadline, calls.values(), call -> results.putAll(call(call, deadline)));
-        return Map.copyOf(results);
-    }
-
-    /** Reads the triggers of the rows concurrently, until the lease ends. */
-    private Map<RowSummary, TriggerLookup.Result> lookUp(List<RowSummary> rows) throws InterruptedException {
-        TriggerLookup lookup = new TriggerLookup(client);
-        Map<RowSummary, TriggerLookup.Result> found = new ConcurrentHashMap<>();
-        forEachUntil(lease.deadlineNanos(), rows, row -> found.put(row, lookup.find(row)));
-        return Map.copyOf(found);
-    }
-
-    private <T> void forEachUntil(long deadline, Collection<T> items, Consumer<T> action) throws InterruptedException {
-        ExecutorService pool = Executors.newFixedThreadPool(CALLS_MAX, threads);
-        try {
-            items.forEach(item -> pool.execute(() -> action.accept(item)));
-            pool.shutdown();
-            // The client keeps the deadline, but an interceptor of the application may not.
-            pool.awaitTermination(deadline - System.nanoTime() + OVERRUN_NANOS, TimeUnit.NANOSECONDS);
-        } finally {
-            pool.shutdownNow();
-        }
-    }
-
-    private Map<Long, Command.Result> call(Map<Long, Command> commands, long deadline) {
-        Map<Long, Command.Result> results = new LinkedHashMap<>();
-        Duration limit = Duration.ofNanos(deadline - System.nanoTime());
-        try {
-            if (!limit.isNegative()) {
-                Iterator<Long> seqs = commands.keySet().iterator();
-                sendAll(List.copyOf(commands.values()), limit).forEach(result -> results.put(seqs.next(), result));
-            }
-        } catch (RuntimeException e) {
-            LOG.warn("A call of the outbox failed unexpectedly, and will be retried", e);
-        }
-        return results;
-    }
-
-    private List<Command.Result> sendAll(List<Command> commands, Duration limit) {
-        try {
-            return client.get().sendAll(commands, limit);
-        } catch (BatchException e) {
-            return e.results();
-        }
     }
 
     /** Reports a rejection, and parks the row if that is its verdict. */
@@ -334,13 +295,11 @@ final class PageSender {
         return verdict;
     }
 
-    /** A late cancel is harmless if the handler checks its data. After a late reschedule, that check loses the job. */
+    /** A late cancel is harmless if the handler checks its data. A late reschedule, which 0.7.0 wrote, loses the job. */
     private void reportLate(Command command, String error) {
         if (command.kind() == Command.Kind.RESCHEDULE) {
-            status.lateReschedules.increment();
             LOG.warn(
-                    "{} from the outbox came too late, so nothing runs at the new time: {} (target {})."
-                            + " To move a deadline, call outbox.schedule again",
+                    "{} from the outbox came too late, so nothing runs at the new time: {} (target {})",
                     command,
                     error,
                     target);

@@ -4,7 +4,9 @@ import io.bosingak.Bosingak;
 import io.bosingak.spring.jdbc.Database;
 import java.time.Clock;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.List;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
@@ -69,8 +71,7 @@ final class Relay {
         table = new OutboxTable(target);
         String host = context.getEnvironment().getProperty("HOSTNAME", String.valueOf(context.getId()));
         lease = new RelayLease(target, properties.lease(), host, status);
-        Supplier<Clock> clock = () -> context.getBeanProvider(Clock.class).getIfUnique(Clock::systemUTC);
-        sender = new PageSender(client, clock, target.name(), table, lease, status, context);
+        sender = new PageSender(client, () -> applicationTime(context), target.name(), table, lease, context);
     }
 
     Database target() {
@@ -270,6 +271,17 @@ final class Relay {
             lease.release();
         } catch (RuntimeException e) {
             LOG.warn("The outbox's lease could not be released, so the next relay waits for its end: {}", e.toString());
+        }
+    }
+
+    private static Instant applicationTime(ApplicationContext context) {
+        try {
+            Clock clock = context.getBeanProvider(Clock.class).getIfUnique(Clock::systemUTC);
+            return Objects.requireNonNull(clock.instant());
+        } catch (RuntimeException e) {
+            // A clock with the scope of a request has no time on this thread.
+            LOG.debug("The application's clock cannot be read, so the outbox uses the system's", e);
+            return Instant.now();
         }
     }
 

@@ -4,7 +4,6 @@ import io.bosingak.spring.outbox.OutboxTable.Backlog;
 import java.time.Duration;
 import java.util.LinkedHashMap;
 import java.util.Map;
-import java.util.concurrent.atomic.LongAdder;
 import org.jspecify.annotations.Nullable;
 
 /** The state that a relay's thread leaves for meters and health checks. Times are those of {@link System#nanoTime}. */
@@ -17,7 +16,6 @@ final class RelayStatus {
     private final Duration lease;
     private volatile @Nullable Reading reading;
     private volatile long progressNanos = System.nanoTime();
-    final LongAdder lateReschedules = new LongAdder();
     volatile boolean isStandby;
     /** The latest reason for which rows were not sent, or an empty text. */
     volatile String problem = "";

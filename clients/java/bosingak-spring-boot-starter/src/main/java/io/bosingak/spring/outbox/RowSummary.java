@@ -8,29 +8,35 @@ import io.bosingak.json.Json;
 import io.bosingak.json.Records;
 import io.bosingak.model.Trigger;
 import io.bosingak.spring.outbox.OutboxTable.Row;
+import java.time.DateTimeException;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.LocalDateTime;
+import java.time.ZoneId;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import org.jspecify.annotations.Nullable;
 
 /**
  * The parts of a waiting row that decide when it is sent. It omits the payload, so that many rows fit into memory.
  *
  * @param age the time from the row's insert to its reading
- * @param isOwn whether the handler of the row's id wrote it
  */
 record RowSummary(
-        long seq,
-        String operation,
-        String namespace,
-        String id,
-        int bytes,
-        Duration age,
-        boolean isOwn,
-        Fields fields) {
+        long seq, String operation, String namespace, String id, int bytes, Duration age, Mark mark, Fields fields) {
+    /** The marks of {@link OwnRows}. */
+    enum Mark {
+        NONE,
+        /** A schedule that the handler of its id wrote. */
+        OWN,
+        /** A cancel that aborts a trigger that has fired. */
+        ABORTS
+    }
+
     /** Some fields of a row's body. */
     public record Fields(
+            String topic,
             String ifExists,
             String requestId,
             String expectedGeneration,
@@ -52,9 +58,14 @@ record RowSummary(
             // The cluster will reject the row, with the reason.
             fields = Records.read(Fields.class, Map.of());
         }
-        boolean isOwn = row.requestId().equals(OutboxTable.ADDED_BY_ITSELF);
+        Mark mark =
+                switch (row.requestId()) {
+                    case OutboxTable.ADDED_BY_ITSELF -> Mark.OWN;
+                    case OutboxTable.ABORTS -> Mark.ABORTS;
+                    default -> Mark.NONE;
+                };
         return new RowSummary(
-                row.seq(), row.operation(), row.namespace(), row.id(), body.length, row.age(), isOwn, fields);
+                row.seq(), row.operation(), row.namespace(), row.id(), body.length, row.age(), mark, fields);
     }
 
     String trigger() {
@@ -67,6 +78,35 @@ record RowSummary(
 
     boolean is(Command.Kind kind) {
         return operation.equals(kind.name());
+    }
+
+    boolean isOwn() {
+        return mark == Mark.OWN;
+    }
+
+    boolean aborts() {
+        return mark == Mark.ABORTS;
+    }
+
+    /** Returns the earliest time that the row's due time can mean, or {@link Instant#MIN} if it has none. */
+    Instant earliestDue() {
+        if (fields.when == null) {
+            return Instant.MIN;
+        }
+        Trigger.Local local = fields.when.local;
+        if (local == null) {
+            return Objects.requireNonNullElse(fields.when.at, Instant.MIN);
+        }
+        try {
+            LocalDateTime time = LocalDateTime.parse(local.dateTime());
+            return time.toInstant(time.atZone(ZoneId.of(local.timeZone())).getOffset());
+        } catch (DateTimeException damaged) {
+            return Instant.MIN;
+        }
+    }
+
+    boolean keeps() {
+        return is(Command.Kind.SCHEDULE) && fields.ifExists.equals("keep");
     }
 
     boolean restarts() {

@@ -27,7 +27,8 @@ final class TriggerLookup {
     }
 
     /** Some fields of a trigger. */
-    public record Found(State state, long generation, long firstGeneration, String parent, String formerParent) {}
+    public record Found(
+            String topic, State state, long generation, long firstGeneration, String parent, String formerParent) {}
 
     private static final Logger LOG = LoggerFactory.getLogger(TriggerLookup.class);
 
@@ -54,6 +55,13 @@ final class TriggerLookup {
             LOG.debug("The trigger of row {} of bosingak_outbox cannot be read", row.seq(), e);
             return Result.UNKNOWN;
         }
+    }
+
+    /** Returns the topic of the row's trigger, or null if there is no trigger. */
+    @Nullable
+    String topic(RowSummary row) {
+        Found trigger = get(path(row, row.id()));
+        return trigger == null ? null : trigger.topic;
     }
 
     private boolean isRepeatedChild(RowSummary row, Found child) {

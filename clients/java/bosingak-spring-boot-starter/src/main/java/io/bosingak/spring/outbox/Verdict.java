@@ -11,7 +11,7 @@ import org.jspecify.annotations.Nullable;
 enum Verdict {
     /** The call has the intended effect. The row is deleted. */
     DONE,
-    /** The trigger fired or ended before a cancel or a reschedule. The row is deleted, with an event. */
+    /** The trigger fired or ended before a call that cannot change it then. The row is deleted, with an event. */
     TOO_LATE,
     /** The call would fail again. The row is parked, with an event. */
     PARK,
@@ -39,9 +39,10 @@ enum Verdict {
         }
         Command.Operation operation = result.command().operation();
         Receipt receipt = error.receipt();
-        boolean isGone = error.reason().equals("NOT_FOUND")
-                || (receipt != null && receipt.outcome() == Receipt.Outcome.CANCELLED);
-        if (operation == Command.Operation.CANCEL && isGone) {
+        boolean isStopped = receipt != null
+                && (receipt.outcome() == Receipt.Outcome.CANCELLED || receipt.outcome() == Receipt.Outcome.ABORTED);
+        if (operation == Command.Operation.CANCEL
+                && (isStopped || error.reason().equals("NOT_FOUND"))) {
             return DONE;
         }
         if (operation == Command.Operation.SCHEDULE) {

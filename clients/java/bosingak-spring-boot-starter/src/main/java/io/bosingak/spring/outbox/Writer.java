@@ -2,22 +2,27 @@ package io.bosingak.spring.outbox;
 
 import io.bosingak.Command;
 import io.bosingak.spring.jdbc.Database;
+import io.bosingak.spring.jdbc.EndedTransactions;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
+import org.jspecify.annotations.Nullable;
 import org.springframework.core.Ordered;
 import org.springframework.transaction.ConfigurableTransactionManager;
-import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
-/** Inserts commands in the caller's transaction, and wakes the relay after its commit. */
+/**
+ * Inserts commands in the caller's transaction, and wakes the relay after its commit. If that transaction has ended, a
+ * command gets one of its own.
+ */
 final class Writer {
     private final Database database;
     private final NestedCalls nested;
+    private final EndedTransactions ended;
     private final Coverage coverage;
     private final Siblings siblings;
     private final OwnRows ownRows;
@@ -25,21 +30,47 @@ final class Writer {
     Writer(Database database, Coverage coverage, Siblings siblings, OwnRows ownRows) {
         this.database = database;
         nested = new NestedCalls(database);
+        ended = new EndedTransactions(database);
         this.coverage = coverage;
         this.siblings = siblings;
         this.ownRows = ownRows;
     }
 
     void insert(Command command) {
-        if (TransactionSynchronizationManager.isSynchronizationActive() && progress().committed) {
-            throw new IllegalTransactionStateException(
-                    "the outbox needs a transaction that can commit, but the current one has ended; use REQUIRES_NEW");
+        if (hasTransactionEnded()) {
+            insertAndCommit(command);
+            return;
         }
         database.join("the outbox", session -> {
             Relay relay = coverage.relayOf(session);
-            nested.insert(session, siblings.mark(ownRows.mark(command), relay == null ? database : relay.target()));
+            nested.insert(session, mark(command, relay));
             return relay != null && progress().relays.add(relay);
         });
+    }
+
+    private boolean hasTransactionEnded() {
+        if (ended.hasIdleConnection()) {
+            return true;
+        }
+        // The transaction may belong to another resource. Spring ends the synchronization before afterCompletion.
+        return TransactionSynchronizationManager.isSynchronizationActive()
+                ? progress().committed
+                : TransactionSynchronizationManager.isActualTransactionActive();
+    }
+
+    private void insertAndCommit(Command command) {
+        Relay written = ended.write(session -> {
+            Relay relay = coverage.relayOf(session);
+            OutboxTable.insert(session, mark(command, relay));
+            return relay;
+        });
+        if (written != null) {
+            written.wake();
+        }
+    }
+
+    private Command mark(Command command, @Nullable Relay relay) {
+        return siblings.mark(ownRows.mark(command), relay == null ? database : relay.target());
     }
 
     /**
@@ -57,8 +88,8 @@ final class Writer {
                 }
             }
         });
-        // First, so that a listener that throws cannot hide the end of a NESTED transaction from it.
-        listeners.add(0, nested);
+        // First, so that a listener that throws cannot hide the end of a transaction from them.
+        listeners.addAll(0, List.of(ended, nested));
         manager.setTransactionExecutionListeners(listeners);
     }
 

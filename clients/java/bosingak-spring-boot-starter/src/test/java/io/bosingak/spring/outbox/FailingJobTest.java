@@ -28,7 +28,7 @@ class FailingJobTest {
         @TriggerHandler(topic = "bill", backoff = "1h", maxBackoff = "1h")
         void bill(Delivery delivery) {
             if (delivery.attempt() == 1) {
-                instance.commit(outbox -> outbox.schedule("bill", delivery.id())
+                instance.commit(outbox -> outbox.scheduleOrReplace("bill", delivery.id())
                         .at(LATER)
                         .payload("next month")
                         .send());
@@ -44,8 +44,10 @@ class FailingJobTest {
             deployment.client.schedule("cart", "cart").at(NOW).payload("old").send();
             await().until(() -> deployment.client.get("cart").retryAt() != null);
 
-            instance.commit(outbox ->
-                    outbox.schedule("cart", "cart").at(LATER).payload("new").send());
+            instance.commit(outbox -> outbox.scheduleOrReplace("cart", "cart")
+                    .at(LATER)
+                    .payload("new")
+                    .send());
             instance.drain();
 
             assertThat(deployment.rows()).isZero();

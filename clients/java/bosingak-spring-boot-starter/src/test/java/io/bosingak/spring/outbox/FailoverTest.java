@@ -166,7 +166,7 @@ class FailoverTest {
         try (Deployment deployment = new Deployment(DatabaseServer.POSTGRESQL)) {
             Instance instance = deployment.set("bosingak.outbox.lease", "2s").start(BlockingListener.class);
             await().until(() -> instance.gauge("rows") == 0);
-            instance.commit(outbox -> outbox.reschedule("absent").at(LATER).send());
+            instance.commit(outbox -> outbox.closeChildren("absent"));
             await().until(() -> !instance.events.isEmpty() && Double.isNaN(instance.gauge("rows")));
             assertThat(instance.gauge("age")).isNaN();
             assertThat(instance.gauge("parked")).isNaN();
@@ -196,6 +196,6 @@ class FailoverTest {
     }
 
     private static void schedule(Outbox outbox, String id) {
-        outbox.schedule("remind", id).at(LATER).send();
+        outbox.scheduleOrReplace("remind", id).at(LATER).send();
     }
 }

@@ -161,11 +161,11 @@ class InboxTest {
             long start = System.currentTimeMillis();
             instance.commit(outbox -> {
                 // Half an hour after New York's clocks have skipped an hour.
-                outbox.schedule("remind", "gap")
+                outbox.scheduleOrReplace("remind", "gap")
                         .at(Instant.parse("2027-03-14T07:30:00Z"))
                         .send();
-                outbox.schedule("reward", "A-1").at(NOW).send();
-                outbox.schedule("reward", "a-1").at(NOW).send();
+                outbox.scheduleOrReplace("reward", "A-1").at(NOW).send();
+                outbox.scheduleOrReplace("reward", "a-1").at(NOW).send();
             });
             instance.drain();
 
@@ -190,7 +190,7 @@ class InboxTest {
             Instance instance = deployment.start(FailingTwice.class);
             Duration soon = Duration.ofMillis(1);
             for (int runs = 1; runs <= 2; runs++) {
-                instance.commit(outbox -> outbox.schedule("flaky", "r")
+                instance.commit(outbox -> outbox.scheduleOrReplace("flaky", "r")
                         .at(NOW)
                         .backoff(soon, soon)
                         .maxAttempts(100)
@@ -277,8 +277,9 @@ class InboxTest {
             await().until(() ->
                     instance.bean(BosingakWorker.class).worker().status().running() == 16 && slow.entered.get() >= 8);
 
-            instance.commit(outbox ->
-                    outbox.schedule("remind", "meanwhile").at(Deployment.LATER).send());
+            instance.commit(outbox -> outbox.scheduleOrReplace("remind", "meanwhile")
+                    .at(Deployment.LATER)
+                    .send());
             instance.drain();
             assertThat(slow.entered).hasValue(8);
 

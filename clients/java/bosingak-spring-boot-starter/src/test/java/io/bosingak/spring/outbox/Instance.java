@@ -1,7 +1,11 @@
 package io.bosingak.spring.outbox;
 
+import io.bosingak.Bosingak;
+import io.bosingak.Commands;
 import io.bosingak.json.Json;
+import io.bosingak.spring.jdbc.Database;
 import io.micrometer.core.instrument.MeterRegistry;
+import java.time.Clock;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -51,6 +55,13 @@ final class Instance {
 
     void commit(Consumer<Outbox> calls) {
         transaction.executeWithoutResult(status -> calls.accept(outbox));
+    }
+
+    /** Returns builders whose rows are those that the outbox of 0.7.0 wrote, such as reschedules. */
+    Commands release070() {
+        Database database = bean(Database.class);
+        return bean(Bosingak.class)
+                .commands(Clock.systemUTC(), command -> OutboxTable.insert(database.join("the test"), command));
     }
 
     void drain() {

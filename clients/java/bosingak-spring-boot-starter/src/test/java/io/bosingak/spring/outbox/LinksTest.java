@@ -52,30 +52,36 @@ class LinksTest {
                     id -> deployment.client.schedule("first", id).at(NOW).send());
             await().until(() -> running.stream().allMatch(id -> deployment.state(id) == State.FIRED));
             instance.commit(outbox -> {
-                running.forEach(id -> outbox.schedule("first", id).at(LATER).send());
-                outbox.schedule("held", "after-{x}").dependsOn("sync-{x}").send();
-                outbox.schedule("held", "p-{x}")
+                running.forEach(
+                        id -> outbox.scheduleOrReplace("first", id).at(LATER).send());
+                outbox.scheduleOrReplace("held", "after-{x}")
+                        .dependsOn("sync-{x}")
+                        .send();
+                outbox.scheduleOrReplace("held", "p-{x}")
                         .dependsOn("after-{x}")
                         .children()
                         .send();
-                IntStream.range(0, 1100).forEach(n -> outbox.schedule("child", n + "-{x}")
+                IntStream.range(0, 1100).forEach(n -> outbox.scheduleOrReplace("child", n + "-{x}")
                         .parent("p-{x}")
                         .send());
                 outbox.closeChildren("p-{x}");
-                outbox.schedule("held", "key-{y}")
+                outbox.scheduleOrReplace("held", "key-{y}")
                         .dependsOn("y")
                         .concurrency("y")
                         .send();
-                outbox.schedule("held", "gone-{y}").dependsOn("y").send();
+                outbox.scheduleOrReplace("held", "gone-{y}").dependsOn("y").send();
                 outbox.cancel("gone-{y}");
-                outbox.schedule("free", "plain-{x}").at(LATER).send();
-                outbox.schedule("free", "other-{X}").at(LATER).concurrency("X").send();
+                outbox.scheduleOrReplace("free", "plain-{x}").at(LATER).send();
+                outbox.scheduleOrReplace("free", "other-{X}")
+                        .at(LATER)
+                        .concurrency("X")
+                        .send();
             });
             await().until(() -> deployment.rows() <= 1109);
             // The relay has now passed the held rows, and meets these above its cursor.
             instance.commit(outbox -> {
-                outbox.schedule("held", "late-{y}").concurrency("y").send();
-                outbox.schedule("free", "last").at(LATER).send();
+                outbox.scheduleOrReplace("held", "late-{y}").concurrency("y").send();
+                outbox.scheduleOrReplace("free", "last").at(LATER).send();
             });
             await().ignoreExceptions().until(() -> deployment.scheduled("free") == 3);
             assertThat(deployment.client.list().topic("held").stream()).isEmpty();
@@ -112,11 +118,12 @@ class LinksTest {
             for (int group = 0; group < 6; group++) {
                 IntStream places = IntStream.range(group * 100, group * 100 + 100);
                 (group % 2 == 0 ? first : second)
-                        .commit(outbox -> places.forEach(
-                                n -> (n % 50 == 0 ? outbox.schedule("job", n + "-{k}") : outbox.schedule("job"))
-                                        .concurrency("k")
-                                        .payload("" + n)
-                                        .send()));
+                        .commit(outbox -> places.forEach(n -> (n % 50 == 0
+                                        ? outbox.scheduleOrReplace("job", n + "-{k}")
+                                        : outbox.schedule("job"))
+                                .concurrency("k")
+                                .payload("" + n)
+                                .send()));
             }
             await().until(() -> "FAILING".equals(first.health("default").get("state")));
             first.context.close();
@@ -138,9 +145,9 @@ class LinksTest {
             Instance instance = deployment.start(Calls.class);
             deployment.client.schedule("other", "300-{k}").at(NOW).send();
             await().until(() -> deployment.state("300-{k}") == State.FIRED);
-            instance.commit(outbox -> IntStream.range(0, 400)
-                    .forEach(n ->
-                            outbox.schedule("job", n + "-{k}").concurrency("k").send()));
+            instance.commit(outbox -> IntStream.range(0, 400).forEach(n -> outbox.scheduleOrReplace("job", n + "-{k}")
+                    .concurrency("k")
+                    .send()));
             instance.drain();
             assertThat(deployment.rows()).isEqualTo(100);
             assertThat(instance.bean(Calls.class).count).hasValueLessThan(150);
@@ -154,9 +161,9 @@ class LinksTest {
             Instance instance = deployment.set("bosingak.outbox.lease", "2s").start();
             deployment.client.schedule("child", "taken-{c}").at(LATER).send();
             instance.commit(outbox -> {
-                outbox.schedule("report", "\"p-{c}").children().send();
-                outbox.schedule("report", "q-{c}").children().send();
-                outbox.schedule("child", "taken-{c}")
+                outbox.scheduleOrReplace("report", "\"p-{c}").children().send();
+                outbox.scheduleOrReplace("report", "q-{c}").children().send();
+                outbox.scheduleOrReplace("child", "taken-{c}")
                         .parent("\"p-{c}")
                         .ifExists(IfExists.SAME)
                         .send();
@@ -193,16 +200,24 @@ class LinksTest {
         try (Deployment deployment = new Deployment(DatabaseServer.POSTGRESQL)) {
             Instance instance = deployment.start();
             Consumer<Outbox> running = outbox -> {
-                outbox.schedule("job", "wide-{k}").concurrency("wide-{k}", 5).send();
-                outbox.schedule("job", "narrow-{k}").concurrency("narrow-{k}").send();
+                outbox.scheduleOrReplace("job", "wide-{k}")
+                        .concurrency("wide-{k}", 5)
+                        .send();
+                outbox.scheduleOrReplace("job", "narrow-{k}")
+                        .concurrency("narrow-{k}")
+                        .send();
             };
             instance.commit(running);
             await().ignoreExceptions().until(() -> deployment.state("narrow-{k}") == State.FIRED);
             instance.commit(outbox -> {
                 // These fill more than a page.
                 IntStream.range(0, 300).forEach(n -> running.accept(outbox));
-                outbox.schedule("job", "held-{k}").concurrency("narrow-{k}").send();
-                outbox.schedule("job", "free-{k}").concurrency("wide-{k}", 5).send();
+                outbox.scheduleOrReplace("job", "held-{k}")
+                        .concurrency("narrow-{k}")
+                        .send();
+                outbox.scheduleOrReplace("job", "free-{k}")
+                        .concurrency("wide-{k}", 5)
+                        .send();
                 // The type jsonb changes the order and the format of the fields.
                 instance.bean(JdbcTemplate.class)
                         .update("UPDATE bosingak_outbox SET body ="
@@ -228,9 +243,11 @@ class LinksTest {
             Instance instance = deployment.start(Grants.class);
             Function<String, Integer> submit = parent -> {
                 instance.commit(outbox -> {
-                    outbox.schedule("report", parent).children().send();
-                    outbox.schedule("grant", "grant-{c}").parent(parent).send();
-                    outbox.schedule("unhandled", "running-" + parent)
+                    outbox.scheduleOrReplace("report", parent).children().send();
+                    outbox.scheduleOrReplace("grant", "grant-{c}")
+                            .parent(parent)
+                            .send();
+                    outbox.scheduleOrReplace("unhandled", "running-" + parent)
                             .parent(parent)
                             .send();
                 });
@@ -255,7 +272,7 @@ class LinksTest {
 
         @TriggerHandler(topic = "page", deduplicate = true)
         void page(int number, Delivery delivery) {
-            assertThatThrownBy(outbox.schedule("page", delivery.id()).parent("all-{p}")::send)
+            assertThatThrownBy(outbox.scheduleOrReplace("page", delivery.id()).parent("all-{p}")::send)
                     .isInstanceOf(InvalidException.class);
             if (number < 3) {
                 outbox.schedule("page").parent("all-{p}").payload(number + 1).send();
@@ -275,7 +292,7 @@ class LinksTest {
             Instance relay =
                     deployment.set("bosingak.outbox.poll-interval", "500ms").start();
             relay.commit(outbox -> {
-                outbox.schedule("all", "all-{p}").children().send();
+                outbox.scheduleOrReplace("all", "all-{p}").children().send();
                 outbox.schedule("page").parent("all-{p}").payload(1).send();
                 outbox.closeChildren("all-{p}");
             });

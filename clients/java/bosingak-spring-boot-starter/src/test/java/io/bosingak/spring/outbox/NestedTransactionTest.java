@@ -172,7 +172,7 @@ class NestedTransactionTest {
     }
 
     private void call(String id) {
-        instance.outbox.schedule("remind", id).at(LATER).send();
+        instance.outbox.scheduleOrReplace("remind", id).at(LATER).send();
     }
 
     private void nested(Runnable work) {

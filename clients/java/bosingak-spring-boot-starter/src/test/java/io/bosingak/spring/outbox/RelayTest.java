@@ -8,13 +8,17 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.assertj.core.api.Assertions.tuple;
 
 import io.bosingak.CallInterceptor;
+import io.bosingak.Commands;
 import io.bosingak.IfExists;
+import io.bosingak.error.InvalidException;
 import io.bosingak.error.NotFoundException;
 import io.bosingak.model.Trigger;
 import io.bosingak.model.Trigger.State;
-import io.micrometer.core.instrument.MeterRegistry;
+import io.bosingak.spring.TriggerHandler;
+import java.time.Clock;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.ZoneOffset;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -23,6 +27,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
@@ -93,7 +98,7 @@ class RelayTest {
                 String id = "id-" + n;
                 Runnable steps = () -> {
                     instances.get(first % 3).commit(outbox -> schedule(outbox, id));
-                    instances.get((first + 1) % 3).commit(outbox -> outbox.reschedule(id)
+                    instances.get((first + 1) % 3).commit(outbox -> outbox.scheduleOrReplace("remind", id)
                             .at(LATER.plusSeconds(1))
                             .send());
                     instances.get((first + 2) % 3).commit(outbox -> outbox.cancel(id));
@@ -177,7 +182,7 @@ class RelayTest {
                 IntStream.range(0, ROWS / 100)
                         .forEach(group -> instance.commit(outbox -> {
                             for (int n = group * 100; n < group * 100 + 100; n++) {
-                                outbox.schedule("remind", "large-" + n)
+                                outbox.scheduleOrReplace("remind", "large-" + n)
                                         .at(LATER)
                                         .payload(payload)
                                         .send();
@@ -197,7 +202,9 @@ class RelayTest {
                 for (IfExists rule : List.of(IfExists.RESTART, IfExists.REPLACE)) {
                     schedule(outbox, rule.name());
                     outbox.cancel(rule.name());
-                    var again = outbox.schedule("remind", rule.name()).at(LATER).payload("third");
+                    var again = outbox.scheduleOrReplace("remind", rule.name())
+                            .at(LATER)
+                            .payload("third");
                     (rule == IfExists.RESTART ? again : again.ifExists(rule)).send();
                 }
             });
@@ -236,10 +243,10 @@ class RelayTest {
             deployment.client.schedule("remind", "fired").at(NOW).send();
             await().until(() -> deployment.state("fired") == State.FIRED);
             instance.commit(outbox -> {
-                outbox.cancel("fired");
-                outbox.reschedule("fired").at(LATER).send();
+                instance.release070().cancel("fired");
+                instance.release070().reschedule("fired").at(LATER).send();
                 outbox.cancel("absent");
-                outbox.reschedule("absent").at(LATER).send();
+                instance.release070().reschedule("absent").at(LATER).send();
                 schedule(outbox, "cancelled");
                 outbox.cancel("cancelled");
                 outbox.cancel("cancelled");
@@ -263,11 +270,6 @@ class RelayTest {
                     .singleElement()
                     .asString()
                     .contains("fired", "nothing runs at the new time");
-            assertThat(instance.bean(MeterRegistry.class)
-                            .get("bosingak.outbox.reschedules.late")
-                            .functionCounter()
-                            .count())
-                    .isOne();
             String reasons = "SELECT split_part(error, ':', 1) FROM bosingak_outbox ORDER BY seq";
             assertThat(deployment.jdbc.queryForList(reasons, String.class))
                     .containsExactly("NOT_FOUND", "DAMAGED", "INVALID_FIELD");
@@ -284,7 +286,10 @@ class RelayTest {
             await().until(() -> deployment.state("fired") == State.FIRED);
             instance.commit(outbox -> {
                 schedule(outbox, "fired");
-                outbox.reschedule("fired").at(LATER.plusSeconds(1)).send();
+                instance.release070()
+                        .reschedule("fired")
+                        .at(LATER.plusSeconds(1))
+                        .send();
             });
             instance.drain();
             instance.commit(outbox -> schedule(outbox, "other"));
@@ -309,22 +314,19 @@ class RelayTest {
             Instant duringOutage = Instant.now().minus(Duration.ofHours(1));
             instance.commit(outbox -> {
                 for (String id : List.of("pushed", "far", "cancelled", "kept", "needed")) {
-                    outbox.schedule("remind", id).at(duringOutage).send();
+                    outbox.scheduleOrReplace("remind", id).at(duringOutage).send();
                 }
-                outbox.schedule("remind", "due").at(NOW).send();
-                outbox.schedule("remind", "same")
+                outbox.scheduleOrReplace("remind", "due").at(NOW).send();
+                outbox.scheduleOrReplace("remind", "same")
                         .at(duringOutage)
                         .ifExists(IfExists.SAME)
                         .send();
-                outbox.schedule("remind", "linked")
+                outbox.scheduleOrReplace("remind", "linked")
                         .at(duringOutage)
                         .concurrency("linked")
                         .send();
                 outbox.schedule("remind").dependsOn("needed").send();
-                outbox.schedule("remind", "kept")
-                        .at(LATER)
-                        .ifExists(IfExists.KEEP)
-                        .send();
+                outbox.scheduleOnce("remind", "kept").at(LATER).send();
                 outbox.cancel("cancelled");
                 List.of("pushed", "needed", "due", "same", "linked").forEach(id -> schedule(outbox, id));
                 IntStream.range(0, OutboxTable.PAGE_ROWS).forEach(n -> schedule(outbox, "pushed"));
@@ -341,6 +343,74 @@ class RelayTest {
                     .containsOnly(State.FIRED);
             assertThatThrownBy(() -> deployment.state("cancelled")).isInstanceOf(NotFoundException.class);
             assertThat(instance.events).isEmpty();
+        }
+    }
+
+    @Test
+    void aJobThatIsScheduledOnceIsNotRepeatedAfterItsEnd() throws Exception {
+        try (Deployment deployment = new Deployment(DatabaseServer.POSTGRESQL)) {
+            Instance instance = deployment.start(Points.class);
+            Consumer<Outbox> message = outbox -> {
+                outbox.scheduleOnce("points", "granted").after(Duration.ZERO).send();
+                outbox.scheduleOnce("points", "cancelled").at(LATER).send();
+            };
+            instance.commit(message.andThen(outbox -> outbox.cancel("cancelled")));
+            instance.drain();
+            await().until(() -> deployment.state("granted") == State.COMPLETED);
+            long generation = deployment.client.get("granted").generation();
+
+            instance.commit(message);
+            instance.drain();
+            assertThat(deployment.client.get("granted").generation()).isEqualTo(generation);
+            assertThat(deployment.state("cancelled")).isEqualTo(State.CANCELLED);
+            assertThat(deployment.rows()).isZero();
+            assertThat(instance.events).isEmpty();
+        }
+    }
+
+    static class Points {
+        @TriggerHandler(topic = "points")
+        void grant() {}
+    }
+
+    @Test
+    void aRowWhoseIdBelongsToAnotherTopicIsParked() throws Exception {
+        try (Deployment deployment = new Deployment(DatabaseServer.POSTGRESQL)) {
+            Instance instance = deployment.start();
+            instance.commit(outbox -> {
+                schedule(outbox, "42");
+                outbox.scheduleOrReplace("expire", "42").at(LATER).send();
+                outbox.scheduleOnce("survey", "42").at(LATER).send();
+            });
+            instance.drain();
+
+            assertThat(deployment.client.get("42").topic()).isEqualTo("remind");
+            assertThat(instance.events)
+                    .extracting(event -> tuple(event.error().reason(), event.parked()))
+                    .containsExactly(tuple("ALREADY_EXISTS", true), tuple("ALREADY_EXISTS", true));
+        }
+    }
+
+    @Test
+    void anOldDueTimeIsRejectedWhenItIsWrittenButNotAfterItsRowHasWaited() throws Exception {
+        try (Deployment deployment = new Deployment(DatabaseServer.POSTGRESQL)) {
+            Instance instance = deployment.start();
+            Instant old = NOW.minus(Duration.ofDays(30));
+            instance.commit(outbox -> {
+                assertThatThrownBy(outbox.scheduleOnce("remind", "mistake").at(old)::send)
+                        .isInstanceOf(InvalidException.class);
+                outbox.scheduleOnce("remind", "allowed").at(old).allowPast().send();
+                // Its due time was recent when the application wrote this row, a month ago.
+                Commands earlier = deployment.client.commands(
+                        Clock.fixed(old, ZoneOffset.UTC), instance.bean(Writer.class)::insert);
+                earlier.schedule("remind", "waited").after(Duration.ZERO).send();
+            });
+            instance.drain();
+
+            assertThat(instance.events).isEmpty();
+            await().untilAsserted(() -> assertThat(List.of("allowed", "waited"))
+                    .map(deployment::state)
+                    .containsOnly(State.FIRED));
         }
     }
 
@@ -365,7 +435,10 @@ class RelayTest {
             instance.commit(outbox -> {
                 IntStream.range(0, 600).forEach(n -> schedule(outbox, "over-" + n));
                 outbox.cancel("over-0");
-                outbox.reschedule("first").at(LATER.plusSeconds(1)).send();
+                instance.release070()
+                        .reschedule("first")
+                        .at(LATER.plusSeconds(1))
+                        .send();
             });
             await().until(() -> deployment.client.get("first").due().equals(LATER.plusSeconds(1)));
             await().until(() -> deployment.rows() <= 601);
@@ -435,6 +508,6 @@ class RelayTest {
     }
 
     private static void schedule(Outbox outbox, String id) {
-        outbox.schedule("remind", id).at(LATER).send();
+        outbox.scheduleOrReplace("remind", id).at(LATER).send();
     }
 }

@@ -49,9 +49,7 @@ class RoutingTest {
 
             commit(instance, null, "one");
             commit(instance, "shard-2", "two");
-            in("shard-2", instance, outbox -> outbox.reschedule("absent")
-                    .at(LATER)
-                    .send());
+            in("shard-2", instance, outbox -> outbox.closeChildren("absent"));
             await().until(() ->
                     deployment.rows() == 0 && two.rows() == 1 && instance.gauge("parked", "target", "shard-2") == 1);
             assertThat(deployment.scheduled("remind")).isEqualTo(2);
@@ -237,7 +235,9 @@ class RoutingTest {
     }
 
     private static void commit(Instance instance, String key, String id) {
-        in(key, instance, outbox -> outbox.schedule("remind", id).at(LATER).send());
+        in(key, instance, outbox -> outbox.scheduleOrReplace("remind", id)
+                .at(LATER)
+                .send());
     }
 
     static void in(String key, Instance instance, Consumer<Outbox> calls) {

@@ -66,7 +66,7 @@ class SiblingsTest {
 
         @TriggerHandler(topic = "overlaps")
         void overlaps() {
-            instance.commit(outbox -> outbox.schedule("sibling", "taken-{overlaps}")
+            instance.commit(outbox -> outbox.scheduleOrReplace("sibling", "taken-{overlaps}")
                     .parent("p-{overlaps}")
                     .send());
         }
@@ -142,8 +142,8 @@ class SiblingsTest {
             Delivery child = redelivery(deployment);
             deployment.client.schedule("child", child.id()).at(NOW).send();
             await().until(() -> deployment.state(child.id()) == State.FIRED);
-            instance.commit(
-                    outbox -> outbox.schedule("child", child.id()).at(LATER).send());
+            instance.commit(outbox ->
+                    outbox.scheduleOrReplace("child", child.id()).at(LATER).send());
             assertThatThrownBy(() -> siblings.intercept(child, adds)).hasMessage("again");
             assertThatThrownBy(() -> siblings.intercept(child, adds)).hasMessage("again");
             deployment.jdbc.update("DELETE FROM bosingak_outbox WHERE seq < 3");

@@ -53,7 +53,7 @@ class TracingTest {
             Traced traced = instance.bean(Traced.class);
             Observation.createNotStarted("request", instance.bean(ObservationRegistry.class))
                     .observe(() -> instance.commit(outbox ->
-                            outbox.schedule("remind", "traced").at(NOW).send()));
+                            outbox.scheduleOrReplace("remind", "traced").at(NOW).send()));
 
             SpanData handler = await().until(() -> traced.span("process remind"), Objects::nonNull);
             SpanData request = traced.span("request");
@@ -66,8 +66,9 @@ class TracingTest {
             await().until(() ->
                     meters(instance).stream().anyMatch(id -> id.getName().equals("bosingak.handle")));
             List<Meter.Id> before = meters(instance);
-            instance.commit(outbox -> IntStream.range(0, 100)
-                    .forEach(n -> outbox.schedule("remind", "id-" + n).at(NOW).send()));
+            instance.commit(outbox -> IntStream.range(0, 100).forEach(n -> outbox.scheduleOrReplace("remind", "id-" + n)
+                    .at(NOW)
+                    .send()));
             await().until(() -> instance.bean(MeterRegistry.class)
                             .get("bosingak.handle")
                             .timer()

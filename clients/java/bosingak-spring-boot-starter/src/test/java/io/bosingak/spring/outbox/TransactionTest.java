@@ -13,7 +13,6 @@ import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.Id;
 import jakarta.persistence.PostPersist;
 import jakarta.persistence.Transient;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import javax.sql.DataSource;
@@ -21,6 +20,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
+import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.context.annotation.Bean;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
@@ -32,6 +32,7 @@ import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.event.TransactionalEventListener;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -46,6 +47,7 @@ class TransactionTest {
             Instance instance = deployment.start();
             checkCommitAndRollback(deployment, instance);
             checkRejectedCalls(deployment, instance);
+            checkCallsAfterTheEnd(deployment, instance);
         }
     }
 
@@ -56,6 +58,7 @@ class TransactionTest {
             Instance instance = deployment.start(Jpa.class);
             checkCommitAndRollback(deployment, instance);
             checkRejectedCalls(deployment, instance);
+            checkCallsAfterTheEnd(deployment, instance);
 
             // JPA writes entities during the commit. Their callbacks may use the outbox, and a failure undoes it.
             EntityManager entities =
@@ -69,6 +72,35 @@ class TransactionTest {
             instance.drain();
             assertThat(deployment.state("booking-1")).isEqualTo(Trigger.State.SCHEDULED);
             assertThatThrownBy(() -> deployment.state("duplicate")).isInstanceOf(NotFoundException.class);
+        }
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void aListenerAfterTheCommitNeedsNoSecondConnection(DatabaseServer server) throws Exception {
+        try (Deployment deployment = new Deployment(server)) {
+            // Without automatic commits, the pool rolls back a row that the outbox has not committed.
+            deployment.set("spring.datasource.hikari.auto-commit", "false");
+            deployment.set("spring.datasource.hikari.maximum-pool-size", "1");
+            Instance instance = deployment.set("bosingak.outbox.relay", "false").start(Listeners.class);
+            TransactionTemplate readOnly = new TransactionTemplate(instance.transaction.getTransactionManager());
+            readOnly.setReadOnly(true);
+
+            instance.commit(outbox -> instance.context.publishEvent(new Placed("a")));
+            readOnly.executeWithoutResult(status -> instance.context.publishEvent(new Placed("b")));
+            assertThat(deployment.rows()).isEqualTo(2);
+        }
+    }
+
+    record Placed(String id) {}
+
+    static class Listeners {
+        @Autowired
+        Outbox outbox;
+
+        @TransactionalEventListener
+        void placed(Placed order) {
+            schedule(outbox, order.id());
         }
     }
 
@@ -99,7 +131,7 @@ class TransactionTest {
         });
         assertThat(deployment.rows()).isZero();
 
-        instance.commit(outbox -> outbox.schedule("remind", "a-{b}/c+d%'")
+        instance.commit(outbox -> outbox.scheduleOrReplace("remind", "a-{b}/c+d%'")
                 .at(LATER)
                 .payload(largest)
                 .label("이름", "선물 🎁")
@@ -118,8 +150,6 @@ class TransactionTest {
         Outbox outbox = instance.outbox;
         TransactionTemplate readOnly = new TransactionTemplate(instance.transaction.getTransactionManager());
         readOnly.setReadOnly(true);
-        TransactionTemplate separate = new TransactionTemplate(instance.transaction.getTransactionManager());
-        separate.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
         TransactionTemplate foreign =
                 new TransactionTemplate(new DataSourceTransactionManager(deployment.jdbc.getDataSource()));
 
@@ -136,36 +166,68 @@ class TransactionTest {
             assertRejected(outbox, "marked for rollback");
             status.setRollbackOnly();
         });
-        instance.commit(unused -> assertThatThrownBy(() -> outbox.schedule("remind", "rejected")
+        instance.commit(unused -> assertThatThrownBy(() -> outbox.scheduleOrReplace("remind", "rejected")
                         .at(LATER)
                         .payload(new byte[65_537])
                         .send())
                 .isInstanceOf(InvalidException.class)
                 .hasMessageContaining("payload"));
 
-        List<String> passed = new ArrayList<>();
+        instance.drain();
+        assertThat(deployment.rows()).isZero();
+        assertThatThrownBy(() -> deployment.state("rejected")).isInstanceOf(NotFoundException.class);
+    }
+
+    private static void checkCallsAfterTheEnd(Deployment deployment, Instance instance) {
+        Outbox outbox = instance.outbox;
+        TransactionTemplate readOnly = new TransactionTemplate(instance.transaction.getTransactionManager());
+        readOnly.setReadOnly(true);
+        TransactionTemplate separate = new TransactionTemplate(instance.transaction.getTransactionManager());
+        separate.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+        TransactionTemplate foreign =
+                new TransactionTemplate(new DataSourceTransactionManager(deployment.jdbc.getDataSource()));
+
         instance.commit(
                 unused -> TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                     @Override
                     public void afterCommit() {
-                        assertRejected(outbox, "has ended");
-                        separate.executeWithoutResult(status -> schedule(outbox, "separate"));
-                        passed.add("afterCommit");
-                    }
-
-                    // This is where a @TransactionalEventListener runs.
-                    @Override
-                    public void afterCompletion(int status) {
-                        assertRejected(outbox, "has ended");
-                        passed.add("afterCompletion");
+                        schedule(outbox, "after-commit");
                     }
                 }));
-        assertThat(passed).containsExactly("afterCommit", "afterCompletion");
-
+        instance.commit(unused -> afterCompletion(() -> {
+            schedule(outbox, "listener");
+            separate.executeWithoutResult(status -> {
+                schedule(outbox, "lost-separate");
+                status.setRollbackOnly();
+            });
+            // This joins the ended transaction, which Spring does not commit again.
+            instance.commit(same -> schedule(outbox, "joined"));
+        }));
+        readOnly.executeWithoutResult(status -> afterCompletion(() -> schedule(outbox, "read-only")));
+        instance.transaction.executeWithoutResult(status -> {
+            schedule(outbox, "lost-outer");
+            // The end of these transactions must not commit the open one.
+            separate.executeWithoutResult(inner -> afterCompletion(() -> schedule(outbox, "inner")));
+            foreign.executeWithoutResult(inner -> afterCompletion(() -> schedule(outbox, "foreign")));
+            afterCompletion(() -> schedule(outbox, "after-rollback"));
+            status.setRollbackOnly();
+        });
         instance.drain();
-        assertThat(deployment.rows()).isZero();
-        assertThat(deployment.state("separate")).isEqualTo(Trigger.State.SCHEDULED);
-        assertThatThrownBy(() -> deployment.state("rejected")).isInstanceOf(NotFoundException.class);
+
+        assertThat(List.of("after-commit", "listener", "joined", "read-only", "inner", "foreign", "after-rollback"))
+                .map(deployment::state)
+                .containsOnly(Trigger.State.SCHEDULED);
+        assertThat(deployment.client.list().stream().map(Trigger::id)).noneMatch(id -> id.startsWith("lost"));
+    }
+
+    /** Runs an action where a {@code @TransactionalEventListener} runs. */
+    private static void afterCompletion(Runnable action) {
+        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void afterCompletion(int status) {
+                action.run();
+            }
+        });
     }
 
     private static void assertRejected(Outbox outbox, String reason) {
@@ -175,7 +237,7 @@ class TransactionTest {
     }
 
     private static void schedule(Outbox outbox, String id) {
-        outbox.schedule("remind", id).at(LATER).send();
+        outbox.scheduleOrReplace("remind", id).at(LATER).send();
     }
 
     static class Jpa {

@@ -41,7 +41,9 @@ class VirtualTimeTest {
         void repeat() {
             repeats.add(clock.instant());
             if (repeats.size() < 3) {
-                outbox.schedule("repeat", "own-id").after(Duration.ofHours(1)).send();
+                outbox.scheduleOrReplace("repeat", "own-id")
+                        .after(Duration.ofHours(1))
+                        .send();
             }
         }
 
@@ -49,7 +51,7 @@ class VirtualTimeTest {
         void step() {
             runs.add(clock.instant());
             if (runs.size() < 3) {
-                outbox.schedule("chain", "step-" + runs.size())
+                outbox.scheduleOrReplace("chain", "step-" + runs.size())
                         .after(Duration.ofHours(1))
                         .send();
             }
@@ -66,8 +68,9 @@ class VirtualTimeTest {
     void aHandlerCanScheduleItsOwnIdAgain(@Autowired Instance instance, @Autowired Chain chain) {
         TestTime time = instance.bean(TestTime.class);
         Instant start = time.instant();
-        instance.commit(outbox ->
-                outbox.schedule("repeat", "own-id").after(Duration.ofHours(1)).send());
+        instance.commit(outbox -> outbox.scheduleOrReplace("repeat", "own-id")
+                .after(Duration.ofHours(1))
+                .send());
 
         for (int hour = 0; hour < 3; hour++) {
             time.advance(Duration.ofHours(1));
@@ -83,8 +86,9 @@ class VirtualTimeTest {
         TestTime time = instance.bean(TestTime.class);
         time.advance(Duration.ofDays(400));
         Instant start = time.instant();
-        instance.commit(outbox ->
-                outbox.schedule("chain", "step-0").after(Duration.ofHours(1)).send());
+        instance.commit(outbox -> outbox.scheduleOrReplace("chain", "step-0")
+                .after(Duration.ofHours(1))
+                .send());
 
         time.advance(Duration.ofHours(3));
 
