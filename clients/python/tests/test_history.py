@@ -54,10 +54,9 @@ class History(unittest.TestCase):
             next(search)
         self.assertEqual(raised.exception.gaps, (HistoryGap(topic="erased", ended_before=None),))
         self.assertEqual(len(list(client.list(topic="kept", labels=LABELS, with_history=True))), 2)
-        with self.assertLogs("bosingak", "WARNING") as logged:
-            self.assertEqual(len(list(client.list(topic="kept", labels=LABELS, state="cancelled"))), 1)
-            self.assertEqual(list(client.list(topic="erased", labels=LABELS, state="cancelled")), [])
-        self.assertEqual(logged.output, [f"WARNING:bosingak:{raised.exception}"])
+        self.assertEqual([one.labels for one in client.list(topic="kept", labels=LABELS)], [LABELS, LABELS])
+        self.assertEqual(len(list(client.list(topic="kept", labels=LABELS, state="cancelled"))), 1)
+        self.assertRaises(IncompleteListError, list, client.list(topic="erased", labels=LABELS, state="cancelled"))
 
     def test_a_new_leader_or_missing_coverage_is_not_an_empty_list(self) -> None:
         client = Client()

@@ -279,7 +279,7 @@ async fn a_wait_ends_at_its_deadline_or_with_a_permanent_error() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_list_of_history_that_may_lack_a_match_ends_with_an_error() {
+async fn a_list_that_may_lack_a_match_ends_with_an_error() {
     let net = Net::with(&["a:1"]);
     let client = net.client(&["a:1"]).connect().await.unwrap();
     let gap = ListCoverage { gaps: vec![HistoryGap::default()], ..Default::default() };
@@ -288,7 +288,7 @@ async fn a_list_of_history_that_may_lack_a_match_ends_with_an_error() {
         (true, Some(ListCoverage::default()), "found"),
         (true, Some(gap.clone()), "found INCOMPLETE_LIST"),
         (true, Some(new_leader), "found INCOMPLETE_LIST"),
-        (false, Some(gap), "found"),
+        (false, Some(gap), "found INCOMPLETE_LIST"),
         (false, None, "found"),
     ] {
         net.truth.lock().coverage = coverage;

@@ -108,19 +108,21 @@ export class Client {
     return this.calls.intercept('call', { operation: 'wait', id }, work);
   }
 
-  /** Iterates over the triggers that match all conditions, by partition, topic, priority and due time. */
+  /**
+   * Iterates over the triggers that match all conditions, by partition, topic, priority and due time. Labels find ended
+   * triggers too, unless `state` excludes them. If the list may lack a match, it throws an `IncompleteListError` after
+   * its last trigger.
+   */
   list<Payload = unknown, Output = unknown>(options: given.ListOptions<Payload, Output> = {}) {
     const { labels: label, newestFirst, onProgress, ...filter } = check.fields(LIST, options);
     const query = { ...filter, label, order: newestFirst ? 'time_descending' : undefined };
     return this.calls.list<Trigger<Payload, Output>>('triggers', 'triggers', query, async (page) => {
       if (page.nextPageToken) {
         await onProgress?.(page.coverage?.reached);
-      } else if (filter.withHistory || filter.running) {
+      } else if (filter.withHistory || filter.running || page.coverage) {
         // A node that reports no coverage has searched the history of no topic.
         const { gaps, newLeader } = page.coverage ?? { gaps: [{ topic: '' }], newLeader: false };
         if (gaps.length > 0 || newLeader) throw new IncompleteListError(gaps, newLeader);
-      } else if (page.coverage?.gaps.length) {
-        this.calls.log.warn(new IncompleteListError(page.coverage.gaps, page.coverage.newLeader).message);
       }
     });
   }

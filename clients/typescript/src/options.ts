@@ -118,10 +118,7 @@ export const LIST = {
   dueTo: check.moment,
   /** True selects the triggers that their links keep from firing. False is no condition. */
   blocked: check.flag,
-  /**
-   * As for `get`. Labels then match ended triggers too. If the list may lack a match, it throws an
-   * `IncompleteListError` after its last trigger.
-   */
+  /** As for `get`. A search by label without `state` implies it. */
   withHistory: check.flag,
   /** Selects the triggers that a worker holds now, in order of time. It implies `withHistory`. */
   running: check.flag,

@@ -234,11 +234,9 @@ test('history has failures and running jobs, and a search reports its progress a
   await assert.rejects(search.next(), { name: 'IncompleteListError', gaps: [{ topic: 'erased' }] });
   assert.deepEqual(await idsOf(own.list({ topic: 'kept', labels, withHistory: true })), ['kept', 'sent']);
 
-  logger.warn.mock.resetCalls();
+  assert.deepEqual(await idsOf(own.list({ topic: 'kept', labels })), ['kept', 'sent']);
   assert.deepEqual(await idsOf(own.list({ topic: 'kept', labels, state: 'cancelled' })), ['kept']);
-  assert.deepEqual(await idsOf(own.list({ topic: 'erased', labels, state: 'cancelled' })), []);
-  assert.equal(logger.warn.mock.callCount(), 1);
-  assert.match(logger.warn.mock.calls[0].arguments[0], /more triggers may match: history is missing for erased$/);
+  await assert.rejects(idsOf(own.list({ topic: 'erased', labels, state: 'cancelled' })), /missing for erased$/);
 });
 
 test('a new leader or missing coverage is not an empty list', async (t) => {

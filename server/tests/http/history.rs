@@ -49,8 +49,9 @@ async fn a_job_keeps_what_its_topic_selects_and_shows_it_only_on_request() {
 
     let plain = world.one.get("job").await;
     assert!(plain.labels.is_empty() && plain.payload.is_empty() && plain.history.is_none(), "{plain:?}");
-    assert_eq!(get("?label=customer=42").await["triggers"], json!([]));
-    for query in ["state=completed", "withHistory=true", "withHistory=true&order=time_descending"] {
+    assert_eq!(get("?label=customer=42&state=scheduled&state=fired").await["triggers"], json!([]));
+    assert_eq!(get("?label=customer=42").await["triggers"][0]["labels"]["customer"], "42");
+    for query in ["", "order=time", "state=completed", "withHistory=true", "withHistory=true&order=time_descending"] {
         let page = get(&format!("?label=customer=42&{query}")).await;
         assert_eq!(column(&page["triggers"], "id"), ["job"], "{query}");
         assert_eq!(page["coverage"]["gaps"], json!([]), "{query}");
@@ -67,4 +68,17 @@ async fn a_job_keeps_what_its_topic_selects_and_shows_it_only_on_request() {
     let page = get("?label=customer=42&state=completed").await;
     assert_eq!(page["triggers"], json!([]));
     assert_eq!(column(&page["coverage"]["gaps"], "topic"), ["mail"]);
+    assert_eq!(get("?label=customer=42").await["coverage"], page["coverage"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_callers_own_label_named_parent_finds_ended_triggers() {
+    let (world, http) = World::without_executors(|config| config.partition_count = 4).await.with_http().await;
+    let labels = [("parent".to_owned(), "kim".to_owned())].into();
+    let job = v1::ScheduleRequest { labels, ..after("notice", "mail", Duration::from_secs(60)) };
+    until(async || world.one.scheduler().schedule(job.clone()).await.ok()).await;
+    http.post(&format!("{TRIGGERS}/notice/cancel"), json!({})).await;
+
+    let page = http.get(&format!("{TRIGGERS}?label=parent=kim")).await.json;
+    assert_eq!(column(&page["triggers"], "id"), ["notice"]);
 }

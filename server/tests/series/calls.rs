@@ -27,9 +27,12 @@ pub fn put(series: v1::Series) -> PutSeriesRequest {
     PutSeriesRequest { series: Some(series), ..Default::default() }
 }
 
-/// Returns the triggers of a series, in due order.
+/// Returns the triggers of a series that have not ended, and its dead letters, in due order.
 pub async fn work(client: &Client, series: &str) -> Vec<Trigger> {
-    let filter = Some(TriggerFilter { labels: [("series".into(), series.into())].into(), ..Default::default() });
+    use proto::v1::TriggerState::{DeadLettered, Fired, Scheduled};
+    let states = [Scheduled, Fired, DeadLettered].map(i32::from).into();
+    let labels = [("series".into(), series.into())].into();
+    let filter = Some(TriggerFilter { labels, states, ..Default::default() });
     client.send(ListRequest { filter, page_size: 1_000, ..Default::default() }).await.expect("listed").triggers
 }
 

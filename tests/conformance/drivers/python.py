@@ -31,6 +31,7 @@ ERRORS = {
     bosingak.UnauthenticatedError: "UNAUTHENTICATED",
     bosingak.UnavailableError: "UNAVAILABLE",
     bosingak.WaitTimeoutError: "WAIT_TIMEOUT",
+    bosingak.IncompleteListError: "INCOMPLETE_LIST",
 }
 
 # The interval at which a waiting handler looks for its release, in seconds.

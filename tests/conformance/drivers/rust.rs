@@ -54,6 +54,8 @@ struct Command {
     items: Vec<Command>,
     ids: Vec<String>,
     blocked: bool,
+    labels: HashMap<String, String>,
+    state: Option<String>,
 }
 
 struct Worker {
@@ -326,8 +328,17 @@ async fn call(client: &Client, command: Command) -> Result<Value, Error> {
         }
         "get" => trigger(client.get(v1::GetRequest { id, ..Default::default() }).await?),
         "list" => {
-            let filter =
-                Some(v1::TriggerFilter { topic: command.topic, blocked: command.blocked, ..Default::default() });
+            let state = command.state.map(|name| {
+                let name = format!("TRIGGER_STATE_{}", name.to_uppercase());
+                i32::from(v1::TriggerState::from_str_name(&name).expect("it is a state"))
+            });
+            let filter = Some(v1::TriggerFilter {
+                topic: command.topic,
+                blocked: command.blocked,
+                labels: command.labels.into_iter().collect(),
+                states: Vec::from_iter(state),
+                ..Default::default()
+            });
             let triggers = client.list_all(v1::ListRequest { filter, ..Default::default() });
             let ids: Vec<String> = triggers.map_ok(|trigger| trigger.id).try_collect().await?;
             json!({"ids": ids})

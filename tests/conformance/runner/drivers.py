@@ -21,7 +21,7 @@ The values of `op`, with their fields (optional ones in brackets) and replies:
 - `cancel`, `abort`: `id`, (for `cancel`, the expected `generation`) -> `receipt`, with `outcome` and `generation`
 - `get`: `id` -> `id`, `state`, `payload`, `output`, `progress`, `blocked`, `child_counts`
 - `wait`: `ids`, each with its own caller, and `timeout` -> `triggers`, as from `get`; or the error WAIT_TIMEOUT
-- `list`: `topic`, (`blocked`) -> `ids`
+- `list`: `topic`, (`blocked`, `labels`, a `state` in lower case) -> `ids`; or the error INCOMPLETE_LIST
 - `work`: `topic` (or several, with commas), `concurrency`, `handler`, `scripts`, (`drain_timeout`, and options of
   one worker) -> `{}`; a worker runs in the background
 - `deliveries`: no fields -> `deliveries` of this worker so far, each with `id`, `attempt`, `generation`, `payload`,

@@ -33,7 +33,9 @@ class Server:
 
         await until(check)
 
-    async def schedule(self, count=0, ids=(), prefix=TOPIC, after=0, topic=TOPIC, restart=False, priority=None):
+    async def schedule(
+        self, count=0, ids=(), prefix=TOPIC, after=0, topic=TOPIC, restart=False, priority=None, labels=None
+    ):
         """Schedules `ids`, and `count` more named PREFIX-0, PREFIX-1 and so on. `restart` reuses ended ids."""
         ids = [*ids, *(f"{prefix}-{number}" for number in range(count))]
 
@@ -43,6 +45,8 @@ class Server:
                     raise Failure(result["problem"])
 
         fields = {"topic": topic, "when": {"after": f"{after}s"}}
+        if labels:
+            fields["labels"] = labels
         if priority:
             fields["priority"] = priority
         if restart:

@@ -9,39 +9,9 @@ fn run_line(line: &str) -> std::process::Output {
 }
 
 #[test]
-fn a_label_search_warns_only_if_it_leaves_out_ended_triggers() {
-    for (options, expected) in [
-        ("-l a=b", Some("add --history")),
-        ("-l a=b --state dead-lettered", Some("add --history")),
-        ("-l a=b -l parent=p", Some("add --history")),
-        ("-l a=b --state fired", None),
-        ("-l a=b --blocked", None),
-        ("-l parent=p", None),
-        ("--state completed", None),
-    ] {
-        let output = run_line(&format!("trigger list {options}"));
-        let warning = error(&output);
-        assert!(output.status.success(), "{options}: {warning}");
-        assert!(expected.map_or(warning.is_empty(), |words| warning.contains(words)), "{options}: {warning}");
-    }
-}
-
-#[test]
-fn output_for_scripts_has_no_hints() {
-    for filter in ["-l a=b", "--topic searched -l a=b --state completed"] {
-        assert_ne!(error(&run_line(&format!("trigger list {filter}"))), "", "{filter}");
-        for format in ["-o json", "-o jsonl", "-q", "-q -o json"] {
-            let output = run_line(&format!("trigger list {filter} {format}"));
-            assert!(output.status.success() && output.stderr.is_empty(), "{filter} {format}: {output:?}");
-        }
-    }
-}
-
-#[test]
 fn the_json_of_a_search_has_its_coverage() {
     let document = |options: &str| {
         let output = run_line(&format!("trigger list -o json {options}"));
-        assert_eq!(error(&output), "", "{options}");
         serde_json::from_slice::<Value>(&output.stdout).expect("it is JSON")
     };
     let by_state = document("--topic searched -l a=b --state completed");
@@ -53,9 +23,10 @@ fn the_json_of_a_search_has_its_coverage() {
 }
 
 #[test]
-fn a_search_of_history_warns_of_gaps_that_its_output_cannot_show() {
-    for format in ["-o table", "-o jsonl", "-q", "-q -o json"] {
-        let whole = run_line(&format!("trigger list --topic searched -l a=b --history {format}"));
+fn a_search_with_gaps_warns_and_fails_in_every_format() {
+    for format in ["-o table", "-o json", "-o jsonl", "-q", "-q -o json"] {
+        let whole = run_line(&format!("trigger list --topic searched -l a=b {format}"));
+        assert_eq!(whole.status.code(), Some(5), "{whole:?}");
         assert!(text(&whole.stdout).contains("found"), "{whole:?}");
         for words in ["of mail that ended before 2027-02-13T15:00:00Z", "of all topics that ended were not searched"] {
             assert!(error(&whole).contains(words), "{whole:?}");

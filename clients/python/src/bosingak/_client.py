@@ -18,14 +18,12 @@ from ._dead_letters import DeadLetterCalls
 from ._errors import (
     ConfigurationError,
     UnavailableError,
-    incomplete,
     invalid,
     of_problem,
     require_complete,
 )
 from ._interceptor import Call, Interceptor, Interceptors, intercepted, only_topic
 from ._links import ChildCounts
-from ._log import log
 from ._models import Debounced, Duration, Event, Json, LocalTime, Receipt, Scheduled, Trigger, moment
 from ._requests import Content, Filter, IfExists, LinkedContent, or_random, segment
 from ._series import SeriesCalls
@@ -187,9 +185,11 @@ class Client:
     ) -> Iterator[Trigger]:
         """Iterates over matching triggers by partition, topic, priority and due time. Pages are read as needed.
 
+        Labels find ended triggers too, unless `state` excludes them. If the list may lack a match, it raises
+        `IncompleteListError` after its last trigger.
+
         Args:
-            with_history: As for `get`. Labels then match ended triggers too. If the list may lack a match, it raises
-                `IncompleteListError` after its last trigger.
+            with_history: As for `get`. A search by label without `state` implies it.
             running: Selects the triggers that a worker holds now, in order of time. It implies `with_history`.
             retrying: Selects the triggers that have failed or were snoozed, and will run again, in order of time.
             newest_first: Orders by time, with the latest first.
@@ -209,10 +209,8 @@ class Client:
             if page["nextPageToken"]:
                 if on_progress:
                     on_progress(moment(page.get("coverage", {}).get("reached")))
-            elif with_history or running:
+            elif with_history or running or "coverage" in page:
                 require_complete(page)
-            elif page.get("coverage", {}).get("gaps"):
-                log.warning("%s", incomplete(page["coverage"]))
 
         return map(Trigger._read, self._transport.pages("triggers", query, "triggers", after_page))
 

@@ -145,14 +145,14 @@ def of_problem(problem: Json) -> BosingakError:
 
 
 def require_complete(last_page: Json) -> None:
-    """Raises `IncompleteListError` unless a list with history has searched all triggers."""
+    """Raises `IncompleteListError` unless a list has searched all triggers."""
     # A node that reports no coverage has searched the history of no topic.
     coverage = last_page.get("coverage") or {"gaps": [{"topic": ""}], "newLeader": False}
     if coverage["gaps"] or coverage["newLeader"]:
-        raise incomplete(coverage)
+        raise _incomplete(coverage)
 
 
-def incomplete(coverage: Json) -> IncompleteListError:
+def _incomplete(coverage: Json) -> IncompleteListError:
     gaps = tuple(map(HistoryGap._read, coverage["gaps"]))
     topics = ", ".join(gap.topic or "all topics" for gap in gaps)
     cause = f"history is missing for {topics}" if gaps else "a partition has a new leader"

@@ -103,20 +103,16 @@ impl Client {
 
     /// Streams all matching triggers, fetching pages as needed. The stream ends after the first error.
     ///
-    /// With `with_history` or `running`, a list that may lack a match ends with an error after its last trigger. The
+    /// Labels find ended triggers too. A list that may lack a match ends with an error after its last trigger. The
     /// reason is [`Other`](crate::Reason::Other) with the text `INCOMPLETE_LIST`. For the gaps and the progress of a
     /// search, read the `coverage` that [`Client::list`] returns.
     pub fn list_all(&self, request: ListRequest) -> impl Stream<Item = Result<Trigger, Error>> {
-        let needs_history = request.with_history || request.running;
         self.stream_items_with_page_fetcher(
             request,
             |request, token| request.page_token = token,
-            move |client, request| async move {
+            |client, request| async move {
                 let page = client.list(request).await?;
-                let mut incomplete = page.coverage.and_then(Error::from_coverage);
-                if let Some(error) = incomplete.take_if(|_| !needs_history) {
-                    tracing::warn!("{error}");
-                }
+                let incomplete = page.coverage.and_then(Error::from_coverage);
                 let items: Vec<_> = page.triggers.into_iter().map(Ok).chain(incomplete.map(Err)).collect();
                 Ok((items, page.next_page_token))
             },

@@ -37,7 +37,7 @@ pub struct ListTriggersQuery {
     pub order: Option<String>,
     /// Also count the triggers of the whole list.
     pub with_total: Option<bool>,
-    /// Also return each trigger's history, and find ended triggers by their labels.
+    /// Also return each trigger's history. A search by label without a state implies it.
     pub with_history: Option<bool>,
     /// Only triggers that an executor holds now. It implies `withHistory`.
     pub running: Option<bool>,

@@ -6,10 +6,11 @@ use node::leadership::canary;
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
-use rpc::calls::AnyNodeHandler;
+use rpc::calls::{AnyNodeHandler, LeaderHandler};
 use rpc::response_size::{PageBudget, RESPONSE_ITEMS_BYTES_MAX};
 use scheduler::command::Label;
 use scheduler::read::{self, Cursor, DeadLetterFilter, HistoryUse, ListQuery};
+use scheduler::record::links::PARENT_LABEL;
 
 use super::TriggerHandler;
 use super::list_by_time::ListSelection;
@@ -28,9 +29,13 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
     async fn handle_on_any_node(
         &self,
         namespace: &str,
-        message: v1::ListRequest,
+        mut message: v1::ListRequest,
         call: CallContext,
     ) -> Result<v1::ListResponse, Error> {
+        // The node that the caller has reached decides this for all partitions.
+        if !call.forwarded && !message.with_history {
+            message.with_history = self.is_search_of_all_states(namespace, &message, call).await;
+        }
         let mut v = Violations::new();
         let filter = message.filter.clone().unwrap_or_default();
         let query = filter_to_query(&mut v, namespace.to_owned(), filter.clone());
@@ -103,6 +108,21 @@ where
 }
 
 impl TriggerHandler {
+    /// Returns whether a list must compare its labels with those that ended triggers have kept.
+    async fn is_search_of_all_states(&self, namespace: &str, message: &v1::ListRequest, call: CallContext) -> bool {
+        let Some(filter) = &message.filter else { return false };
+        let names_state =
+            !filter.states.is_empty() || filter.blocked || filter.dead_letters.is_some() || message.retrying;
+        if names_state || filter.labels.is_empty() {
+            return false;
+        }
+        let Some(parent) = filter.labels.get(PARENT_LABEL).filter(|_| filter.labels.len() == 1) else { return true };
+        // Ended children are found through their parent, which is faster and has no gaps. Without such a trigger,
+        // `parent` is a label like any other.
+        let get = v1::GetRequest { namespace: namespace.to_owned(), id: parent.clone(), with_history: false };
+        self.handle_or_forward_to_leader(get, call).await.is_err()
+    }
+
     /// Returns the part of a page that is in the partition of its token.
     async fn list_in_partition(
         &self,

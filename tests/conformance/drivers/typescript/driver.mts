@@ -18,6 +18,7 @@ const ERRORS = new Map<unknown, string>([
   [bosingak.UnauthenticatedError, 'UNAUTHENTICATED'],
   [bosingak.UnavailableError, 'UNAVAILABLE'],
   [bosingak.WaitTimeoutError, 'WAIT_TIMEOUT'],
+  [bosingak.IncompleteListError, 'INCOMPLETE_LIST'],
 ]);
 
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the client checks the fields
@@ -51,9 +52,9 @@ const COMMANDS: Record<string, (command: Command) => unknown> = {
     const ended = await Promise.all((ids as string[]).map((id) => client.wait(id, { timeout: seconds(timeout) })));
     return { triggers: ended.map(trigger) };
   },
-  async list({ topic, blocked }) {
+  async list({ topic, blocked, labels, state }) {
     const ids = [];
-    for await (const found of client.list({ topic, blocked })) ids.push(found.id);
+    for await (const found of client.list({ topic, blocked, labels, state })) ids.push(found.id);
     return { ids };
   },
   work,

@@ -47,10 +47,9 @@ async fn jobs_of_a_customer(scene: &Scene) {
     let search = "trigger list --topic mail -l customer=42 -q";
     assert_eq!(run(scene, &format!("{search} --history")).await.text(), "second\nfirst\n");
     assert_eq!(run(scene, &format!("{search} --state completed --order time")).await.text(), "first\nsecond\n");
-    let pending = run(scene, search).await;
-    assert!(pending.out.is_empty() && pending.error.is_empty(), "{pending:?}");
-    let table = run(scene, "trigger list --topic mail -l customer=42").await;
-    assert!(table.error.contains("add --history"), "{table:?}");
+    assert_eq!(run(scene, &format!("{search} --order time")).await.text(), "first\nsecond\n");
+    let pending = format!("{search} --state scheduled --state fired");
+    assert_eq!(run(scene, &pending).await.text(), "");
 
     expect(scene, "trigger get first", 0, &["LABELS       customer=42", "PAYLOAD      hi"]).await;
     expect(scene, "trigger explain first", 0, &["by mail-worker", "customer=42"]).await;
@@ -61,7 +60,7 @@ async fn jobs_of_a_customer(scene: &Scene) {
     let copy = json(scene, "trigger run-again first --request-id case-1").await;
     let copy_id = copy["id"].as_str().unwrap();
     expect(scene, "trigger run-again first --request-id case-1", 0, &[copy_id, "scheduled before"]).await;
-    assert_eq!(run(scene, search).await.out, format!("{copy_id}\n"));
+    assert_eq!(run(scene, &pending).await.out, format!("{copy_id}\n"));
     work(scene, "mail", 1, r#"test "$(cat)" = hi || exit 65"#).await;
     run(scene, &format!("trigger wait {copy_id}")).await;
 }
@@ -148,6 +147,5 @@ async fn a_topic_without_history(scene: &Scene) {
     run(scene, "trigger schedule --topic private --id private --in 1h -l customer=9").await;
     run(scene, "trigger cancel private").await;
     expect(scene, "trigger get private", 0, &["NOT KEPT     labels, failures and payload"]).await;
-    let search = run(scene, "trigger list -l customer=9 --history -q").await;
-    assert!(search.out.is_empty() && search.error.contains("of private that ended were not searched"), "{search:?}");
+    expect(scene, "trigger list -l customer=9 -q", 5, &["of private that ended were not searched"]).await;
 }

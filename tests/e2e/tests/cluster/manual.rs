@@ -172,7 +172,8 @@ async fn recipes(terminal: &Terminal) {
     assert_eq!(reminder.strftime("%A %T").to_string(), "Friday 18:00:00");
     assert!(reminder.day() + 7 > reminder.days_in_month(), "{reminder}");
     for (label, count) in [("debounce=reindex-42", 1), ("campaign=spring", 3)] {
-        let listed = terminal.run(&format!("bosingak trigger list -l {label} -o jsonl")).await;
+        let listed =
+            terminal.run(&format!("bosingak trigger list -l {label} --state scheduled --state fired -o jsonl")).await;
         assert_eq!(listed.lines().count(), count, "{label}: {listed}");
     }
 }

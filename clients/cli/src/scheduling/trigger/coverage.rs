@@ -2,7 +2,7 @@
 
 use std::io::{IsTerminal, Write};
 
-use proto::v1::{HistoryGap, ListCoverage, ListRequest, ListResponse, TriggerFilter, TriggerState};
+use proto::v1::{HistoryGap, ListCoverage, ListRequest, ListResponse};
 
 use crate::common::{plural, timestamp};
 
@@ -32,9 +32,7 @@ impl Drop for ProgressLine {
 
 /// Returns the reasons why a list that stops with `last_page` may lack matching triggers, apart from its limit.
 pub fn hints(request: &ListRequest, last_page: &ListResponse) -> Vec<String> {
-    let Some(coverage) = &last_page.coverage else {
-        return request.filter.iter().filter_map(why_ended_triggers_are_missing).map(str::to_owned).collect();
-    };
+    let Some(coverage) = &last_page.coverage else { return Vec::new() };
     let mut hints: Vec<String> = coverage.gaps.iter().take(GAPS_SHOWN_MAX).map(describe_gap).collect();
     if coverage.gaps.len() > GAPS_SHOWN_MAX {
         let others = plural(coverage.gaps.len() - GAPS_SHOWN_MAX, "more topic");
@@ -47,17 +45,6 @@ pub fn hints(request: &ListRequest, last_page: &ListResponse) -> Vec<String> {
         hints.push("a new leader may not know all running triggers yet; repeat the command".to_owned());
     }
     hints
-}
-
-/// Explains the result of a filter whose labels the server has not compared with those of ended triggers.
-fn why_ended_triggers_are_missing(filter: &TriggerFilter) -> Option<&'static str> {
-    // The label `parent` finds ended triggers without history.
-    if filter.labels.keys().all(|key| key == "parent") || filter.blocked || filter.dead_letters.is_some() {
-        return None;
-    }
-    // Dropped dead letters have ended too.
-    let may_match_ended = filter.states.is_empty() || filter.states().any(|state| state == TriggerState::DeadLettered);
-    may_match_ended.then_some("triggers that have ended were not searched; add --history")
 }
 
 fn describe_gap(HistoryGap { topic, ended_before }: &HistoryGap) -> String {

@@ -6,7 +6,7 @@ use proto::v1::{ListOrder, ListRequest, ListResponse, Trigger, TriggerFilter, Tr
 use tables::message::{LocalizedMessage, warning_with_list};
 use tables::state_detail::StateDetail;
 
-use crate::common::failure::Failure;
+use crate::common::failure::{EXIT_PARTIAL_OR_UNHEALTHY, Failure};
 use crate::common::output::{Format, json_list, print_note, warn};
 use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Context, json, timestamp, when};
@@ -50,7 +50,7 @@ pub struct ListOptions {
     /// Only triggers that have failed an attempt or were snoozed, and will run again. Shows their last errors.
     #[arg(long, conflicts_with = "blocked")]
     retrying: bool,
-    /// Lets labels match ended triggers, and shows their labels and failures. The default order is then newest.
+    /// Shows the labels and failures of ended triggers too. The default order is then newest.
     #[arg(long)]
     history: bool,
     #[command(flatten)]
@@ -156,18 +156,6 @@ impl FilterOptions {
     }
 }
 
-impl ListOptions {
-    /// Returns whether to explain on standard error what was not searched. Scripts get such hints only if they ask for
-    /// history, and their output has no place for its coverage.
-    fn shows_hints(&self, format: Format) -> bool {
-        match format {
-            Format::Table if !self.quiet => true,
-            Format::Json if !self.quiet => false,
-            _ => self.history || self.running,
-        }
-    }
-}
-
 pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Failure> {
     let dead_letters = options.conditions.to_proto()?;
     let mut request = ListRequest {
@@ -208,7 +196,8 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
         progress_line = page.coverage.and_then(|coverage| ProgressLine::show(&coverage, pages, received));
     };
 
-    let hints = if options.shows_hints(context.out.format) { coverage::hints(&request, &last_page) } else { vec![] };
+    let hints = coverage::hints(&request, &last_page);
+    let has_gaps = last_page.coverage.as_ref().is_some_and(|coverage| !coverage.gaps.is_empty());
     let is_search = last_page.coverage.is_some();
     let next_page_token = Some(request.page_token.as_str()).filter(|token| !token.is_empty());
     if options.quiet {
@@ -249,7 +238,7 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
             print_note(context.out.format, &format!("there are more: {remedy}"));
         }
     }
-    Ok(0)
+    Ok(if has_gaps { EXIT_PARTIAL_OR_UNHEALTHY } else { 0 })
 }
 
 /// Names the triggers whose state has a detail, in one line for each detail.

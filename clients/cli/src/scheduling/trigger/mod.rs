@@ -61,6 +61,9 @@ pub enum TriggerSubcommand {
         expected: u64,
     },
     /// Lists triggers, by default in order of partition, topic, priority and due time.
+    ///
+    /// Labels find ended triggers too, unless --state excludes them. Exits with 5 if some of those could not be
+    /// searched.
     List(list::ListOptions),
     /// Explains why a trigger is waiting, and suggests what to do.
     ///

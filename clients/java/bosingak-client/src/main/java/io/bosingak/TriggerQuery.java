@@ -13,13 +13,9 @@ import java.util.Map;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /** Selects triggers. All conditions must match. */
 public final class TriggerQuery {
-    private static final Logger LOG = LoggerFactory.getLogger(TriggerQuery.class);
-
     private final Context context;
     private final List<String> labels = new ArrayList<>();
     private final Map<String, Object> filter = Json.object("label", labels);
@@ -40,7 +36,7 @@ public final class TriggerQuery {
         return set("state", List.of(states));
     }
 
-    /** Selects triggers that have the label. The key must not contain {@code =}. */
+    /** Selects triggers that have the label, including ended ones. The key must not contain {@code =}. */
     public TriggerQuery label(String key, String value) {
         Checks.require(!key.contains("="), "labels", "a key without \"=\", which a filter cannot express", key);
         labels.add(key + "=" + value);
@@ -62,10 +58,7 @@ public final class TriggerQuery {
         return set("dueTo", to);
     }
 
-    /**
-     * Returns triggers as {@link Bosingak#getWithHistory} does. Labels then match ended triggers too. If the stream may
-     * lack a match, it throws {@link IncompleteListException} after its last trigger.
-     */
+    /** Returns triggers as {@link Bosingak#getWithHistory} does. A search by label without a state implies it. */
     public TriggerQuery withHistory() {
         return set("withHistory", true);
     }
@@ -101,17 +94,18 @@ public final class TriggerQuery {
         return this;
     }
 
-    /** Returns the triggers, by default by partition, topic, priority and due time. Pages are read as needed. */
+    /**
+     * Returns the triggers, by default by partition, topic, priority and due time. Pages are read as needed. If the
+     * stream may lack a match, it throws {@link IncompleteListException} after its last trigger.
+     */
     public Stream<Trigger> stream() {
         boolean hasHistory = filter.containsKey("withHistory");
         return context.list("list", "triggers", filter, pageSize, "triggers", Trigger.class, page -> {
             Map<String, Object> coverage = Json.asObject(page.get("coverage"));
             if (!page.getOrDefault("nextPageToken", "").equals("")) {
                 onProgress.accept((Instant) Records.value(Instant.class, coverage.get("reached")));
-            } else if (hasHistory) {
+            } else if (hasHistory || !coverage.isEmpty()) {
                 requireComplete(coverage);
-            } else {
-                warnOfGaps(coverage);
             }
         });
     }
@@ -122,13 +116,6 @@ public final class TriggerQuery {
         boolean newLeader = Boolean.TRUE.equals(coverage.get("newLeader"));
         if (!gaps.isEmpty() || newLeader) {
             throw new IncompleteListException(gaps, newLeader);
-        }
-    }
-
-    private static void warnOfGaps(Map<String, Object> coverage) {
-        List<HistoryGap> gaps = gapsOf(coverage);
-        if (!gaps.isEmpty()) {
-            LOG.warn(new IncompleteListException(gaps, false).getMessage());
         }
     }
 

@@ -15,6 +15,7 @@ import io.bosingak.error.AlreadyExistsException;
 import io.bosingak.error.AlreadyFiredException;
 import io.bosingak.error.BatchException;
 import io.bosingak.error.BosingakException;
+import io.bosingak.error.IncompleteListException;
 import io.bosingak.error.InvalidException;
 import io.bosingak.error.NotFoundException;
 import io.bosingak.error.UnauthenticatedException;
@@ -63,6 +64,7 @@ public final class ConformanceDriver {
     // Errors are named by their class, so that the scenarios also check the classes.
     private static final Map<Class<?>, String> ERRORS = Map.of(
             InvalidException.class, "INVALID_FIELD",
+            IncompleteListException.class, "INCOMPLETE_LIST",
             NotFoundException.class, "NOT_FOUND",
             AlreadyExistsException.class, "ALREADY_EXISTS",
             AlreadyFiredException.class, "ALREADY_FIRED",
@@ -328,6 +330,8 @@ public final class ConformanceDriver {
     private Map<String, Object> list(Line command) {
         TriggerQuery query = client.list().topic(command.text("topic"));
         command.ifSet("blocked", query::blocked);
+        Json.asObject(command.fields().get("labels")).forEach((key, value) -> query.label(key, value.toString()));
+        command.optional("state").ifPresent(name -> query.state(Trigger.State.valueOf(name.toUpperCase(Locale.ROOT))));
         return Map.of("ids", query.stream().map(Trigger::id).toList());
     }
 

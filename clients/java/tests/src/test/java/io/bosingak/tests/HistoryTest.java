@@ -3,7 +3,6 @@ package io.bosingak.tests;
 import static io.bosingak.tests.Support.HOUR;
 import static io.bosingak.tests.Support.assertContains;
 import static io.bosingak.tests.Support.untilState;
-import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertNull;
@@ -18,8 +17,6 @@ import io.bosingak.model.HistoryGap;
 import io.bosingak.model.Trigger;
 import io.bosingak.worker.RetryException;
 import io.bosingak.worker.Worker;
-import java.io.ByteArrayOutputStream;
-import java.io.PrintStream;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -28,9 +25,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.parallel.Isolated;
 
-@Isolated("replaces System.err")
 class HistoryTest {
     @Test
     void failuresRunningJobsAndSearches() {
@@ -79,32 +74,14 @@ class HistoryTest {
         assertEquals(2, query.topic("kept").stream().count());
 
         TriggerQuery withoutHistory = client.list().label("customer", "42").state(Trigger.State.CANCELLED);
-        List<String> logged = logOfQueries(() -> {
-            assertEquals(1, withoutHistory.topic("kept").stream().count());
-            assertEquals(0, withoutHistory.topic("erased").stream().count());
-        });
-        assertEquals(1, logged.size());
-        assertContains(logged.get(0), "WARN");
-        assertContains(logged.get(0), incomplete.getMessage());
+        assertEquals(1, withoutHistory.topic("kept").stream().count());
+        assertThrows(IncompleteListException.class, withoutHistory.topic("erased").stream()::toList);
     }
 
     @Test
     void aNewLeaderOrMissingCoverageIsNotAnEmptyList() {
         assertContains(errorAfter(Json.object("coverage", Map.of("newLeader", true))), "new leader");
         assertContains(errorAfter(Map.of()), "all topics");
-    }
-
-    private static List<String> logOfQueries(Runnable queries) {
-        PrintStream original = System.err;
-        ByteArrayOutputStream captured = new ByteArrayOutputStream();
-        System.setErr(new PrintStream(captured, true, UTF_8));
-        try {
-            queries.run();
-        } finally {
-            System.setErr(original);
-        }
-        String log = captured.toString(UTF_8);
-        return log.lines().filter(line -> line.contains("TriggerQuery")).toList();
     }
 
     private static String errorAfter(Map<String, Object> page) {
