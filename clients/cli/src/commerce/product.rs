@@ -28,9 +28,8 @@ pub enum ProductSubcommand {
     },
     /// Lists products in order of partition and id.
     List {
-        /// The maximum number of results; 0 means no limit.
-        #[arg(long, default_value_t = 1_000, value_name = "N")]
-        limit: usize,
+        #[command(flatten)]
+        limit: paging::LimitOption,
     },
 }
 
@@ -93,6 +92,7 @@ pub async fn run(context: &mut Context, subcommand: ProductSubcommand) -> Result
             context.out.print_json_or_fields(&product, &detail_fields(&product))?;
         }
         ProductSubcommand::List { limit } => {
+            let limit = limit.for_output(&context.out);
             let request = ListProductsRequest { page_size: paging::page_size_for_limit(limit), ..Default::default() };
             let products = context.client.list_all_products(request);
             paging::print_stream(&mut context.out, "products", products, limit, table).await?;

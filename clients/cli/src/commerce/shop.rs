@@ -31,9 +31,8 @@ pub enum ShopSubcommand {
     },
     /// Lists shops in order of partition and id.
     List {
-        /// The maximum number of results; 0 means no limit.
-        #[arg(long, default_value_t = 1_000, value_name = "N")]
-        limit: usize,
+        #[command(flatten)]
+        limit: paging::LimitOption,
     },
     /// Registers a terminal and prints its secret. The secret is not stored and cannot be shown again.
     AddTerminal(ShopAndTerminalId),
@@ -82,6 +81,7 @@ pub async fn run(context: &mut Context, subcommand: ShopSubcommand) -> Result<u8
             print_shop(context, &details)?;
         }
         ShopSubcommand::List { limit } => {
+            let limit = limit.for_output(&context.out);
             let request = ListShopsRequest { page_size: paging::page_size_for_limit(limit), ..Default::default() };
             let shops = context.client.list_all_shops(request);
             paging::print_stream(&mut context.out, "shops", shops, limit, table).await?;

@@ -33,9 +33,8 @@ pub enum WalletSubcommand {
     Movements {
         /// The user id.
         user: String,
-        /// The maximum number of results; 0 means no limit.
-        #[arg(long, default_value_t = 1_000, value_name = "N")]
-        limit: usize,
+        #[command(flatten)]
+        limit: paging::LimitOption,
     },
     /// Takes money out of a wallet to undo a mistaken top-up.
     Debit(DebitOptions),
@@ -128,7 +127,8 @@ async fn debit(context: &mut Context, options: DebitOptions, is_payout: bool) ->
     Ok(response.wallet)
 }
 
-async fn list_movements(context: &mut Context, user_id: String, limit: usize) -> Result<u8, Failure> {
+async fn list_movements(context: &mut Context, user_id: String, limit: paging::LimitOption) -> Result<u8, Failure> {
+    let limit = limit.for_output(&context.out);
     let request = ListMovementsRequest { user_id, page_size: 1_000, ..Default::default() };
     let listing = paging::collect_pages(limit, async |_, page_token| {
         let page = context.client.send(ListMovementsRequest { page_token, ..request.clone() }).await?;
@@ -136,7 +136,7 @@ async fn list_movements(context: &mut Context, user_id: String, limit: usize) ->
     });
     let (movements, is_truncated) = listing.await?;
     context.out.print_json_or_table("movements", &movements, table)?;
-    paging::note_if_truncated(&context.out, is_truncated);
+    paging::warn_if_truncated(&context.out, is_truncated);
     Ok(0)
 }
 

@@ -8,7 +8,7 @@ use crate::common::failure::Failure;
 use crate::common::{Context, paging};
 
 pub async fn list_by_id(context: &Context) -> Result<BTreeMap<String, Series>, Failure> {
-    let (series, _) = paging::collect_pages(0, async |page_size, page_token| {
+    let (series, _) = paging::collect_pages(paging::UNLIMITED, async |page_size, page_token| {
         let request = ListSeriesRequest { namespace: context.namespace.clone(), page_size, page_token };
         let page = context.client.send(request).await?;
         Ok((page.series, page.next_page_token))

@@ -33,8 +33,7 @@ pub async fn run(
         key.as_ref().is_none_or(|key| *key == entry.key_id) && entry.method.to_lowercase().contains(&method)
     };
     let from = Some(parse_since(&since)?);
-    // A limit of 0 reads all pages.
-    let listing = paging::collect_pages(0, async |page_size, page_token| {
+    let listing = paging::collect_pages(paging::UNLIMITED, async |page_size, page_token| {
         let page = context.client.send(ListAuditRequest { since: from, page_size, page_token }).await?;
         Ok((page.entries.into_iter().filter(matches).collect(), page.next_page_token))
     });

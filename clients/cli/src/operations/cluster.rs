@@ -13,7 +13,7 @@ use proto::admin::v1::{
 };
 
 use crate::common::failure::{EXIT_PARTIAL_OR_UNHEALTHY, Failure};
-use crate::common::output::{Output, print_note};
+use crate::common::output::{Output, print_note, warn};
 use crate::common::table::{Table, escape_controls};
 use crate::common::{ConfirmOption, Context, json, plural, timestamp};
 use crate::operations::rebalance;
@@ -40,9 +40,9 @@ pub enum ClusterSubcommand {
         /// Queries only this node (default: all nodes).
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "NODE")]
         node: u64,
-        /// The maximum number of results, up to 10,000.
-        #[arg(long, default_value_t = 100, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
-        limit: u32,
+        /// The maximum number of results, up to 10,000 (default: 100 in a table, and otherwise 10,000).
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+        limit: Option<u32>,
     },
     /// Copies all data of the running cluster into a directory on this machine. Key files are not included.
     Backup {
@@ -129,6 +129,7 @@ pub async fn run(context: &mut Context, subcommand: ClusterSubcommand) -> Result
     match subcommand {
         ClusterSubcommand::Status => return run_status(context).await,
         ClusterSubcommand::Late { past_target, node, limit } => {
+            let limit = limit.unwrap_or(if context.out.is_json() { 10_000 } else { 100 });
             return list_late(context, ListLateRequest { node, limit, only_past_target: past_target }).await;
         }
         ClusterSubcommand::Backup { dir } => return crate::operations::backup::run(context, &dir).await,
@@ -441,7 +442,11 @@ fn leader_cell(partition: &PartitionStatus) -> String {
 }
 
 async fn list_late(context: &mut Context, request: ListLateRequest) -> Result<u8, Failure> {
+    let limit = request.limit as usize;
     let response = context.client.list_late(request).await?;
+    if response.triggers.len() >= limit {
+        warn(context.out.format, "there may be more: raise --limit, or narrow the list with --node or --past-target");
+    }
     if context.out.is_json() {
         // `None`: the list has no next page.
         context.out.write_json_list("triggers", json::to_values(&response.triggers)?, None)?;

@@ -26,9 +26,8 @@ pub enum DeadLetterSubcommand {
         /// The order of the list.
         #[arg(long, value_enum, ignore_case = true, default_value_t)]
         order: OrderOption,
-        /// The maximum number of results; 0 means no limit.
-        #[arg(long, default_value_t = 1_000, value_name = "N")]
-        limit: usize,
+        #[command(flatten)]
+        limit: paging::LimitOption,
     },
     /// Counts dead letters by topic and error. Errors that differ only in ids, times and long numbers are one group.
     Summary {
@@ -108,8 +107,9 @@ async fn list(
     topic: Option<String>,
     conditions: DeadLetterConditions,
     order: OrderOption,
-    limit: usize,
+    limit: paging::LimitOption,
 ) -> Result<u8, Failure> {
+    let limit = limit.for_output(&context.out);
     let DeadLetterFilter { error_contains, error_group, died_from, died_to } =
         conditions.to_proto()?.unwrap_or_default();
     let dead_letters = context.client.list_all_dead_letters(ListDeadLettersRequest {
@@ -151,7 +151,7 @@ async fn summary(
     if total.at_least {
         let text =
             "only the oldest dead letters were read, so there may be more: narrow it with --topic or --died-from";
-        print_note(context.out.format, text);
+        warn(context.out.format, text);
     }
     Ok(0)
 }

@@ -151,6 +151,18 @@ fn lists_stop_at_their_limit_and_print_a_page_token() {
     assert!(text(&output.stderr).contains("--page-token 4"), "{}", text(&output.stderr));
     let output = run(&["trigger", "list", "--limit", "4", "-o", "jsonl"]);
     assert_eq!(text(&output.stdout).lines().count(), 4);
+    assert!(text(&output.stderr).contains("--page-token 4"), "{}", text(&output.stderr));
+}
+
+#[test]
+fn only_a_table_has_a_default_limit() {
+    for (format, count) in
+        [("--output=table", 1_000), ("--output=json", 1_200), ("--output=jsonl", 1_200), ("-q", 1_200)]
+    {
+        let output = run(&["trigger", "list", "--topic", "long", format]);
+        assert_eq!(text(&output.stdout).matches("선물-").count(), count, "{format}");
+        assert_eq!(text(&output.stderr).contains("there may be more"), count < 1_200, "{format}");
+    }
 }
 
 #[test]

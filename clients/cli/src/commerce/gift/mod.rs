@@ -56,9 +56,8 @@ pub enum GiftSubcommand {
         /// Only gifts with this send date in Korean time, such as 2027-02-14.
         #[arg(long, value_parser = parse_day)]
         day: Option<jiff::civil::Date>,
-        /// The maximum number of results; 0 means no limit.
-        #[arg(long, default_value_t = 1_000, value_name = "N")]
-        limit: usize,
+        #[command(flatten)]
+        limit: paging::LimitOption,
     },
     /// Lists the gifts whose sender or current recipient has a phone number.
     Find(support::FindOptions),
@@ -103,9 +102,8 @@ pub enum GiftSubcommand {
     Redeem(redeem::RedeemOptions),
     /// Lists the gifts that need manual review, with the reason.
     Attention {
-        /// The maximum number of results; 0 means no limit.
-        #[arg(long, default_value_t = 1_000, value_name = "N")]
-        limit: usize,
+        #[command(flatten)]
+        limit: paging::LimitOption,
     },
     /// Records whether a gift in the state SEND_UNKNOWN was sent. A gift that was not sent is refunded.
     Resolve {
@@ -178,12 +176,14 @@ pub async fn run(context: &mut Context, subcommand: GiftSubcommand) -> Result<u8
         GiftSubcommand::Summary { due } => summary::run(context, due).await,
         // Unlike SearchGifts, ListGifts is open to end users, and rejects an empty sender.
         GiftSubcommand::List { sender: Some(sender_id), shop: None, day: None, limit } => {
+            let limit = limit.for_output(&context.out);
             let request =
                 ListGiftsRequest { sender_id, page_size: paging::page_size_for_limit(limit), ..Default::default() };
             let gifts = context.client.list_all_gifts(request);
             paging::print_stream(&mut context.out, "gifts", gifts, limit, show::table).await.map(|()| 0)
         }
         GiftSubcommand::List { sender, shop, day, limit } => {
+            let limit = limit.for_output(&context.out);
             let time_on_day =
                 |time: &str| day.map(|day| when::parse_as_timestamp("--day", &format!("{day} {time}"))).transpose();
             let request = SearchGiftsRequest {
@@ -217,6 +217,7 @@ pub async fn run(context: &mut Context, subcommand: GiftSubcommand) -> Result<u8
         GiftSubcommand::Open { link } => open(context, &link).await,
         GiftSubcommand::Redeem(options) => redeem::run(context, options).await,
         GiftSubcommand::Attention { limit } => {
+            let limit = limit.for_output(&context.out);
             let request = ListAttentionRequest { page_size: paging::page_size_for_limit(limit), ..Default::default() };
             let gifts = context.client.list_all_attention(request);
             paging::print_stream(&mut context.out, "gifts", gifts, limit, show::review_table).await.map(|()| 0)

@@ -12,9 +12,8 @@ use crate::common::{ConfirmOption, Context, money, paging};
 pub struct FindOptions {
     /// The phone number, such as 010-1234-5678 or "+82 10 1234 5678".
     phone: String,
-    /// The maximum number of results; 0 means no limit.
-    #[arg(long, default_value_t = 1_000, value_name = "N")]
-    limit: usize,
+    #[command(flatten)]
+    limit: paging::LimitOption,
 }
 
 #[derive(Args)]
@@ -48,6 +47,7 @@ pub struct RefundOptions {
 }
 
 pub async fn find(context: &mut Context, FindOptions { phone, limit }: FindOptions) -> Result<u8, Failure> {
+    let limit = limit.for_output(&context.out);
     let request = FindGiftsRequest { phone, page_size: paging::page_size_for_limit(limit), ..Default::default() };
     let gifts = context.client.find_all_gifts(request);
     // "gifts" is the key of the list in JSON output.

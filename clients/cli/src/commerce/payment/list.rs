@@ -18,9 +18,8 @@ pub struct ListOptions {
     /// Only the payments of this sale's orders.
     #[arg(long, value_name = "SALE")]
     sale: Option<String>,
-    /// The maximum number of results; 0 means no limit.
-    #[arg(long, default_value_t = 1_000, value_name = "N")]
-    limit: usize,
+    #[command(flatten)]
+    limit: paging::LimitOption,
 }
 
 pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Failure> {
@@ -29,7 +28,7 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
         (_, true) => PaymentState::InProgress,
         _ => PaymentState::Unspecified,
     };
-    let limit = paging::unlimited_if_zero(options.limit);
+    let limit = options.limit.for_output(&context.out);
     let sale_id = options.sale.unwrap_or_default();
     let mut request = ListPaymentsRequest { state: state.into(), sale_id, page_size: 1_000, ..Default::default() };
     let mut payments = Vec::new();

@@ -32,8 +32,7 @@ use proto::sale::v1::{
 
 use crate::common::Context;
 use crate::common::failure::Failure;
-use crate::common::output::print_note;
-use crate::common::paging::collect_pages;
+use crate::common::paging::{self, collect_pages};
 
 #[derive(Subcommand)]
 pub enum SaleSubcommand {
@@ -48,9 +47,8 @@ pub enum SaleSubcommand {
     },
     /// Lists sales in order of partition and id.
     List {
-        /// The maximum number of results; 0 means no limit.
-        #[arg(long, default_value_t = 1_000, value_name = "N")]
-        limit: usize,
+        #[command(flatten)]
+        limit: paging::LimitOption,
     },
     /// Lists the dates of a concert with their free seats and price classes.
     Shows {
@@ -158,7 +156,8 @@ fn item_ids_of_show(sale: &Sale, option_name: &str, show: &str) -> Result<Vec<St
     Ok(ids)
 }
 
-async fn list(context: &mut Context, limit: usize) -> Result<u8, Failure> {
+async fn list(context: &mut Context, limit: paging::LimitOption) -> Result<u8, Failure> {
+    let limit = limit.for_output(&context.out);
     let client = context.client.clone();
     let listing = collect_pages(limit, async |page_size, page_token| {
         let request = ListSalesRequest { page_size, page_token, ..Default::default() };
@@ -167,13 +166,6 @@ async fn list(context: &mut Context, limit: usize) -> Result<u8, Failure> {
     });
     let (sales, has_more) = listing.await?;
     context.out.print_json_or_table("sales", &sales, view::table)?;
-    print_note_if_truncated(context, has_more);
+    paging::warn_if_truncated(&context.out, has_more);
     Ok(0)
-}
-
-/// Prints a note if `--limit` may have left items out.
-fn print_note_if_truncated(context: &Context, has_more: bool) {
-    if has_more {
-        print_note(context.out.format, "there may be more: --limit 0 for all");
-    }
 }

@@ -8,10 +8,10 @@ use proto::sale::v1::{
 use tables::events::stored_text_to_english;
 pub(super) use tables::orders::{is_voucher_used, order_state_name};
 
-use super::{export, print_note_if_truncated, refund};
+use super::{export, refund};
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
-use crate::common::paging::collect_pages;
+use crate::common::paging::{self, collect_pages};
 use crate::common::table::{Table, escape_controls};
 use crate::common::{Context, json, money, timestamp};
 
@@ -102,9 +102,8 @@ pub enum OrderSubcommand {
         /// Only orders that need manual review, from all sales.
         #[arg(long, conflicts_with_all = ["user", "sale"])]
         attention: bool,
-        /// The maximum number of results; 0 means no limit.
-        #[arg(long, default_value_t = 1_000, value_name = "N")]
-        limit: usize,
+        #[command(flatten)]
+        limit: paging::LimitOption,
     },
 }
 
@@ -168,10 +167,11 @@ pub async fn run(context: &mut Context, subcommand: OrderSubcommand) -> Result<u
         OrderSubcommand::Watch { sale, id } => watch(context, sale, id).await?,
         OrderSubcommand::Export { sale } if context.out.is_json() => {
             // All orders of the sale: of any user, not only those that need manual review, and without a limit.
-            return list(context, String::new(), sale, false, 0).await;
+            return list(context, String::new(), sale, false, paging::UNLIMITED).await;
         }
         OrderSubcommand::Export { sale } => return export::run(context, &sale).await,
         OrderSubcommand::List { user, sale, attention, limit } => {
+            let limit = limit.for_output(&context.out);
             return list(context, user, sale, attention, limit).await;
         }
     }
@@ -339,7 +339,7 @@ async fn list(
     });
     let (orders, has_more) = listing.await?;
     context.out.print_json_or_table("orders", &orders, table)?;
-    print_note_if_truncated(context, has_more);
+    paging::warn_if_truncated(&context.out, has_more);
     Ok(0)
 }
 

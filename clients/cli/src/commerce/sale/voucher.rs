@@ -11,10 +11,10 @@ use proto::sale::v1::{
 };
 
 use super::order::{self, format_code_in_groups, seat_or_balance, voucher_state_name};
-use super::{print_note_if_truncated, settings};
+use super::settings;
 use crate::common::failure::Failure;
 use crate::common::operation_id::warn_of_reused_id;
-use crate::common::paging::collect_pages;
+use crate::common::paging::{self, collect_pages};
 use crate::common::table::{Table, escape_controls};
 use crate::common::{ConfirmOption, Context, json, money, timestamp};
 
@@ -36,18 +36,16 @@ pub enum VoucherSubcommand {
     },
     /// Lists the uses of a voucher, the newest first. Reads its code from standard input.
     Uses {
-        /// The maximum number of results; 0 means no limit.
-        #[arg(long, default_value_t = 1_000, value_name = "N")]
-        limit: usize,
+        #[command(flatten)]
+        limit: paging::LimitOption,
     },
     /// Lists the vouchers that a user can use now, with their codes.
     List {
         /// The id of the user.
         #[arg(long, value_name = "ID")]
         user: String,
-        /// The maximum number of results; 0 means no limit.
-        #[arg(long, default_value_t = 1_000, value_name = "N")]
-        limit: usize,
+        #[command(flatten)]
+        limit: paging::LimitOption,
     },
     /// Moves the expiry of an order's vouchers to a later time, also after they have expired. For operators.
     Extend(ExtendOptions),
@@ -193,7 +191,8 @@ async fn use_voucher(context: &mut Context, code: String, options: UseOptions) -
     )
 }
 
-async fn list_uses(context: &mut Context, code: String, limit: usize) -> Result<(), Failure> {
+async fn list_uses(context: &mut Context, code: String, limit: paging::LimitOption) -> Result<(), Failure> {
+    let limit = limit.for_output(&context.out);
     let client = context.client.clone();
     let listing = collect_pages(limit, async |page_size, page_token| {
         let request = ListVoucherUsesRequest { code: code.clone(), page_size, page_token, ..Default::default() };
@@ -201,6 +200,7 @@ async fn list_uses(context: &mut Context, code: String, limit: usize) -> Result<
         Ok((page.uses, page.next_page_token))
     });
     let (uses, has_more) = listing.await?;
+    paging::warn_if_truncated(&context.out, has_more);
     if context.out.is_json() {
         // `None`: the output has no page token.
         return context.out.write_json_list("uses", json::to_values(&uses)?, None);
@@ -214,11 +214,11 @@ async fn list_uses(context: &mut Context, code: String, limit: usize) -> Result<
         table.add_row([voucher_use.number.to_string(), at, voucher_use.shop, voucher_use.key_id, amount, returned]);
     }
     context.out.write_table(&table)?;
-    print_note_if_truncated(context, has_more);
     Ok(())
 }
 
-async fn list(context: &mut Context, user: String, limit: usize) -> Result<(), Failure> {
+async fn list(context: &mut Context, user: String, limit: paging::LimitOption) -> Result<(), Failure> {
+    let limit = limit.for_output(&context.out);
     let client = context.client.clone();
     let listing = collect_pages(limit, async |page_size, page_token| {
         let request = ListVouchersRequest { user_id: user.clone(), page_size, page_token, ..Default::default() };
@@ -226,6 +226,7 @@ async fn list(context: &mut Context, user: String, limit: usize) -> Result<(), F
         Ok((page.vouchers, page.next_page_token))
     });
     let (mut vouchers, has_more) = listing.await?;
+    paging::warn_if_truncated(&context.out, has_more);
     // The server sorts each page only.
     vouchers.sort_by_key(|entry| {
         entry.voucher.as_ref().and_then(|voucher| voucher.expires_at).map_or(i64::MAX, |at| at.seconds)
@@ -243,7 +244,6 @@ async fn list(context: &mut Context, user: String, limit: usize) -> Result<(), F
         table.add_row([code, entry.sale_id, entry.order_id, number, item, starts, ends, seat_or_balance(&voucher)]);
     }
     context.out.write_table(&table)?;
-    print_note_if_truncated(context, has_more);
     Ok(())
 }
 

@@ -30,9 +30,8 @@ pub enum SeriesSubcommand {
     },
     /// Lists series in order of partition and id.
     List {
-        /// The maximum number of results; 0 means no limit.
-        #[arg(long, default_value_t = 1_000, value_name = "N")]
-        limit: usize,
+        #[command(flatten)]
+        limit: paging::LimitOption,
     },
     /// Pauses a series. Triggers that it has already scheduled still run.
     Pause {
@@ -127,7 +126,7 @@ pub async fn run(context: &mut Context, subcommand: SeriesSubcommand) -> Result<
             let response = client.send(GetSeriesRequest { id, ..Default::default() }).await?;
             show::print_details(context, &response.series.unwrap_or_default()).await?;
         }
-        SeriesSubcommand::List { limit } => list(context, paging::unlimited_if_zero(limit)).await?,
+        SeriesSubcommand::List { limit } => list(context, limit).await?,
         SeriesSubcommand::Pause { id } => {
             let response = client.send(PauseSeriesRequest { id, ..Default::default() }).await?;
             print_state(context, response.series, response.replayed)?;
@@ -190,7 +189,8 @@ fn print_state(context: &mut Context, series: Option<Series>, is_unchanged: bool
     print(context, &series, &format!("{}{replay_note}", show::describe_state(&series)))
 }
 
-async fn list(context: &mut Context, limit: usize) -> Result<(), Failure> {
+async fn list(context: &mut Context, limit: paging::LimitOption) -> Result<(), Failure> {
+    let limit = limit.for_output(&context.out);
     let mut series = Vec::new();
     let mut page_token = String::new();
     loop {

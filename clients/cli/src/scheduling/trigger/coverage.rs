@@ -14,7 +14,7 @@ pub struct ProgressLine;
 
 impl ProgressLine {
     /// Shows the line, if standard error is a terminal.
-    pub fn show(coverage: &ListCoverage, pages: u64, found: u32) -> Option<Self> {
+    pub fn show(coverage: &ListCoverage, pages: u64, found: usize) -> Option<Self> {
         std::io::stderr().is_terminal().then(|| {
             let reached = coverage.reached.map(|time| format!(", at {}", timestamp::format(Some(time))));
             // A failed write to stderr cannot be reported anywhere.

@@ -9,13 +9,10 @@ use tables::state_detail::StateDetail;
 use crate::common::failure::{EXIT_PARTIAL_OR_UNHEALTHY, Failure};
 use crate::common::output::{Format, json_list, print_note, warn};
 use crate::common::table::{Table, escape_controls, truncate_to_width};
-use crate::common::{Context, json, timestamp, when};
+use crate::common::{Context, json, paging, timestamp, when};
 use crate::scheduling::trigger::coverage::{self, ProgressLine};
 use crate::scheduling::trigger::dead_letter_conditions::DeadLetterConditions;
 use crate::scheduling::trigger::{detail_name, format_payload_of, format_state, history};
-
-/// The maximum number of triggers in one call.
-const PAGE_SIZE_MAX: u32 = 1_000;
 
 /// A filter for triggers.
 #[derive(clap::Args, Debug, Default)]
@@ -58,9 +55,8 @@ pub struct ListOptions {
     /// The order of the list.
     #[arg(long, value_enum, ignore_case = true, default_value_t, default_value_if("history", "true", "newest"))]
     order: OrderOption,
-    /// The maximum number of results; 0 means no limit.
-    #[arg(long, default_value_t = 1_000, value_name = "N")]
-    limit: u32,
+    #[command(flatten)]
+    limit: paging::LimitOption,
     /// Continues an earlier list from the token that it printed.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "TOKEN")]
     page_token: String,
@@ -168,29 +164,26 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
         ..ListRequest::default()
     };
     let mut triggers: Vec<Trigger> = Vec::new();
-    let mut received = 0u32;
+    let limit = if options.quiet { options.limit.for_script() } else { options.limit.for_output(&context.out) };
+    let mut received = 0;
     let mut pages = 0;
     let mut progress_line = None;
     // Pages end where the limit does, so that the token continues right after what was printed.
     let last_page = loop {
-        request.page_size = match options.limit {
-            0 => PAGE_SIZE_MAX,
-            limit => limit.saturating_sub(received).clamp(1, PAGE_SIZE_MAX),
-        };
+        request.page_size = paging::page_size_for_limit(limit - received);
         let mut page = context.client.list(request.clone()).await?;
         drop(progress_line);
         pages += 1;
-        received = received.saturating_add(u32::try_from(page.triggers.len()).unwrap_or(u32::MAX));
+        received += page.triggers.len();
         triggers.append(&mut page.triggers);
         request.page_token.clone_from(&page.next_page_token);
-        let is_at_limit = options.limit > 0 && received >= options.limit;
         // Stream the lines of a long list, without waiting for its end.
         if context.out.format == Format::Jsonl && !options.quiet {
             for trigger in triggers.drain(..) {
                 context.out.write_json_line_and_flush(&json::to_value(&trigger)?)?;
             }
         }
-        if is_at_limit || request.page_token.is_empty() {
+        if received >= limit || request.page_token.is_empty() {
             break page;
         }
         progress_line = page.coverage.and_then(|coverage| ProgressLine::show(&coverage, pages, received));
@@ -235,7 +228,7 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
         if is_search {
             warn(context.out.format, &format!("the search is unfinished: {remedy}"));
         } else {
-            print_note(context.out.format, &format!("there are more: {remedy}"));
+            warn(context.out.format, &format!("there may be more: {remedy}"));
         }
     }
     Ok(if has_gaps { EXIT_PARTIAL_OR_UNHEALTHY } else { 0 })

@@ -197,7 +197,7 @@ impl SchedulerService for Fake {
         ok(CloseChildrenResponse { child_counts: Some(counts) })
     }
 
-    /// Lists five triggers in pages. Only the topic "searched" has history.
+    /// Lists five triggers in pages, or 1,200 of the topic "long". Only the topic "searched" has history.
     async fn list(&self, request: Request<ListRequest>) -> Answer<ListResponse> {
         let request = request.into_inner();
         if request.filter.as_ref().is_some_and(|filter| filter.topic == "searched") {
@@ -210,9 +210,11 @@ impl SchedulerService for Fake {
             let triggers = ["blocked", "retrying", "failing", "blocking", "dropped", "x"].map(example).into();
             return ok(ListResponse { triggers, ..Default::default() });
         }
+        let is_long = request.filter.as_ref().is_some_and(|filter| filter.topic == "long");
+        let (total, page_size_max) = if is_long { (1_200, 1_000) } else { (5, 3) };
         let from: u32 = request.page_token.parse().unwrap_or(0);
-        let to = (from + request.page_size.min(3)).min(5);
-        let next = if to < 5 { to.to_string() } else { String::new() };
+        let to = (from + request.page_size.min(page_size_max)).min(total);
+        let next = if to < total { to.to_string() } else { String::new() };
         let asked = request.filter.and_then(|filter| filter.states.first().copied());
         let state = asked.unwrap_or(TriggerState::Scheduled.into());
         let triggers = (from..to).map(|n| Trigger { state, ..trigger(&format!("선물-{n}")) }).collect();
