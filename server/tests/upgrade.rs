@@ -261,6 +261,20 @@ async fn the_features_of_the_previous_release_work_on_older_data_while_a_member_
     assert_eq!(leader.local_replica_feature_level(), PREVIOUS_RELEASE_LEVEL);
     assert!(matches!(require_feature_level(&leader, FEATURE_LEVEL), Err(Error::UpgradeUnfinished { .. })));
     drop(leader);
+
+    // A node of the previous release would replace any generation.
+    let conditional = v1::ScheduleRequest {
+        if_exists: v1::IfExists::Replace.into(),
+        expected_generation: 1,
+        ..crate::support::after("new", "t", std::time::Duration::ZERO)
+    };
+    let mut client = SchedulerServiceClient::new(channel);
+    let single = client.schedule(conditional.clone()).await.unwrap_err();
+    assert!(single.message().contains("upgrade"), "{single}");
+    let transaction = v1::TransactRequest { operations: vec![conditional.clone().into()], ..Default::default() };
+    assert_eq!(client.transact(transaction).await.unwrap_err().message(), single.message());
+    let batch = client.batch_schedule(v1::BatchScheduleRequest { items: vec![conditional] }).await;
+    assert!(format!("{batch:?}").contains(single.message()), "{batch:?}");
     join_all(servers.map(Server::stop_without_handover)).await;
 }
 

@@ -58,6 +58,9 @@ pub struct Schedule {
     /// Its topic's default deadline does not bind it. Ignored below feature level 8.
     #[prost(bool, tag = "23")]
     pub ignores_default_deadline: bool,
+    /// The generation that a replacement or restart must find, or 0 for none. Ignored below feature level 8.
+    #[prost(uint64, tag = "16")]
+    pub expected_generation: u64,
 }
 
 /// A due time as requested, before apply resolves it.

@@ -8,6 +8,7 @@ mod commands;
 mod deadlines;
 mod kept_rows;
 mod linked;
+mod replacements;
 mod successors;
 
 use std::path::{Path, PathBuf};
@@ -611,6 +612,7 @@ fn golden_bytes_survive_a_round_trip() {
     linked::child_index(&mut golden);
     linked::old_tables(&mut golden);
     campaigns::rows(&mut golden);
+    replacements::entries(&mut golden);
     deadlines::rows_and_entries(&mut golden);
     successors::rows_and_entries(&mut golden);
     kept_rows::rows(&mut golden);

@@ -129,6 +129,8 @@ crate::define_apply_rules! {
         LimitExpiredLeases,
         /// A handler may ask for a delay of 30 days, instead of one day.
         LongHandlerDelays,
+        /// REPLACE and RESTART may require a generation.
+        ReplaceExpectsGeneration,
         /// A trigger's list of failures stores each error once.
         StoreRepeatedErrorsOnce,
         /// A deadline counts from the requested due time, and binds every attempt and every bulk requeue. A topic may

@@ -47,6 +47,28 @@ fn replace_answered_twice() {
     assert!(matches!(replica.one(9 * DAY, replace(Bytes::new(), "x")), Reply::Refused(Refusal::AlreadyFired(_))));
 }
 
+#[test]
+fn a_replacement_can_require_a_generation() {
+    let expecting = |expected_generation, number, payload| {
+        let request_id = request(number, 1_000);
+        CommandKind::Schedule(Schedule { expected_generation, request_id, ..with("a", IfExists::Replace, payload) })
+    };
+    let mut replica = Partition::default();
+    assert_eq!(replica.one(1_000, expecting(7, 1, "missing")), Reply::Refused(Refusal::NotFound));
+    let first = receipt(&replica.one(1_000, expecting(0, 2, "one"))).generation.number();
+    let second = receipt(&replica.one(1_000, expecting(first, 3, "second"))).generation.number();
+
+    let duplicate = replica.one(1_000, expecting(first, 3, "second"));
+    assert!(matches!(duplicate, Reply::KeptOrReplaced { replayed: true, .. }), "{duplicate:?}");
+    let outdated = replica.one(1_000, expecting(first, 4, "outdated"));
+    assert_eq!(outdated, Reply::Refused(Refusal::VersionMismatch { expected: first, found: second }));
+    assert_eq!(payload(&replica, "a"), "second");
+
+    let mut upgrading = Partition::default();
+    upgrading.apply_bytes(1, entry_at_level(7, 1_000, vec![expecting(7, 1, "one")])).unwrap();
+    assert_eq!(payload(&upgrading, "a"), "one", "a node of the previous release ignores the field");
+}
+
 /// Fails if the operations before a rejected one are not rolled back.
 #[test]
 fn all_or_nothing() {

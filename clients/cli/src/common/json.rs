@@ -1,8 +1,9 @@
-//! Converts protocol messages to JSON. The output is the API's own JSON form, in camelCase.
+//! Converts protocol messages to and from JSON. The output is the API's own JSON form, in camelCase.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use prost::Name;
+use protojson::{Member, RawJson};
 use serde_json::Value;
 
 use crate::common::failure::Failure;
@@ -19,6 +20,20 @@ pub fn to_value<M: Name>(message: &M) -> Result<Value, Failure> {
 /// Converts each message as [`to_value`] does.
 pub fn to_values<M: Name>(messages: &[M]) -> Result<Vec<Value>, Failure> {
     messages.iter().map(to_value).collect()
+}
+
+/// Converts an object of the user's input to a message, without the members that are named in `ignored`.
+pub fn parse_object_except<M: Name + Default>(object: RawJson<'_>, ignored: &[&str]) -> Result<M, Failure> {
+    // Some programs write an empty `payload` beside `payloadText`.
+    let has_text = object.get("payloadText").map_err(failure)?.is_some();
+    let is_left_out =
+        |(name, value): &Member<'_>| has_text && name == "payload" && value.decode_string() == Ok(Some("".into()));
+    let members = object.members_except(ignored).map_err(failure)?.filter(|member| !is_left_out(member));
+    protojson::message_from_object_members(members).map_err(failure)
+}
+
+pub fn failure(error: protojson::Error) -> Failure {
+    Failure::error(error.to_string())
 }
 
 /// Converts JSON to a message, and rejects unknown fields.

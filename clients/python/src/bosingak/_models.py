@@ -310,7 +310,7 @@ class Trigger(Work):
 
     `failures` counts the failed attempts. `delivered` is true while a worker holds it; watches do not report this.
     `unreadable` is true if the payload is encrypted with a key that the node lacks. `payload` is then empty.
-    `retry` has durations in seconds, and shows a `jitter_percent` of 0 as None.
+    `retry` has durations in seconds.
 
     `output` is set when the trigger completes, `progress` while an attempt runs, and `blocked` while its links keep it
     from firing. `blocks_others` marks a dead letter that other triggers wait for. The links have the names of the

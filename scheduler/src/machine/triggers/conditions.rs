@@ -18,14 +18,14 @@ use crate::machine::topics::numbers::find_or_create_topic;
 use crate::machine::writer::{IdRecordWithState, remember_first_generation_and_due};
 use crate::machine::{ApplyContext, CommandError, PartitionWriter, check, invalid};
 use crate::record::{PastRequestAndReply, StoredReceipt};
-use crate::reply::Reply;
+use crate::reply::{Refusal, Reply};
 use crate::state::trigger_state::{TriggerState, scheduled_receipt};
 use crate::upgrade::ApplyRule;
 
 use super::schedule::{build_trigger, resolve_due};
 use super::successor::failures_to_inherit;
 use super::taken_id::reject_if_in_other_topic;
-use super::target::require_unfired;
+use super::target::{require_generation, require_unfired};
 
 impl ApplyContext<'_, '_> {
     /// Creates a trigger, or applies `if_exists` to the existing one.
@@ -64,6 +64,8 @@ impl ApplyContext<'_, '_> {
         let request_id = take(&mut command.request_id);
         let fingerprint = command.fingerprint;
         self.deduplication_window.reject_malformed_or_too_old(&request_id)?;
+        let expected_generation =
+            if self.partition.has(ApplyRule::ReplaceExpectsGeneration) { command.expected_generation } else { 0 };
         let reply = match lookup {
             Some(lookup) => {
                 match self.deduplication_window.reply_if_duplicate(
@@ -73,9 +75,13 @@ impl ApplyContext<'_, '_> {
                     fingerprint,
                 )? {
                     Some(original_reply) => return Ok(original_reply.into_schedule_reply(command.local_time)),
-                    None => self.replace_existing(lookup, command)?,
+                    None => {
+                        require_generation(&lookup.record, expected_generation)?;
+                        self.replace_existing(lookup, command)?
+                    }
                 }
             }
+            None if expected_generation != 0 => return Err(Refusal::NotFound.into()),
             None => self.create_or_replay(None, command, hash, TopicCreationLimits::Normal)?,
         };
         self.remember_reply(hash, &request_id, RequestKind::Replace, fingerprint, &reply)?;

@@ -39,7 +39,7 @@ pub fn trigger_to_proto(partition: &Partition, mut view: TriggerView) -> v1::Tri
     let links = content.links.map(|links| *links).unwrap_or_default();
     let mut dependencies: Vec<_> = links.dependencies.into_iter().map(dependency_to_proto).collect();
     dependencies.iter_mut().for_each(|dependency| dependency.output = decrypt(std::mem::take(&mut dependency.output)));
-    let retry = content.retry.map(if view.history.is_some() { retry_policy_to_request } else { retry_policy_to_proto });
+    let retry = content.retry.map(retry_policy_to_request);
     let late = nonzero_duration(content.dead_letter_lateness_ms)
         .map(|later| v1::LatePolicy { skip_when_later_than: Some(later) });
     let fired = view.receipt.fired.is_some() || !matches!(view.state, TriggerStatus::Scheduled);
@@ -136,18 +136,16 @@ pub fn history_level_to_proto(level: HistoryLevel) -> v1::HistoryLevel {
 
 /// Converts a policy so that a request can repeat it. There, a jitter of 0 would mean that it is not set.
 pub fn retry_policy_to_request(retry: scheduler::command::RetryPolicy) -> v1::RetryPolicy {
-    let policy = retry_policy_to_proto(retry);
-    let jitter_percent = if retry.jitter_percent_plus_one == 1 { proto::NONE } else { policy.jitter_percent };
-    v1::RetryPolicy { jitter_percent, ..policy }
-}
-
-fn retry_policy_to_proto(retry: scheduler::command::RetryPolicy) -> v1::RetryPolicy {
     v1::RetryPolicy {
         max_attempts: retry.max_attempts,
         initial_backoff: nonzero_duration(retry.initial_backoff_ms),
         max_backoff: nonzero_duration(retry.max_backoff_ms),
         multiplier_percent: retry.multiplier_percent,
-        jitter_percent: retry.jitter_percent_plus_one.saturating_sub(1),
+        jitter_percent: match retry.jitter_percent_plus_one {
+            0 => 0,
+            1 => proto::NONE,
+            percent_plus_one => percent_plus_one - 1,
+        },
     }
 }
 

@@ -33,7 +33,7 @@ pub use requests::{
     ValidatedSchedule, cancel_command, close_children_command, drop_dead_letter_command, parse_when, requeue_command,
     reschedule_command, run_now_command, updated_topic_settings, validate_schedule,
 };
-pub(crate) use requests::{parse_priority, parse_retry_policy};
+pub(crate) use requests::{level_needed_for_schedule, parse_priority, parse_retry_policy};
 pub use topics::topic_to_proto;
 pub use transact::transact_command;
 

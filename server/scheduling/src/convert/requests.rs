@@ -10,6 +10,7 @@ use node::wire::{DurationBoundsMs, delay_from_proto, local_time_from_proto, time
 use proto::v1;
 use scheduler::command::{self, HistoryLevel, IfExists, TopicSettings, When};
 use scheduler::lane::Class;
+use scheduler::upgrade::{LEVEL_0_8, PREVIOUS_RELEASE_LEVEL};
 
 use super::fingerprint::CanonicalScheduleBytes;
 use super::links;
@@ -63,6 +64,11 @@ fn validate_schedule_fields(
     let request_id = v.parse_request_id("request_id", &take(&mut request.request_id));
     let traceparent = v.parse_traceparent(&take(&mut request.traceparent));
     request.allow_past = false;
+    let expected_generation = take(&mut request.expected_generation);
+    let may_replace = matches!(if_exists, IfExists::Replace | IfExists::Restart);
+    v.require(may_replace || expected_generation == 0, "expected_generation", || {
+        "expected only together with if_exists REPLACE or RESTART".into()
+    });
     let has_links = request.has_links();
     if has_links {
         links::fill_defaults(&mut v, &mut request);
@@ -104,16 +110,18 @@ fn validate_schedule_fields(
         fingerprint: original.fingerprint(),
         local_time: local,
         if_exists: if_exists.into(),
-        request_id: if matches!(if_exists, IfExists::Replace | IfExists::Restart) {
-            request_id
-        } else {
-            Default::default()
-        },
+        request_id: if may_replace { request_id } else { Default::default() },
+        expected_generation,
         traceparent,
         links,
         ..Default::default()
     };
     v.into_result(ValidatedSchedule { command, original_request: original })
+}
+
+/// Returns the feature level that a Schedule request needs. An older node would replace any generation.
+pub(crate) fn level_needed_for_schedule(request: &v1::ScheduleRequest) -> u32 {
+    if request.expected_generation == 0 { PREVIOUS_RELEASE_LEVEL } else { LEVEL_0_8 }
 }
 
 /// Validates a Cancel request. `prefix` is put before the paths of invalid fields.

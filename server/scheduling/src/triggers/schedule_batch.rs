@@ -8,6 +8,7 @@ use node::admission::NamespaceAdmission;
 use node::call::CallContext;
 use node::concurrent::join_all;
 use node::error::Error;
+use node::partition::commands::require_feature_level;
 use node::partition::{Partition, Replica};
 use node::peers::topic_allowance::DeniedTopics;
 use node::validate::Violations;
@@ -15,6 +16,7 @@ use node::wire::status;
 use proto::v1;
 use proto::v1::batch_schedule_result::Result as ItemResult;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
+use scheduler::upgrade::PREVIOUS_RELEASE_LEVEL;
 use tonic::Response;
 
 use super::TriggerHandler;
@@ -85,6 +87,10 @@ impl TriggerHandler {
                 Entry::Occupied(entry) => entry.into_mut(),
                 Entry::Vacant(entry) => entry.insert(leading_replica(partition).await),
             };
+            if let Err(error) = self.check_feature_level(partition, route.as_ref().ok(), &item) {
+                batch.results[index] = item_result(Err(error));
+                continue;
+            }
             match route {
                 Ok(replica) if has_links => {
                     let (_, items) = batch.ordered.entry(number).or_insert_with(|| (replica.clone(), Vec::new()));
@@ -115,6 +121,21 @@ impl TriggerHandler {
             }
         }
         Ok(batch)
+    }
+
+    /// Rejects an item with a field that some node would ignore. `leader` is this node's replica, if it leads.
+    fn check_feature_level(
+        &self,
+        partition: &Partition,
+        leader: Option<&Replica>,
+        item: &v1::ScheduleRequest,
+    ) -> Result<(), Error> {
+        let level = convert::level_needed_for_schedule(item);
+        match leader {
+            _ if level <= PREVIOUS_RELEASE_LEVEL => Ok(()),
+            Some(replica) => require_feature_level(replica, level),
+            None => self.node.check_all_nodes_support_level(partition, level),
+        }
     }
 
     /// Schedules all groups concurrently, and returns the result of each item.

@@ -193,6 +193,7 @@ impl TriggerHandler {
         }
         let (namespace, partition) = self.namespace_and_partition(&message);
         if let Some(partition) = &partition.replica_if_leader()
+            && convert::level_needed_for_schedule(&message) <= scheduler::upgrade::PREVIOUS_RELEASE_LEVEL
             && NamespaceAdmission::needs_no_encryption_or_checks(&self.node, partition, namespace, &message.topic)
         {
             return match validate_schedule_on_leader(partition, message, self.node.time_zones(), "") {

@@ -5,6 +5,7 @@ use node::admission::NamespaceAdmission;
 use node::call::CallContext;
 use node::concurrent::join_all;
 use node::error::{Error, unexpected_reply};
+use node::partition::commands::require_feature_level;
 use node::partition::{Partition, Replica};
 use node::peers::topic_allowance::DeniedTopics;
 use node::validate::{DEFAULT_NAMESPACE, Violations};
@@ -122,12 +123,17 @@ impl LeaderHandler<v1::ScheduleRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         mut message: v1::ScheduleRequest,
     ) -> Result<v1::ScheduleResponse, Error> {
+        require_feature_level(leader.replica, convert::level_needed_for_schedule(&message))?;
         // An API key that is restricted to topic patterns may create only a limited number of topics.
         DeniedTopics::claim_topics_for_api_key(&self.node, leader.call, std::slice::from_ref(&message))
             .await?
             .reject_if_denied(leader.replica.number(), &message)?;
         leader.call.fill_traceparent(&mut message.traceparent);
         self.schedule_one(leader.replica, message, "").await
+    }
+
+    fn feature_level_needed(message: &v1::ScheduleRequest) -> u32 {
+        convert::level_needed_for_schedule(message)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use node::admission::NamespaceAdmission;
 use node::error::{Error, unexpected_reply};
+use node::partition::commands::require_feature_level;
 use node::security::payload_keys::PayloadKey;
 use node::wire;
 use proto::v1;
@@ -9,6 +10,7 @@ use proto::v1::operation_result::Result as OperationResponse;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::{CommandKind, LocalTime, Operation, Transact, TransactChange};
 use scheduler::reply::{Refusal, Reply};
+use scheduler::upgrade::PREVIOUS_RELEASE_LEVEL;
 
 use super::{TriggerHandler, propose};
 use crate::restarts::FiredRetries;
@@ -20,6 +22,7 @@ impl LeaderHandler<v1::TransactRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         mut message: v1::TransactRequest,
     ) -> Result<v1::TransactResponse, Error> {
+        require_feature_level(leader.replica, level_needed(&message))?;
         leader.call.fill_traceparent(&mut message.traceparent);
         let command = convert::transact_command(message.clone(), self.node.time_zones())?;
         old_due_times::check_transaction(leader.replica, &message, &command)?;
@@ -35,6 +38,20 @@ impl LeaderHandler<v1::TransactRequest> for TriggerHandler {
         }
         result
     }
+
+    fn feature_level_needed(message: &v1::TransactRequest) -> u32 {
+        level_needed(message)
+    }
+}
+
+fn level_needed(message: &v1::TransactRequest) -> u32 {
+    let mut level = PREVIOUS_RELEASE_LEVEL;
+    for operation in &message.operations {
+        if let Some(v1::operation::Operation::Schedule(request)) = &operation.operation {
+            level = level.max(convert::level_needed_for_schedule(request));
+        }
+    }
+    level
 }
 
 impl TriggerHandler {

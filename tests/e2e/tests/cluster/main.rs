@@ -33,6 +33,7 @@ mod races;
 mod reload;
 mod rerun;
 mod restart;
+mod rewrite;
 mod scaling;
 mod series;
 mod setup;

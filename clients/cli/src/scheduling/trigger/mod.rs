@@ -3,6 +3,7 @@
 //! Most child modules implement the subcommand of their name. `batch` has the commands that take many triggers, `links`
 //! the options and descriptions of dependencies, parents and concurrency keys, and `dead_letter_conditions` the options
 //! that select dead letters. `history` describes failures and running attempts, and `coverage` the extent of a search.
+//! `listed_line` reads the output of `list` back for `schedule --batch`.
 
 mod abort;
 mod batch;
@@ -13,6 +14,7 @@ mod explain;
 pub mod history;
 mod links;
 pub mod list;
+mod listed_line;
 mod run_again;
 pub mod schedule;
 mod transact;

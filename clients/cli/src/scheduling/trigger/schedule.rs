@@ -11,7 +11,7 @@ use prost::Name;
 use proto::v1::{
     IfExists, LatePolicy, Outcome, Priority, Receipt, ScheduleRequest, ScheduleResponse, TriggerState, When, when,
 };
-use protojson::{Document, Error as JsonError, Member, RawJson};
+use protojson::{Document, RawJson};
 
 use crate::common::failure::Failure;
 use crate::common::output::{Format, print_note, warn};
@@ -22,7 +22,7 @@ use crate::scheduling::retry::RetryOptions;
 use crate::scheduling::trigger::batch::{BatchResults, item_results};
 use crate::scheduling::trigger::links::Links;
 use crate::scheduling::trigger::list::{label_map, parse_label};
-use crate::scheduling::trigger::state_name;
+use crate::scheduling::trigger::{listed_line, state_name};
 
 /// The maximum number of items in one call.
 const BATCH_ITEMS_MAX: usize = 1_000;
@@ -50,7 +50,8 @@ pub struct ScheduleOptions {
     #[arg(long, value_name = "TEXT", requires = "if_exists")]
     request_id: Option<String>,
     /// Schedules many triggers from a file with one JSON request per line; - is standard input. Besides the fields of
-    /// the protocol, a line may have `payloadText`, and `at` or `in` as on the command line.
+    /// the protocol, a line may have `payloadText`, and `at` or `in` as on the command line. A line of
+    /// `trigger list -o jsonl` replaces its trigger, unless that has changed, fired or ended since.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["topic", "id", "what", "when", "labels", "shard_key",
         "priority", "max_attempts", "initial_backoff", "max_backoff", "skip_when_later_than", "local_policy",
         "traceparent", "request_id", "Links"])]
@@ -237,6 +238,15 @@ fn read_batch(file: &Path, if_exists: IfExists) -> Result<Vec<ScheduleRequest>, 
             Failure::usage("--batch", message, r#"{"topic":"orders","id":"order-1","in":"5m","payloadText":"hi"}"#)
         })?);
     }
+    // A listed trigger has the rule REPLACE, which would silently override the option.
+    let keeps_existing = matches!(if_exists, IfExists::Same | IfExists::Keep);
+    if keeps_existing && items.iter().any(|item| item.expected_generation != 0) {
+        return Err(Failure::usage(
+            "--if-exists",
+            "a line with a generation replaces its trigger",
+            "--if-exists replace",
+        ));
+    }
     for item in items.iter_mut().filter(|item| item.if_exists() == IfExists::Unspecified) {
         item.set_if_exists(if_exists);
     }
@@ -302,12 +312,7 @@ pub(super) fn parse_request_with_due_time<M: Name + Default>(
         }
         (None, None) => None,
     };
-    // Some programs write an empty `payload` beside `payloadText`.
-    let has_text = text_member(object, "payloadText")?.is_some();
-    let is_left_out =
-        |(name, value): &Member<'_>| has_text && name == "payload" && value.decode_string() == Ok(Some("".into()));
-    let members = object.members_except(&["at", "in"]).map_err(json_failure)?.filter(|member| !is_left_out(member));
-    let mut request = protojson::message_from_object_members(members).map_err(json_failure)?;
+    let mut request = json::parse_object_except(object, &["at", "in"])?;
     if let Some(when) = when {
         let before = when_field(&mut request).get_or_insert_default().when.replace(when.clone());
         if before.is_some_and(|before| before != when) {
@@ -318,21 +323,20 @@ pub(super) fn parse_request_with_due_time<M: Name + Default>(
 }
 
 fn text_member<'a>(object: RawJson<'a>, key: &str) -> Result<Option<Cow<'a, str>>, Failure> {
-    let Some(value) = object.get(key).map_err(json_failure)? else { return Ok(None) };
+    let Some(value) = object.get(key).map_err(json::failure)? else { return Ok(None) };
     value
         .decode_string()
-        .map_err(json_failure)?
+        .map_err(json::failure)?
         .ok_or_else(|| Failure::error(format!("{key}: {value} is not text")))
         .map(Some)
 }
 
-fn json_failure(error: JsonError) -> Failure {
-    Failure::error(error.to_string())
-}
-
 /// Parses one line of a batch.
 fn parse_line(line: &str) -> Result<ScheduleRequest, Failure> {
-    let line = Document::parse(line).map_err(json_failure)?;
+    let line = Document::parse(line).map_err(json::failure)?;
+    if listed_line::is_listed_trigger(line.json())? {
+        return listed_line::parse_replacement(line.json());
+    }
     let mut request = parse_request_with_due_time(line.json(), |request: &mut ScheduleRequest| &mut request.when)?;
     if request.when.is_none() && !request.has_links() {
         return Err(Failure::error("a due time is required: at, in or when"));

@@ -6,7 +6,7 @@ import org.jspecify.annotations.Nullable;
 /**
  * The retry settings of a trigger or a series. A setting that takes the topic's value is null or 0.
  *
- * @param jitterPercent 0 for no jitter. A trigger, unlike a series, reports that as null too
+ * @param jitterPercent 0 for no jitter
  */
 public record RetryPolicy(
         int maxAttempts,
