@@ -41,6 +41,11 @@ pub fn fold_lookalikes_and_trim(input: &str) -> String {
     text.trim().to_owned()
 }
 
+/// Matches the blanks and invisible characters that surround a pasted text.
+pub fn is_padding(c: char) -> bool {
+    looks_like_white_space(c) || is_invisible_control(c)
+}
+
 /// Converts text to NFC. Most text already is, and is not copied.
 pub fn to_nfc(text: &str) -> Cow<'_, str> {
     if is_nfc_quick(text.chars()) == IsNormalized::Yes { text.into() } else { text.nfc().collect() }

@@ -19,7 +19,7 @@
 //! - `context`: `Cx`, one request with its caller, language and parameters. `calls`, `forms`, `format`, `labels` and
 //!   `failure` add the methods that screens use. `cache` shares results between requests.
 //! - `upload`: the uploaded files that a node holds. `import_thread`: the thread that reads them.
-//! - `search_text`: the labels in the search box. `namespaces`: the choice of a namespace. `commerce_use`: whether it
+//! - `search_text`: labels in URLs and searches. `namespaces`: the choice of a namespace. `commerce_use`: whether it
 //!   has sales or gifts.
 //! - `screens`: one file for each screen or group of forms.
 //! - `session`: cookies and sign-in. `oidc`: the client of a company's sign-in provider.

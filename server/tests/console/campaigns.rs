@@ -83,11 +83,15 @@ async fn pages_have_whole_sums() {
     reader.open("campaigns?name=c2&topic=b").await.assert_shows(&["0 of 2 sent"], &["Cancel or shift"]);
     assert_eq!(reader.open("campaigns?topic=no+name").await.get_form("campaigns").value("topic"), "no name");
 
-    // A typed name is normalized, so a link with another form of a name would lead to the wrong campaign.
+    // The padding of a typed name is ignored, but a link leads to exactly its own campaign.
     let operator = shop.person("operator").await;
     operator.open("campaigns?name=c2%E2%80%8B&topic=b").await.assert_shows(&["0 of 2 sent"], &[]);
     shop.schedule("blank", 7, member("c", "c2 ", "60s")).await;
     let list = operator.open("campaigns?topic=c").await;
     list.assert_shows(&["c2 c Nothing sent yet 0% 0 0 7 0", "Newest first", "disappears after the retention"], &[]);
-    assert!(list.links.iter().all(|(_, href)| !href.contains("c2")), "{:?}", list.links);
+    let (_, href) = list.links.iter().find(|(_, href)| href.contains("name=")).expect("the name is a link");
+    let campaign = operator.open(href).await;
+    campaign.assert_shows(&["0 of 7 sent"], &[]);
+    let change = operator.open(campaign.href("Cancel or shift")).await.get_form("bulk");
+    operator.submit(&change.with("action", "cancel")).await.assert_shows(&["Cancel 7 triggers"], &[]);
 }

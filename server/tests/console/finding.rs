@@ -66,6 +66,25 @@ async fn one_box_finds_an_id_a_topic_a_series_or_labels() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_label_is_found_by_the_text_that_was_stored() {
+    let shop = Shop::start().await;
+    let decomposed = "\u{1100}\u{1175}\u{11b7}";
+    let names = [("composed", "김", "김 "), ("decomposed", decomposed, decomposed), ("spaced", "김 ", "\"김 \"")];
+    for (prefix, stored, _) in names {
+        shop.schedule(prefix, 1, job("mail", "0s", json!({ "name": stored }))).await;
+    }
+    shop.work("mail", 3, json!({ "success": {} })).await;
+    let operator = shop.person("operator").await;
+    for (prefix, _, typed) in names {
+        let found = search(&operator, &format!("name={typed}")).await;
+        assert_eq!(prefixes(&found), [prefix]);
+        assert_eq!(prefixes(&operator.open(found.href("name=")).await), [prefix]);
+        assert_eq!(prefixes(&operator.submit(&found.get_form("triggers")).await), [prefix]);
+        assert_eq!(prefixes(&operator.submit(&found.get_form("search")).await), [prefix]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_bulk_change_reaches_beyond_its_list() {
     let shop = Shop::start().await;
     shop.schedule("failing", 1, job("mail", "0s", json!({}))).await;

@@ -8,6 +8,7 @@ use proto::v1::{Campaign, CampaignTopic, ListCampaignsRequest};
 
 use crate::context::Cx;
 use crate::format::from_proto_time;
+use crate::search_text::{format_label, quote_if_needed, unquote};
 use crate::view::{Block, Cell, Figure, Link, Notice, NoticeLine, Page, ScreenResult, Section, Tone};
 
 /// The number of campaigns on a page. It is large, because only a list of one page can be sorted by age.
@@ -18,10 +19,10 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     if cx.form_error.is_some() {
         return Ok(list_page(cx, Vec::new()).into());
     }
-    let name = &input::text::normalize_single_line(cx.param("name"));
+    let name = unquote(cx.param("name"));
     let topic = input::text::fold_lookalikes_and_trim(cx.param("topic"));
     let request = ListCampaignsRequest {
-        name: name.clone(),
+        name: name.to_owned(),
         topic,
         page_size: PAGE_SIZE,
         page_token: cx.param("page").into(),
@@ -117,8 +118,7 @@ fn campaign_row(cx: &Cx, campaign: &Campaign) -> [Cell; 9] {
         )
     };
     let (percent, done, total) = sent_progress(campaign);
-    let page =
-        cx.link_if_permitted(name, "campaigns", &[("name", name), ("topic", topic)]).filter(|_| is_normalized(name));
+    let page = cx.link_if_permitted(name, "campaigns", &[("name", &quote_if_needed(name)), ("topic", topic)]);
     [
         page.map_or_else(|| Cell::Id(name.clone()), Cell::Link),
         cx.topic_cell(topic),
@@ -224,22 +224,16 @@ fn failed_link(cx: &Cx, campaign: &Campaign) -> Option<Link> {
 
 /// Returns `count` as a link to the campaign's triggers. An empty `state` selects those that have not ended.
 fn trigger_list_link(cx: &Cx, campaign: &Campaign, count: u64, state: &str) -> Option<Link> {
-    let label = format!("campaign={}", campaign.name);
+    let label = format_label("campaign", &campaign.name);
     cx.link_if_permitted(
         format_with_commas(count),
         "triggers",
         &[("topic", &campaign.topic), ("label", &label), ("state", state)],
     )
-    .filter(|_| is_normalized(&campaign.name))
 }
 
 /// Returns the link to the bulk change that cancels the campaign's triggers, or moves their due times by a duration.
 fn cancel_or_shift_link(cx: &Cx, name: &str, topic: &str) -> Option<Link> {
-    let params = [("topic", topic), ("label", &format!("campaign={name}"))];
+    let params = [("topic", topic), ("label", &format_label("campaign", name))];
     cx.link_if_permitted(cx.t("이 캠페인 취소 또는 옮기기", "Cancel or shift this campaign"), "bulk", &params)
-}
-
-/// Returns whether the console's filters keep this name as it is. Otherwise a link would lead to another campaign.
-fn is_normalized(name: &str) -> bool {
-    input::text::normalize_single_line(name) == name
 }

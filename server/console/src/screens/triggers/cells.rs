@@ -6,6 +6,7 @@ use proto::v1::{AttemptTiming, FailedAttempt, HistoryLevel, Trigger, TriggerStat
 use super::filter;
 use crate::context::Cx;
 use crate::format::{duration_ms, from_proto_time};
+use crate::search_text;
 use crate::view::{Cell, Link};
 
 const ERROR_CHARS_SHOWN: usize = 200;
@@ -15,14 +16,9 @@ pub fn labels(cx: &Cx, trigger: &Trigger) -> Cell {
     if trigger.history.as_ref().is_some_and(|history| history.kept() == HistoryLevel::None) {
         return Cell::text(cx.t("(보관되지 않음)", "(not kept)"));
     }
-    // The filter cannot select an empty value, so such a label leads back to its trigger.
     let link = |(key, value): (&String, &String)| {
-        let label = format!("{key}={value}");
-        let url = match value.trim() {
-            "" => cx.url("trigger", &[("id", &trigger.id)]),
-            _ => filter::label_search_url(cx, &[&label]),
-        };
-        Link::new(label, url)
+        let label = search_text::format_label(key, value);
+        Link::new(&label, filter::label_search_url(cx, &[&label]))
     };
     let links: Vec<_> = trigger.labels.iter().map(link).collect();
     if links.is_empty() { Cell::text("") } else { Cell::Links(links) }

@@ -5,7 +5,6 @@ use commerce_rules::triggers::{
     GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC, PARTIAL_REFUND_TOPIC, PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC,
     PAYMENT_REFUND_TOPIC,
 };
-use input::text::normalize_single_line;
 use node::error::Error;
 use node::security::api_keys::DeniableRight;
 use node::validate::INTERNAL_NAME_PREFIX;
@@ -13,6 +12,7 @@ use proto::v1::{DeadLetterFilter, ListTopicsRequest, TriggerFilter, TriggerState
 
 use crate::context::Cx;
 use crate::format::{OptionalTime, from_proto_time, join_details};
+use crate::search_text;
 use crate::view::{Block, Field, Form, Link};
 
 /// The URL parameters of a filter. `from` and `to` limit the due time, and `died-from` and `died-to` the time of
@@ -61,9 +61,8 @@ pub fn from_request(cx: &Cx) -> Result<TriggerFilter, Error> {
                 "Enter a label such as campaign=spring, with one value for each key.",
             )
         };
-        let (key, value) = label.split_once('=').filter(|(_, value)| !value.is_empty()).ok_or_else(invalid)?;
-        let value = normalize_single_line(value);
-        if filter.labels.insert(normalize_single_line(key), value.clone()).is_some_and(|other| other != value) {
+        let (key, value) = search_text::parse_label(label).ok_or_else(invalid)?;
+        if filter.labels.insert(key.to_owned(), value.to_owned()).is_some_and(|other| other != value) {
             return Err(invalid());
         }
     }

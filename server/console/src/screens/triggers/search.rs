@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use input::text::{fold_lookalikes_and_trim, normalize_single_line};
+use input::text::fold_lookalikes_and_trim;
 use jiff::SignedDuration;
 use node::error::Error;
 use proto::series::v1::GetSeriesRequest;
@@ -72,9 +72,9 @@ async fn label_suggestions(cx: &Cx) -> Vec<Link> {
     };
     let latest = cx.call_unaudited(request).await.unwrap_or_default().triggers;
     let keys: BTreeSet<&String> = latest.iter().flat_map(|trigger| trigger.labels.keys()).collect();
-    let value = normalize_single_line(cx.param("q"));
-    let link = |key| {
-        let label = format!("{key}={value}");
+    let value = search_text::unquote(cx.param("q"));
+    let link = |key: &String| {
+        let label = search_text::format_label(key, value);
         Link::new(&label, filter::label_search_url(cx, &[&label]))
     };
     keys.into_iter().take(LABEL_KEYS_SUGGESTED_MAX).map(link).collect()

@@ -11,6 +11,7 @@ use super::{cells, run_again, timeline, trigger_links};
 use crate::context::Cx;
 use crate::format::from_proto_time;
 use crate::labels::BadgeState;
+use crate::search_text::quote_if_needed;
 use crate::view::{Block, Cell, Link, Notice, NoticeLine, Page, ScreenResult, Section, Tone};
 
 /// Returns the trigger that the request names, with its history.
@@ -94,8 +95,9 @@ fn details(cx: &Cx, trigger: &Trigger) -> Block {
     // The receipt has the time and the log position of the latest decision about the trigger.
     let receipt = trigger.receipt.clone().unwrap_or_default();
     let campaign = trigger.labels.get("campaign").filter(|name| !name.is_empty());
-    let campaign =
-        campaign.map(|name| cx.linked_id_cell(name, "campaigns", &[("name", name), ("topic", &trigger.topic)]));
+    let campaign = campaign.map(|name| {
+        cx.linked_id_cell(name, "campaigns", &[("name", &quote_if_needed(name)), ("topic", &trigger.topic)])
+    });
     Block::non_empty_facts([
         (cx.t("상태", "State"), cx.state_badge(trigger)),
         (cx.t("토픽", "Topic"), cx.topic_cell(&trigger.topic)),

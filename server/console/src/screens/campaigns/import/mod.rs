@@ -87,8 +87,9 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     let link = |text, screen, campaign_param| {
         cx.link_if_permitted(text, screen, &[campaign_param, ("topic", topic.as_str())]).filter(|_| has_triggers)
     };
-    let label = format!("campaign={campaign}");
-    let progress = link(cx.t("진행 상황 보기", "Show progress"), "campaigns", ("name", campaign.as_str()));
+    let label = crate::search_text::format_label("campaign", &campaign);
+    let name = crate::search_text::quote_if_needed(&campaign);
+    let progress = link(cx.t("진행 상황 보기", "Show progress"), "campaigns", ("name", name.as_str()));
     let change = link(cx.t("이 캠페인 취소 또는 옮기기", "Cancel or shift this campaign"), "bulk", ("label", &label));
     let href = import_thread
         .run(move || report::result_csv_data_url(rows))

@@ -118,7 +118,11 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
             "이 파일의 ID가 {name} 캠페인에 이미 예약되어 있습니다. 그 캠페인을 이 파일로 바꾸려면 먼저 취소하세요.",
             "The campaign {name} has scheduled ids of this file. To replace it with this file, cancel it first.",
         );
-        let params = [("topic", topic.as_str()), ("label", &format!("campaign={name}")), ("action", "cancel")];
+        let params = [
+            ("topic", topic.as_str()),
+            ("label", &crate::search_text::format_label("campaign", name)),
+            ("action", "cancel"),
+        ];
         NoticeLine::new(
             text,
             cx.link_if_permitted(tr!(cx, "{name} 캠페인 취소", "Cancel the campaign {name}"), "bulk", &params),
