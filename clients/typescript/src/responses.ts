@@ -8,6 +8,8 @@ const DATES = new Set([
 ]);
 const ENUMS = /^(state|outcome|execution|priority|policy|clockChange|cronDialect|dayOff|missed|overlap|kept)$/;
 const ENUM_PREFIX = /^([A-Z]+_STATE|LOCAL_TIME_POLICY|CRON_DIALECT|DAY_OFF|HISTORY_LEVEL|[A-Z]+)_/;
+/** The protocol's value for a jitter of 0, which would otherwise mean that it is not set. */
+const NO_JITTER = 2 ** 32 - 1;
 
 /** Parses a payload or an output. Some editors and libraries begin it with a byte order mark. */
 export function jsonOf(text: string): unknown {
@@ -41,6 +43,7 @@ export function read<T>(value: unknown): T {
 }
 
 function readField(name: string, field: unknown): unknown {
+  if (name === 'jitterPercent' && field === NO_JITTER) return 0;
   if (typeof field !== 'string') return name === 'labels' ? field : read(field);
   if (name === 'payload' || name === 'output') return Buffer.from(field, 'base64');
   if (DATES.has(name)) return new Date(field);

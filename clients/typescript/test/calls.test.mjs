@@ -239,6 +239,11 @@ test('history has failures and running jobs, and a search reports its progress a
   await assert.rejects(idsOf(own.list({ topic: 'erased', labels, state: 'cancelled' })), /missing for erased$/);
 });
 
+test('a jitter of 0 is read as 0', async () => {
+  const { id } = await client.schedule('steady', { after: '1h', retry: { jitterPercent: 0 } });
+  assert.equal((await client.get(id)).retry.jitterPercent, 0);
+});
+
 test('a new leader or missing coverage is not an empty list', async (t) => {
   for (const [coverage, cause] of [[{ gaps: [], newLeader: true }, /new leader/], [undefined, /all topics/]]) {
     const { address } = await fake(t, () => ({ triggers: [], nextPageToken: '', coverage }));

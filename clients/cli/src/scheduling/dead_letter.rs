@@ -7,7 +7,7 @@ use proto::v1::{
 };
 
 use crate::common::failure::Failure;
-use crate::common::output::{Format, print_note};
+use crate::common::output::{Format, print_note, warn};
 use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{ConfirmOption, Context, paging, plural, timestamp};
 pub use crate::scheduling::trigger::dead_letter_conditions::DeadLetterConditions;

@@ -220,7 +220,8 @@ fn describe_state(trigger: &Trigger, is_due: bool) -> Finding {
         _ if is_due => format!("{id} has been due since {due}"),
         _ if waits_for_previous_debounce(trigger) => {
             let name = trigger.labels.get("debounce").map_or("", String::as_str);
-            let command = format!("bosingak -n {namespace} trigger list -l debounce={name} --state fired");
+            let command =
+                format!("bosingak -n {namespace} trigger list -l debounce={name} --state scheduled --state fired");
             return Finding {
                 text: format!("{id} waits for the previous round of its debounce id to end"),
                 remedy_command: command,
