@@ -91,7 +91,7 @@ fn a_deleted_topic_frees_its_place_at_once_and_its_number_after_the_retention() 
     assert_eq!(refusals(replica.at(2_000, vec![delete("t0", 0, 0), cancel("t0"), trigger(NAMESPACE, "a")])), full);
     assert_eq!(refusals(replica.at(2_000, vec![delete("t0", 4, 0), trigger(NAMESPACE, "a")])), []);
     assert_eq!(replica.get("t0").map(|view| (view.topic, view.state)), Some(("t0".into(), TriggerStatus::Cancelled)));
-    assert!(matches!(replica.one(2_000, trigger(NAMESPACE, "t0")), Reply::Scheduled { replayed: true, .. }));
+    assert!(matches!(replica.one(2_000, trigger(NAMESPACE, "t0")), Reply::Refused(Refusal::IdHasEnded(_))));
     let again = CommandKind::Schedule(Schedule { topic: "t0".into(), ..schedule("again", 30 * DAY) });
     assert_eq!(refusals(replica.at(2_000, vec![again])), full);
     assert_verified(&replica);

@@ -194,7 +194,7 @@ fn a_new_due_time_changes_the_place_in_a_key_and_skips_no_obstacle() {
 fn a_replacement_must_repeat_the_links_and_keeps_its_dependents() {
     let links = Links { depends_on: vec!["a".into()], ..keyed("k", 1, false) };
     let mut linked = Linked::with([plain("a"), new("p", parent(false)), new("x", links.clone()), new("d", after("x"))]);
-    let replace = |links| with(IfExists::Replace, Schedule { topic: "other".into(), ..super::linked("x", 0, links) });
+    let replace = |links| with(IfExists::Replace, Schedule { payload: "new".into(), ..super::linked("x", 0, links) });
     let key = |key, limit, strict| Links { concurrency: keyed(key, limit, strict).concurrency, ..links.clone() };
     for (other, field) in [
         (Links::default(), "depends_on"),
