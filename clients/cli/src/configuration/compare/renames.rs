@@ -9,8 +9,8 @@ use super::Scope;
 use crate::configuration::file::WantedSeries;
 use crate::configuration::stored_series;
 
-/// If runs are closer than this, one may well pass between the reads of the old and the new series.
-const COMPARED_GAP_S_MIN: i64 = 3_600;
+/// A run of a frequent series may pass between the reads of the old and the new series.
+const NEXT_RUN_TOLERANCE_S: u64 = 60;
 
 /// A series that the plan creates.
 pub struct NewSeries<'a> {
@@ -19,8 +19,8 @@ pub struct NewSeries<'a> {
     pub wanted: &'a WantedSeries,
     /// Its form once it is stored, without the payload.
     pub normalized: Series,
-    /// The Unix times of its first few runs.
-    pub first_runs_s: Vec<i64>,
+    /// The Unix time of its first run.
+    pub first_run_s: Option<i64>,
 }
 
 /// Returns the new series that replaces an unlisted one: it has the same topic and payload.
@@ -38,8 +38,8 @@ pub fn find_successor<'a>(old: &Series, created: &'a [NewSeries<'a>]) -> Option<
 /// Describes the harm that the rename would do, and how to avoid it. Returns `None` if it is safe.
 pub fn describe_harm(old: &Series, new: &NewSeries<'_>, scope: Scope) -> Option<String> {
     let has_exclusions = old.status.as_ref().is_some_and(|status| !status.excluded.is_empty());
-    let harm = if stored_series::has_state(old, SeriesState::Paused) && !new.wanted.starts_paused {
-        "would end its pause: add paused = true"
+    let harm = if stored_series::has_state(old, SeriesState::Paused) {
+        "during its pause could repeat or lose a run: keep the old id until it is resumed"
     } else if has_exclusions {
         "would run its excluded dates: keep the old id until they have passed"
     } else if !has_same_rule(old, &new.normalized) {
@@ -66,11 +66,7 @@ pub fn describe_harm_without_owner(old: &Series, new: &NewSeries<'_>) -> Option<
 /// Returns whether the old series does not follow its rule yet: an edit has kept or left out a run, or runs are overdue.
 fn has_another_next_run(old: &Series, new: &NewSeries<'_>) -> bool {
     let Some(old_next) = old.status.as_ref().and_then(|status| status.next.as_ref()?.due) else { return false };
-    match new.first_runs_s[..] {
-        [] => false,
-        [first, second, ..] if second - first < COMPARED_GAP_S_MIN => false,
-        [first, ..] => first != old_next.seconds,
-    }
+    new.first_run_s.is_some_and(|first| first.abs_diff(old_next.seconds) > NEXT_RUN_TOLERANCE_S)
 }
 
 fn has_same_rule(old: &Series, new: &Series) -> bool {

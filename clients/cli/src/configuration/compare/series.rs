@@ -73,9 +73,8 @@ pub async fn steps(
             unrequested_deletions.push(violation(&path, conflict));
         }
         if let Some(wanted) = wanted.filter(|_| step.action == Action::Create) {
-            let runs = preview.run_changes.iter().filter_map(|change| change.after.as_ref()?.due);
-            let first_runs_s = runs.map(|due| due.seconds).collect();
-            created.push(NewSeries { path, wanted, normalized: preview.wanted.unwrap_or_default(), first_runs_s });
+            let first_run_s = preview.run_changes.iter().find_map(|change| Some(change.after.as_ref()?.due?.seconds));
+            created.push(NewSeries { path, wanted, normalized: preview.wanted.unwrap_or_default(), first_run_s });
         }
         steps.push(step);
     }

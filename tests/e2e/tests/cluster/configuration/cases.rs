@@ -224,12 +224,26 @@ async fn a_rename_is_rejected_if_it_would_repeat_a_run_or_lose_a_pause_or_an_exc
     assert_has(&server.expect(4, prune, &renamed).await, &["would run its excluded dates"]);
     server.json("series exclude payroll 2027-03-25 --undo").await;
     server.json("series pause payroll").await;
-    assert_has(&server.expect(4, prune, &renamed).await, &["would end its pause"]);
+    let paused = renamed.replace("dayOff", "paused = true\ndayOff");
+    assert_has(&server.expect(4, prune, &paused).await, &["during its pause"]);
     server.expect(3, "series get salary", "").await;
 
-    let paused = renamed.replace("dayOff", "paused = true\ndayOff");
-    assert_has(&server.expect(0, prune, &paused).await, &["1 to create, 0 to change, 1 to delete"]);
-    assert_eq!(server.json("series get salary").await["status"]["state"], "SERIES_STATE_PAUSED");
+    server.json("series resume payroll").await;
+    assert_has(&server.expect(0, prune, &renamed).await, &["1 to create, 0 to change, 1 to delete"]);
+}
+
+#[tokio::test]
+async fn a_rename_waits_for_the_backlog_of_a_frequent_series() {
+    let server = Server::start("").await;
+    let file = |id: &str| {
+        format!(
+            "owner = 'shop'\n[[series]]\nid = '{id}'\ncron = '*/10 * * * *'\ntimeZone = 'UTC'\nmissed = 'all'\n\
+             trigger.topic = 'sync'\n"
+        )
+    };
+    server.expect(0, APPLY, &file("old")).await;
+    server.json("clock advance 1h").await;
+    assert_has(&server.expect(4, "apply shop.toml --prune", &file("new")).await, &["it is behind"]);
 }
 
 #[tokio::test]
