@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::record::{BeforeNewPeriod, Date, DateCountsByResult, ManualRun, NotRunDate, Series, Settings};
+use super::record::{BeforeEdits, Date, DateCountsByResult, ManualRun, NotRunDate, Series, Settings};
 
 /// One command about one series.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -132,9 +132,9 @@ pub struct RuleChange {
     /// Absent if there is no old rule, or if that can have two dates in a day. The new rule then applies at once.
     #[prost(message, optional, tag = "3")]
     pub handover: Option<Handover>,
-    /// The new [`Series::before_new_period`].
+    /// The new [`Series::before_edits`].
     #[prost(message, optional, tag = "4")]
-    pub before_new_period: Option<BeforeNewPeriod>,
+    pub before_edits: Option<BeforeEdits>,
 }
 
 /// What a series keeps of a rule that has at most one date in a day.

@@ -149,7 +149,7 @@ pub(super) fn exclude(cx: &mut Context, id: &str, Exclude { date, undo, series_v
             }
         }
     }
-    series.before_new_period = None;
+    series.before_edits = None;
     save_and_answer(cx, series)
 }
 

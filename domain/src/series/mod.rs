@@ -43,7 +43,7 @@ pub use previous_rules::{differ_only_in_days_off, ignore_dates_until, switch_dat
 pub use previous_work::handle_changed_work;
 pub use read::{for_each, get, list, not_run_count};
 pub use record::{
-    BeforeNewPeriod, Date, DateCountsByResult, DaysOff, ManualRun, ManualRunResult, MissedDatePolicy, NotRunDate,
+    BeforeEdits, Date, DateCountsByResult, DaysOff, ManualRun, ManualRunResult, MissedDatePolicy, NotRunDate,
     NotRunReason, OverlapPolicy, Rule, Series, Settings, State, WorkTemplate,
 };
 pub use scheduler::record::{SERIES_TIMER_TOPIC as TIMER_TOPIC, SERIES_WORK_ID_PREFIX as WORK_ID_PREFIX};

@@ -141,7 +141,7 @@ fn next_overlap_check_at(series: &mut Series, now: u64) -> u64 {
 
 /// Records that a date is handled and must not be considered again.
 fn mark_handled(series: &mut Series, date: &Date) {
-    series.before_new_period = None;
+    series.before_edits = None;
     // A date of a previous rule is no progress under the current one.
     if !previous_rules::remove_handled(series, date) {
         series.handled_until = series.handled_until.max(date.due_ms);

@@ -25,7 +25,7 @@ pub(super) fn is_outdated(change: &RuleChange, series: &Series) -> bool {
 pub fn switch_dates(series: &mut Series, put: &PutSeries, keeps_dates: bool, now: u64) {
     let change = put.rule_change.clone().unwrap_or_default();
     series.first_day_of_rule = change.first_day;
-    series.before_new_period = change.before_new_period.map(Box::new);
+    series.before_edits = change.before_edits.map(Box::new);
     series.catch_up_runs_in_a_row = 0;
     let Some(handover) = change.handover else { return switch_at_once(series, put, keeps_dates, now) };
 
@@ -63,7 +63,7 @@ fn switch_at_once(series: &mut Series, put: &PutSeries, keeps_dates: bool, now: 
 
 /// Ignores all dates up to `now`, as the end of a pause does.
 pub fn ignore_dates_until(series: &mut Series, now: u64) {
-    series.before_new_period = None;
+    series.before_edits = None;
     remove_due_until(series, now);
     series.handled_until = series.handled_until.max(now);
 }

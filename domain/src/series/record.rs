@@ -45,7 +45,7 @@ pub struct Series {
     pub last_date_name_of_previous_rules: String,
     /// Absent once a date has been handled, ignored or excluded. Since feature level 8.
     #[prost(message, optional, boxed, tag = "33")]
-    pub before_new_period: Option<Box<BeforeNewPeriod>>,
+    pub before_edits: Option<Box<BeforeEdits>>,
     /// The id of its timer; empty during a pause.
     #[prost(string, tag = "10")]
     pub timer_id: String,
@@ -100,11 +100,11 @@ pub struct Series {
     pub resumed_at: u64,
 }
 
-/// The fields of a [`Series`] before an edit that changed its period, such as from monthly to daily. The leader starts
-/// from them if a later edit returns to that period.
+/// The fields of a [`Series`] before the latest edits of its rule. The leader starts from them if another edit corrects
+/// those.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct BeforeNewPeriod {
-    /// The timestamp of the date that was next.
+pub struct BeforeEdits {
+    /// The time until which an edit counts as a correction: at the latest, that of the date that was next.
     #[prost(uint64, tag = "1")]
     pub expires_at: u64,
     #[prost(message, required, tag = "2")]

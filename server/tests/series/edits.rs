@@ -55,6 +55,10 @@ fn a_change_of_zone_across_midnight_neither_repeats_nor_loses_a_run() {
         (utc("0 18 * * *"), seoul("0 4 * * *"), &["26T03:00", "27T04:00", "28T04:00"][..]),
         (utc("0 18 * * *"), seoul("0 3 * * *"), &["26T03:00", "27T03:00", "28T03:00"]),
         (seoul("0 3 * * *"), utc("0 18 * * *"), &["26T03:00", "27T03:00", "28T03:00"]),
+        // The old and the new moment are on two sides of midnight in the new zone.
+        (seoul("0 8 * * *"), utc("0 0 * * *"), &["26T08:00", "27T09:00", "28T09:00"]),
+        (seoul("0 8 * * *"), utc("every 86400"), &["26T08:00", "27T09:00", "28T09:00"]),
+        (utc("0 16 * * *"), seoul("0 22 * * *"), &["26T01:00", "26T22:00", "27T22:00", "28T22:00"]),
     ] {
         let mut world = World::with(old, "26T00:00");
         world.until("26T12:00");
@@ -84,6 +88,7 @@ fn a_mistyped_rule_that_is_corrected_neither_repeats_nor_loses_the_month() {
         (&["0 9 25 * *", "* 9 5 * *", "0 9 5 * *"], "25T09:00"),
         (&["0 9 25 * *", "0 9 5 1 *", "0 9 5 * *"], "25T09:00"),
         (&["0 9 25 * *", "0 9 25 1 *", "0 9 25 * *"], "25T09:00"),
+        (&["0 9 25 * *", "0 9 5 */3 *", "0 9 5 * *"], "25T09:00"),
         // The change of period was meant.
         (&["0 9 5 1 *", "0 9 25 * *", "0 9 5 * *"], "25T09:00"),
     ] {
@@ -96,6 +101,31 @@ fn a_mistyped_rule_that_is_corrected_neither_repeats_nor_loses_the_month() {
         world.until("28T23:00");
         assert_eq!(world.ran(), [expected], "{rules:?}");
     }
+}
+
+#[test]
+fn a_change_of_zone_in_two_steps_keeps_one_run_a_night() {
+    let (in_utc, in_seoul) = (job("0 18 * * *", "UTC"), seoul("0 3 * * *"));
+    for halfway in [job("0 3 * * *", "UTC"), seoul("0 18 * * *")] {
+        for (old, new) in [(&in_utc, &in_seoul), (&in_seoul, &in_utc)] {
+            let mut world = World::with(old.clone(), "26T00:00");
+            world.until("26T13:00");
+            world.put(halfway.clone());
+            world.put(new.clone());
+            world.until("28T23:00");
+            assert_eq!(world.starts(), ["26T03:00", "27T03:00", "28T03:00"].map(at), "{halfway:?}, {new:?}");
+        }
+    }
+}
+
+#[test]
+fn a_rule_with_the_same_period_counts_as_meant_after_a_day() {
+    let mut world = World::with(seoul("0 9 5 */3 *"), "10T12:00");
+    world.put(seoul("0 9 25 * *"));
+    world.until("12T12:00");
+    world.put(seoul("0 9 5 * *"));
+    world.until("28T23:00");
+    assert_eq!(world.ran(), ["25T09:00"]);
 }
 
 #[test]
@@ -118,13 +148,18 @@ fn an_exclusion_follows_its_night_to_another_zone() {
 }
 
 #[test]
-fn a_start_in_a_later_period_leaves_the_current_run() {
-    let monthly = |start: &str| Series { start: start.into(), ..seoul("FREQ=MONTHLY") };
-    for (start, expected) in [("2027-03-05T09:00", "25T09:00"), ("2027-02-20T09:00", "20T09:00")] {
-        let mut world = World::with(monthly("2027-01-25T09:00"), "10T00:00");
-        world.put(monthly(start));
+fn a_start_in_a_later_period_leaves_the_current_run_of_a_series_that_has_begun() {
+    let weekly = |start: &str| Series { start: format!("2027-02-{start}"), ..seoul("FREQ=WEEKLY") };
+    for (first_start, start, expected) in [
+        ("12T09:00", "22T09:00", &["12T09:00", "19T09:00", "22T09:00"][..]),
+        ("12T09:00", "17T09:00", &["12T09:00", "17T09:00", "24T09:00"]),
+        ("19T09:00", "26T09:00", &["26T09:00"]),
+    ] {
+        let mut world = World::with(weekly(first_start), "10T00:00");
+        world.until("16T12:00");
+        world.put(weekly(start));
         world.until("28T23:00");
-        assert_eq!(world.ran(), [expected], "{start}");
+        assert_eq!(world.ran(), expected, "{first_start}, {start}");
     }
 }
 

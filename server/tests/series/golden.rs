@@ -163,11 +163,11 @@ fn edits(golden: &mut Golden) {
         dates_revision: 3,
         first_day: "2027-02-17".into(),
         handover: Some(handover),
-        before_new_period: None,
+        before_edits: None,
     });
     let put = PutSeries { rule_change, paused_if_new: true, ..PutSeries::default() };
     golden.assert_matches_and_read("put-with-rule-change", &put.encode_to_vec());
-    let before = domain::series::BeforeNewPeriod {
+    let before = domain::series::BeforeEdits {
         expires_at: date(15).due_ms,
         rule: domain::series::Rule { cron: "0 9 * * *".into(), ..Default::default() },
         handled_until: date(14).due_ms,
@@ -177,10 +177,10 @@ fn edits(golden: &mut Golden) {
         last_date_name_of_previous_rules: date(12).local_time,
         excluded_dates: vec![date(20)],
     };
-    let change = RuleChange { before_new_period: Some(before.clone()), ..RuleChange::default() };
-    golden.assert_matches_and_read("rule-change-to-new-period", &change.encode_to_vec());
-    let series = Series { before_new_period: Some(Box::new(before)), ..Series::default() };
-    golden.value("series-in-new-period", series, stored::encode, |bytes| {
+    let change = RuleChange { before_edits: Some(before.clone()), ..RuleChange::default() };
+    golden.assert_matches_and_read("rule-change-with-earlier-dates", &change.encode_to_vec());
+    let series = Series { before_edits: Some(Box::new(before)), ..Series::default() };
+    golden.value("series-with-earlier-dates", series, stored::encode, |bytes| {
         stored::decode("series", &bytes).expect("a row")
     });
     let exclude = Exclude { series_version: 2, ..Exclude::default() };

@@ -176,7 +176,7 @@ impl History {
     }
 
     fn mistype_and_correct(&mut self) {
-        let mistyped = job(self.random.pick(&["* 9 25 * *", "0 9 25 1 *"]), "Asia/Seoul");
+        let mistyped = job(self.random.pick(&["* 9 25 * *", "0 9 25 1 *", "0 9 5 */3 *"]), "Asia/Seoul");
         // A frequent rule is rejected if it would lose an exclusion.
         if let Ok((put, _)) = self.world.plan_put(mistyped.clone(), 0) {
             self.log(&format!("mistype {}", describe(&mistyped)));

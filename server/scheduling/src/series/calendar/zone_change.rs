@@ -5,6 +5,7 @@
 //! Seoul, keeps its moment: the run of the 1st is the one that the new rule has on the 2nd.
 
 use domain::series::Date;
+use jiff::Span;
 use jiff::civil::{self, DateTime};
 
 use super::{DAY_CHARS, DAY_S, Period, RuleWithDaysOff};
@@ -18,22 +19,30 @@ const SAME_MOMENT_MS_MAX: u64 = DAY_MS / 2;
 
 /// Gives the dates of an old rule their names under a new rule.
 pub struct OldNames<'a> {
-    old_rule: &'a RuleWithDaysOff,
     new_rule: &'a RuleWithDaysOff,
-    keeps_moments: bool,
+    /// Absent if the dates keep their names.
+    renaming: Option<Renaming>,
+}
+
+/// How the names differ if the new rule keeps the moments of the old one.
+struct Renaming {
+    /// From the day in an old name to the day in the new one.
+    days: Span,
+    /// The rest of a new name, such as `T03:00`.
+    time: String,
 }
 
 impl<'a> OldNames<'a> {
-    pub fn new(old_rule: &'a RuleWithDaysOff, new_rule: &'a RuleWithDaysOff, now: u64) -> OldNames<'a> {
-        let keeps_moments =
-            old_rule.zone != new_rule.zone && !new_rule.is_frequent() && keeps_moments(old_rule, new_rule, now);
-        OldNames { old_rule, new_rule, keeps_moments }
+    pub fn new(old_rule: &RuleWithDaysOff, new_rule: &'a RuleWithDaysOff, now: u64) -> OldNames<'a> {
+        let may_keep_moments = old_rule.zone != new_rule.zone && !new_rule.is_frequent();
+        let renaming = if may_keep_moments { find_renaming(old_rule, new_rule, now) } else { None };
+        OldNames { new_rule, renaming }
     }
 
     /// The name of a whole day or of a time in UTC always stays as it is.
     pub fn name_under_new_rule(&self, name: &str) -> String {
-        match moment_named_by(self.old_rule, name) {
-            Some(moment) if self.keeps_moments => self.new_rule.local_time_of(moment),
+        match (&self.renaming, parse_local_time(name)) {
+            (Some(Renaming { days, time }), Some(local)) => format!("{}{time}", local.date().saturating_add(days)),
             _ => name.to_owned(),
         }
     }
@@ -44,26 +53,36 @@ impl<'a> OldNames<'a> {
     }
 }
 
-/// Returns whether the new rule runs nearer to the moment of the old rule's next date than to its local time.
-fn keeps_moments(old_rule: &RuleWithDaysOff, new_rule: &RuleWithDaysOff, now: u64) -> bool {
-    let Some(next) = old_rule.occurrences_after(now, plan::date_search_horizon(now)).next() else { return false };
-    let distance_in_zone_of = |rule| {
-        let moment = moment_named_by(rule, &next.date.local_time)?;
-        distance_to_nearest_date(new_rule, moment)
-    };
-    let Some(from_moment) = distance_in_zone_of(old_rule) else { return false };
-    from_moment <= SAME_MOMENT_MS_MAX && distance_in_zone_of(new_rule).is_none_or(|from_name| from_moment < from_name)
+/// Returns `None` unless the new rule runs nearer to the moment of the old rule's next date than to its local time.
+///
+/// The days come from the new rule's date, and not from the moment itself: 08:00 on the 1st in Seoul is in the previous
+/// month in UTC, but it is the run that `0 0 1 * *` in UTC has an hour later.
+fn find_renaming(old_rule: &RuleWithDaysOff, new_rule: &RuleWithDaysOff, now: u64) -> Option<Renaming> {
+    let next = old_rule.occurrences_after(now, plan::date_search_horizon(now)).next()?;
+    let old_time = parse_local_time(&next.date.local_time)?;
+    let nearest_in_zone_of =
+        |rule: &RuleWithDaysOff| nearest_date(new_rule, rule.resolve_time(TimeInput::Local(old_time)));
+    let (from_moment, new_name) = nearest_in_zone_of(old_rule)?;
+    let is_nearer_by_name = nearest_in_zone_of(new_rule).is_some_and(|(from_name, _)| from_name <= from_moment);
+    if from_moment > SAME_MOMENT_MS_MAX || is_nearer_by_name {
+        return None;
+    }
+    let (new_day, time) = new_name.split_at_checked(DAY_CHARS)?;
+    Some(Renaming { days: new_day.parse::<civil::Date>().ok()? - old_time.date(), time: time.to_owned() })
 }
 
-/// Measures to the dates before days off move them.
-fn distance_to_nearest_date(rule: &RuleWithDaysOff, moment: u64) -> Option<u64> {
+/// Returns its distance and its name. It measures to the dates before days off move them.
+fn nearest_date(rule: &RuleWithDaysOff, moment: u64) -> Option<(u64, String)> {
     let margin_ms = (MOVE_DAYS_MAX as u64 + 1) * DAY_MS;
     let nearby = rule.occurrences_after(moment.saturating_sub(margin_ms), moment + margin_ms);
-    nearby.map(|near| moment_named_by(rule, &near.date.local_time).unwrap_or(near.date.due_ms).abs_diff(moment)).min()
+    let with_distance = |Date { local_time, due_ms, .. }| {
+        let at = parse_local_time(&local_time).map_or(due_ms, |local| rule.resolve_time(TimeInput::Local(local)));
+        (at.abs_diff(moment), local_time)
+    };
+    nearby.map(|near| with_distance(near.date)).min()
 }
 
-/// Returns `None` unless the name is a local time.
-fn moment_named_by(rule: &RuleWithDaysOff, name: &str) -> Option<u64> {
-    let local = name.trim_end_matches(SECOND_PASS_SUFFIX).parse::<DateTime>().ok()?;
-    (name.len() > DAY_CHARS).then(|| rule.resolve_time(TimeInput::Local(local)))
+/// Returns `None` for the name of a whole day or of a time in UTC.
+fn parse_local_time(name: &str) -> Option<DateTime> {
+    name.trim_end_matches(SECOND_PASS_SUFFIX).parse().ok().filter(|_| name.len() > DAY_CHARS)
 }

@@ -1,17 +1,20 @@
 //! Lets an edit correct a mistyped rule.
 //!
 //! A monthly `0 9 25 * *` that is mistyped as `* 9 25 * *` or `0 9 25 1 *` has another period, so it cannot tell whether
-//! this month has run. A series therefore remembers its dates from before a change of period. If a later edit returns
-//! to that period before any date is due, it starts from those dates.
+//! this month has run. A rule with a forgotten zone names its dates by other days. A series therefore remembers its
+//! dates from before an edit. If a later edit with the same period comes before any date is due, it starts from those.
 
-use domain::series::{BeforeNewPeriod, Series, Settings};
+use domain::series::{BeforeEdits, Series, Settings};
 use node::error::Error;
 
 use super::LoadRule;
 use crate::series::calendar::RuleWithDaysOff;
 use crate::series::plan;
 
-/// Returns the series and its rule as they were before it left the period of `new_rule`, if it still remembers that.
+/// An edit that keeps the period counts as meant after this time, so that a later edit keeps its run.
+const SAME_PERIOD_CORRECTION_MS_MAX: u64 = 86_400_000;
+
+/// Returns the series and its rule as they were before the latest edits, if `new_rule` corrects those.
 pub(super) fn series_before_mistake(
     stored: &Series,
     new_rule: &RuleWithDaysOff,
@@ -35,21 +38,25 @@ pub(super) fn series_before_mistake(
     Ok(Some((series, rule)))
 }
 
-/// Returns what the series remembers after an edit that corrects nothing.
+/// Returns what the series remembers after an edit that starts from `old_rule`.
 pub(super) fn what_to_remember(
     stored: &Series,
-    stored_rule: &RuleWithDaysOff,
+    old_rule: &RuleWithDaysOff,
     new_rule: &RuleWithDaysOff,
     now: u64,
-) -> Option<BeforeNewPeriod> {
-    if let Some(before) = remembered(stored, now) {
-        return Some(before.clone());
+) -> Option<BeforeEdits> {
+    let mut before = remembered(stored, now).cloned().or_else(|| current_dates(stored, old_rule, now))?;
+    if old_rule.period() == new_rule.period() {
+        before.expires_at = before.expires_at.min(now + SAME_PERIOD_CORRECTION_MS_MAX);
     }
-    if new_rule.period() == Some(stored_rule.period()?) {
-        return None;
-    }
+    Some(before)
+}
+
+/// Returns `None` if the rule has no period or no future date.
+fn current_dates(stored: &Series, stored_rule: &RuleWithDaysOff, now: u64) -> Option<BeforeEdits> {
+    stored_rule.period()?;
     let next_date = plan::all_unhandled_dates(stored, stored_rule, now).find(|date| date.due_ms > now)?;
-    Some(BeforeNewPeriod {
+    Some(BeforeEdits {
         expires_at: next_date.due_ms,
         rule: stored.settings.rule.clone(),
         handled_until: stored.handled_until,
@@ -61,6 +68,6 @@ pub(super) fn what_to_remember(
     })
 }
 
-fn remembered(series: &Series, now: u64) -> Option<&BeforeNewPeriod> {
-    series.before_new_period.as_deref().filter(|before| now < before.expires_at)
+fn remembered(series: &Series, now: u64) -> Option<&BeforeEdits> {
+    series.before_edits.as_deref().filter(|before| now < before.expires_at)
 }

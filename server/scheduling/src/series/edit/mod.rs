@@ -54,10 +54,8 @@ pub fn add_rule_change(
         && let Some(stored_rule) = load_rule(&stored.settings.rule)?
     {
         let corrected = correction::series_before_mistake(stored, new_rule, now, load_rule)?;
-        if corrected.is_none() {
-            change.before_new_period = correction::what_to_remember(stored, &stored_rule, new_rule, now);
-        }
         let (series, old_rule) = corrected.as_ref().map_or((stored, &stored_rule), |(series, rule)| (series, rule));
+        change.before_edits = correction::what_to_remember(stored, old_rule, new_rule, now);
 
         let has_same_dates = series::differ_only_in_days_off(&series.settings.rule, &put.settings.rule);
         let period = match old_rule.period_shared_with(new_rule) {
@@ -187,8 +185,10 @@ impl Edit<'_> {
             }
         }
         let today = self.new_rule.day_of(self.now);
+        // A series that has had no date is postponed as a whole by a later start.
+        let has_begun = !handover.last_date_name.is_empty();
         let starts_in_later_period =
-            self.new_rule.start_day() >= today && period.first_day(first_day) > period.first_day(today);
+            has_begun && self.new_rule.start_day() >= today && period.first_day(first_day) > period.first_day(today);
 
         for old in self.future_old_dates() {
             let old_period = self.period_of_old(period, &old);
