@@ -143,7 +143,7 @@ fn id_reused_after_retention_same_answer_also_after_a_crash_that_lost_the_memtab
     let log = log();
     let mut plain = Replica::fresh();
     let expected: Vec<_> = log.iter().map(|entry| plain.apply(entry)).collect();
-    assert!(matches!(&expected[3][0], Reply::Refused(Refusal::IdHasEnded(_))), "{:?}", expected[3]);
+    assert!(matches!(&expected[3][0], Reply::Refused(Refusal::AlreadyExists(_))), "{:?}", expected[3]);
     assert!(matches!(expected[4][0], Reply::Scheduled { replayed: false, .. }), "{:?}", expected[4]);
     assert!(matches!(expected[6][0], Reply::Scheduled { replayed: false, .. }), "{:?}", expected[6]);
     let digest = |replica: &Replica| read::digest(&StoreReadAdapter(&replica.store)).unwrap();

@@ -196,7 +196,9 @@ pub async fn unlocked(data: &std::path::Path) {
 
 /// Checks the data directories of the default cluster, which must be stopped.
 pub async fn assert_verified(dir: &tempfile::TempDir) {
-    for data in ["data", "holder"].map(|name| dir.path().join(name)) {
+    // A cluster of one partition has no second node.
+    let holder = Some(dir.path().join("holder")).filter(|holder| holder.exists());
+    for data in [dir.path().join("data")].into_iter().chain(holder) {
         unlocked(&data).await;
         assert!(server::verify::verify(&data).expect("verified").is_intact_and_consistent(), "{}", data.display());
     }

@@ -120,7 +120,7 @@ fn only_a_fired_retry_without_a_lease_is_postponed() {
     w.report(session, &delivered, retry());
     w.d.close_session(session);
     w.settle();
-    w.wait(60_000);
+    w.advance(62_000);
 
     w.d.set_feature_level(LEVEL_0_7);
     assert!(!postpone(&mut w), "a node of the last release would halt");

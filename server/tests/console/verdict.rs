@@ -290,12 +290,12 @@ async fn a_stuck_series_links_to_its_run_and_only_work_past_its_target_is_late()
 #[tokio::test(flavor = "multi_thread")]
 async fn a_series_whose_runs_are_replaced_is_not_called_stuck() {
     let shop = Shop::start().await;
-    let kim = shop.person("operator").await;
     let nightly = json!({ "cron": "0 0 * * *", "timeZone": "Asia/Seoul", "trigger": { "topic": "sync" } });
     shop.api("PUT series/sync", nightly).await;
     shop.world.advance(4 * 86_400).await;
     shop.work("sync", 1, json!({ "retry": { "error": "locked", "retryAfter": "1h" } })).await;
     let problems = findings(&shop, "problems").await;
     assert!(problems.iter().any(|problem| problem == "default/sync REPLACED_RUNS 3"), "{problems:?}");
+    let kim = shop.person("operator").await;
     kim.until_shows("tonight", "were replaced without a success").await.assert_shows(&[], &["has not ended"]);
 }

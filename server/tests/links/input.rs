@@ -124,8 +124,6 @@ async fn bad_links_are_rejected_by_every_call() {
         assert_eq!([&counts["closed"], &counts["total"], &counts["pending"]], [&json!(true), &json!(1), &json!(1)]);
     }
     assert_eq!(http.post(&path, json!({ "expectedGeneration": "1" })).await.reason(), (409, "VERSION_MISMATCH"));
-    one.scheduler().cancel(v1::CancelRequest { id: "{o}open".into(), ..Default::default() }).await.unwrap();
-    assert_eq!(close(one, "{o}open").await.unwrap(), None);
     let with_limit = |limit| {
         let concurrency = json!({ "key": "o", "limit": limit });
         request(json!({ "id": "{o}child", "parent": "{o}open", "when": { "after": "0s" }, "concurrency": concurrency }))
@@ -135,5 +133,7 @@ async fn bad_links_are_rejected_by_every_call() {
         assert_eq!((again.replayed, again.generation), (true, first.generation));
     }
     assert_eq!(reason(one.scheduler().schedule(with_limit(2)).await).1, "ALREADY_EXISTS");
+    one.scheduler().cancel(v1::CancelRequest { id: "{o}open".into(), ..Default::default() }).await.unwrap();
+    assert_eq!(close(one, "{o}open").await.unwrap(), None);
     world.one.stop().await;
 }

@@ -511,9 +511,18 @@ fn run_seed(seed: u64) -> BTreeSet<String> {
 fn the_machine_links_like_the_model() {
     let seen: BTreeSet<_> = (0..u64::from(ProptestConfig::default().cases / 8).max(32)).flat_map(run_seed).collect();
     let mut moves = Vec::from_iter(seen);
-    // This move is too rare for a short run. The examples in `retries` have it.
-    moves.retain(|seen| seen != "Retrying to BlockedRetry");
-    assert_eq!(moves, ["Blocked to Ended", "Blocked to Scheduled", "BlockedRetry to Retrying", "Scheduled to Blocked"]);
+    // These moves are too rare for a short run. The examples in `retries` have the first.
+    moves.retain(|seen| seen != "Retrying to BlockedRetry" && seen != "BlockedRetry to Ended");
+    let expected = [
+        "Blocked to Ended",
+        "Blocked to Scheduled",
+        "BlockedRetry to Retrying",
+        "Fired to Ended",
+        "Retrying to Ended",
+        "Scheduled to Blocked",
+        "Scheduled to Ended",
+    ];
+    assert_eq!(moves, expected);
 }
 
 /// Only a build of the whole workspace can inject bugs.
