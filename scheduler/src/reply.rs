@@ -139,12 +139,15 @@ pub enum Refusal {
     /// The id is taken by a trigger with different content.
     #[error("already exists with another content")]
     AlreadyExists(Receipt),
-    /// A replacement names another topic than the trigger that has its id.
-    #[error("the id is in use in another topic, and a replacement keeps its topic: use another id")]
+    /// A KEEP or a replacement names another topic than the trigger that has its id.
+    #[error("nothing was scheduled, because the id is in use in another topic: use another id")]
     IdInOtherTopic(Receipt),
     /// A Schedule would not lead to a run, because the trigger that has its id has ended.
     #[error("nothing was scheduled, because the trigger with this id has ended: use if_exists RESTART, or another id")]
     IdHasEnded(Receipt),
+    /// A Schedule asks for a future run, but the trigger that has its id has fired.
+    #[error("nothing was scheduled, because the trigger with this id has fired: give each run its own id")]
+    IdHasFired(Receipt),
     /// The trigger has fired, so it can no longer be cancelled or rescheduled.
     #[error("already fired; use Abort to stop fired work")]
     AlreadyFired(Receipt),

@@ -70,7 +70,8 @@ export const SCHEDULE = {
   ...CONTENT,
   /**
    * The rule for an id that is taken. With the default, `same`, other content is an `AlreadyExistsError`. A trigger
-   * that was stopped, or that has run and is asked for at a future time, is an `AlreadyEndedError`.
+   * that was stopped, or that has run and is asked for at a future time, is an `AlreadyEndedError`, or an
+   * `AlreadyFiredError` while it runs or retries.
    */
   ifExists: check.oneOf('same', 'keep', 'replace', 'restart'),
   /** Identifies the retries of a `replace` or a `restart`. */

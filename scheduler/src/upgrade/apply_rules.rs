@@ -138,10 +138,10 @@ crate::define_apply_rules! {
         Deadlines,
         /// A trigger that fails gives up its slot in a key with several slots, and its retry needs one again.
         RetryNeedsSlot,
-        /// A plain Schedule is rejected if its id's trigger was stopped, or has run and is asked for at a future time.
-        RejectScheduleOfEndedId,
-        /// REPLACE and RESTART cannot change the topic of a caller's trigger that has not ended.
-        ReplacementKeepsTopic,
+        /// A plain Schedule is rejected if its id's trigger was stopped, or has fired and a future time is asked for.
+        RejectScheduleWithoutRun,
+        /// KEEP cannot name another topic than a caller's trigger has. REPLACE and RESTART cannot until it has ended.
+        IdKeepsTopic,
         /// A new parent has an index of its pending children, and stops them when it is cancelled or aborted.
         StopDescendants,
         /// RESTART aborts a trigger that waits for a retry.

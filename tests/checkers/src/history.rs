@@ -140,11 +140,12 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Returns the outcome of a Schedule that may have had several attempts. ALREADY_ENDED then leaves open whether an
-    /// earlier attempt created the trigger, which has ended since.
+    /// Returns the outcome of a Schedule that may have had several attempts. ALREADY_FIRED or ALREADY_ENDED then leaves
+    /// open whether an earlier attempt created the trigger.
     #[must_use]
     pub fn of_retried_schedule(self) -> Self {
         match self {
+            Self::Ok(Answer::Refused(Refusal::AlreadyFired)) => Self::Info { reason: "ALREADY_FIRED".into() },
             Self::Ok(Answer::Refused(Refusal::AlreadyEnded)) => Self::Info { reason: "ALREADY_ENDED".into() },
             outcome => outcome,
         }

@@ -102,8 +102,9 @@ class Client:
         `if_exists` decides what happens when a trigger already has the id:
 
         - "same": the same request gets the first response. Other content raises `AlreadyExistsError`. A trigger that
-          was stopped, or that has run and is asked for at a future time, raises `AlreadyEndedError`.
-        - "keep": nothing changes, whatever the content.
+          was stopped, or that has run and is asked for at a future time, raises `AlreadyEndedError`, or
+          `AlreadyFiredError` while it runs or retries.
+        - "keep": nothing changes, whatever the content. Raises `AlreadyExistsError` if the trigger is in another topic.
         - "replace": replaces the trigger. Raises `AlreadyFiredError` or `AlreadyEndedError` when it is too late,
           and `AlreadyExistsError` if the trigger is in another topic.
         - "restart": like "replace", but starts a new trigger if the old one has ended, is a dead letter or waits for a

@@ -259,7 +259,8 @@ impl<'a> Schedule<'a> {
     /// Schedules the trigger. `Ok` means that it is durable on a majority of its partition's replicas.
     ///
     /// Fails with ALREADY_ENDED if the id's trigger was stopped, or has run and the due time is in the future.
-    /// [`IfExists::Restart`] starts a new trigger in that case.
+    /// [`IfExists::Restart`] starts a new trigger in that case. While the trigger runs or retries, the reason is
+    /// ALREADY_FIRED.
     pub async fn send(self) -> Result<ScheduleResponse, Error> {
         let transport = self.transport;
         let request = self.into_request()?;

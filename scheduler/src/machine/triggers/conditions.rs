@@ -160,6 +160,7 @@ fn keep_existing(
     command: &Schedule,
 ) -> Result<Reply, CommandError> {
     check::schedule(command, partition.feature_level)?;
+    reject_if_in_other_topic(partition, lookup, command)?;
     let local_time = match lookup.state {
         TriggerState::CompletedInRun(_) | TriggerState::EndedIndividually => None,
         _ => partition.read_id_and_trigger(&lookup.record)?.1.local_time,

@@ -21,7 +21,7 @@ use crate::state::trigger_state::{creation_receipt, scheduled_receipt};
 use crate::time::{Delay, Timestamp};
 use crate::upgrade::ApplyRule;
 
-use super::taken_id::reject_if_ended;
+use super::taken_id::reject_if_no_run_follows;
 
 /// A resolved due time.
 pub(crate) struct ResolvedDue {
@@ -68,7 +68,7 @@ impl ApplyContext<'_, '_> {
     ) -> Result<Reply, CommandError> {
         let (class, when) = check::schedule(&command, self.partition.feature_level)?;
         if let Some(lookup) = lookup {
-            reject_if_ended(self.partition, &lookup, &command, when)?;
+            reject_if_no_run_follows(self.partition, &lookup, &command, when)?;
             if lookup.record.fingerprint != command.fingerprint {
                 // The request may be a duplicate of the one that last replaced the trigger's content.
                 return match &lookup.record.extras.latest_replacement {

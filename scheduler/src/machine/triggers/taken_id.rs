@@ -7,6 +7,7 @@ use crate::command::{IfExists, Schedule, When};
 use crate::machine::writer::IdRecordWithState;
 use crate::machine::{CommandError, PartitionWriter};
 use crate::reply::{Refusal, TriggerStatus};
+use crate::state::trigger_state::TriggerState;
 use crate::time::{Delay, Timestamp};
 use crate::upgrade::ApplyRule;
 
@@ -14,36 +15,39 @@ use crate::upgrade::ApplyRule;
 const RETRY_WINDOW: Delay = Delay::from_secs(60);
 
 /// Rejects a plain Schedule whose caller would wait in vain for the trigger to run.
-pub(super) fn reject_if_ended(
+pub(super) fn reject_if_no_run_follows(
     partition: &PartitionWriter<'_, '_>,
     existing: &IdRecordWithState,
     command: &Schedule,
     when: When,
 ) -> Result<(), CommandError> {
-    let applies = partition.has(ApplyRule::RejectScheduleOfEndedId)
+    let applies = partition.has(ApplyRule::RejectScheduleWithoutRun)
         && command.if_exists() == IfExists::Same
         && is_callers_id(&command.id);
-    if !applies || !existing.state.has_ended_or_is_dead() {
+    if !applies || matches!(existing.state, TriggerState::Scheduled) {
         return Ok(());
     }
     let receipt = partition.receipt_of_current_state(existing)?;
     let was_stopped = matches!(receipt.outcome, TriggerStatus::Cancelled | TriggerStatus::Aborted);
     let may_be_retry = partition.now < existing.record.first_scheduled_at.after(RETRY_WINDOW);
     let asks_for_another_run = is_in_future(when, partition.now) && !may_be_retry;
-    if was_stopped || asks_for_another_run {
-        return Err(Refusal::IdHasEnded(receipt).into());
+    if !was_stopped && !asks_for_another_run {
+        return Ok(());
     }
-    Ok(())
+    let has_ended = existing.state.has_ended_or_is_dead();
+    Err(if has_ended { Refusal::IdHasEnded(receipt) } else { Refusal::IdHasFired(receipt) }.into())
 }
 
-/// Rejects a replacement that would remove a trigger or a dead letter of another topic.
+/// Rejects a KEEP that would take another topic's trigger for its own, and a replacement that would remove a trigger or
+/// a dead letter of another topic.
 pub(super) fn reject_if_in_other_topic(
     partition: &PartitionWriter<'_, '_>,
     existing: &IdRecordWithState,
     command: &Schedule,
 ) -> Result<(), CommandError> {
-    let applies = partition.has(ApplyRule::ReplacementKeepsTopic) && is_callers_id(&command.id);
-    if !applies || existing.state.has_ended() {
+    let applies = partition.has(ApplyRule::IdKeepsTopic) && is_callers_id(&command.id);
+    let may_change_topic = existing.state.has_ended() && command.if_exists() != IfExists::Keep;
+    if !applies || may_change_topic {
         return Ok(());
     }
     let requested_topic = partition.topics.find(&command.namespace, &command.topic);

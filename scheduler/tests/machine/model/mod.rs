@@ -452,10 +452,12 @@ impl Model {
             let outcome = trigger.receipt().outcome;
             let was_stopped = matches!(outcome, TriggerStatus::Cancelled | TriggerStatus::Aborted);
             let has_run = matches!(outcome, TriggerStatus::Completed | TriggerStatus::DeadLettered);
+            let has_fired = matches!(outcome, TriggerStatus::Fired | TriggerStatus::Retrying);
             let asks_for_future = self.requested_due(command.when) > self.now;
             let is_a_minute_old = self.now >= trigger.first.decided_at.as_millis() + 60_000;
             let again = |receipt| Ok(Reply::Scheduled { receipt, replayed: true, local_time: None });
             return match (command.if_exists(), trigger.replacement.clone()) {
+                (IfExists::Keep, _) if is_in_other_topic => Err(Refusal::IdInOtherTopic(trigger.receipt())),
                 (IfExists::Keep, _) => {
                     Ok(Reply::KeptOrReplaced { receipt: trigger.receipt(), replayed: is_first, local_time: None })
                 }
@@ -464,6 +466,9 @@ impl Model {
                 }
                 (IfExists::Same, _) if was_stopped || has_run && asks_for_future && is_a_minute_old => {
                     Err(Refusal::IdHasEnded(trigger.receipt()))
+                }
+                (IfExists::Same, _) if has_fired && asks_for_future && is_a_minute_old => {
+                    Err(Refusal::IdHasFired(trigger.receipt()))
                 }
                 (IfExists::Replace, _) => self.replace(command, generation),
                 (IfExists::Restart, _) => self.restart(command, generation),

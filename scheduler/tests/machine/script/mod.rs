@@ -455,6 +455,7 @@ fn show_refusal(refusal: &Refusal) -> String {
         Refusal::AlreadyExists(receipt) => format!("already-exists {}", show_receipt(receipt)),
         Refusal::IdInOtherTopic(receipt) => format!("id-in-other-topic {}", show_receipt(receipt)),
         Refusal::IdHasEnded(receipt) => format!("id-has-ended {}", show_receipt(receipt)),
+        Refusal::IdHasFired(receipt) => format!("id-has-fired {}", show_receipt(receipt)),
         Refusal::AlreadyFired(receipt) => format!("already-fired {}", show_receipt(receipt)),
         Refusal::AlreadyEnded(receipt) => format!("already-ended {}", show_receipt(receipt)),
         Refusal::NotDeadLettered(receipt) => format!("not-dead {}", show_receipt(receipt)),

@@ -318,7 +318,7 @@ fn refused(refusal: &Refusal) -> Error {
     let (code, reason) = match refusal {
         Refusal::NotFound => (Code::NotFound, Reason::NotFound),
         Refusal::AlreadyExists(_) | Refusal::IdInOtherTopic(_) => (Code::AlreadyExists, Reason::AlreadyExists),
-        Refusal::AlreadyFired(_) => (Code::FailedPrecondition, Reason::AlreadyFired),
+        Refusal::AlreadyFired(_) | Refusal::IdHasFired(_) => (Code::FailedPrecondition, Reason::AlreadyFired),
         Refusal::AlreadyEnded(_) | Refusal::IdHasEnded(_) => (Code::FailedPrecondition, Reason::AlreadyEnded),
         Refusal::NotDeadLettered(_) => (Code::FailedPrecondition, Reason::NotDeadLettered),
         Refusal::NotRetrying(_) => (Code::FailedPrecondition, Reason::from_wire("NOT_RETRYING")),

@@ -268,7 +268,7 @@ fn add_rejection_details(partition: u32, refusal: Refusal, details: &mut ErrorDe
         Refusal::AlreadyExists(receipt) | Refusal::IdInOtherTopic(receipt) => {
             with_receipt(&receipt, Reason::AlreadyExists)
         }
-        Refusal::AlreadyFired(receipt) => with_receipt(&receipt, Reason::AlreadyFired),
+        Refusal::AlreadyFired(receipt) | Refusal::IdHasFired(receipt) => with_receipt(&receipt, Reason::AlreadyFired),
         Refusal::AlreadyEnded(receipt) | Refusal::IdHasEnded(receipt) => with_receipt(&receipt, Reason::AlreadyEnded),
         Refusal::NotDeadLettered(receipt) => with_receipt(&receipt, Reason::NotDeadLettered),
         Refusal::NotRetrying(receipt) => with_receipt(&receipt, Reason::NotRetrying),

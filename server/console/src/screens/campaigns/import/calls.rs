@@ -289,8 +289,8 @@ async fn schedule_row(
     }
     let state = match retry_idempotent_call(|| cx.call_unaudited(request.clone())).await {
         Ok(response) => response.state(),
-        // The trigger has ended since the file was checked.
-        Err(error) if error_reason(&error) == "ALREADY_ENDED" => {
+        // The trigger has fired or ended since the file was checked.
+        Err(error) if matches!(error_reason(&error), "ALREADY_FIRED" | "ALREADY_ENDED") => {
             find_trigger(cx, &request.id).await?.ok_or(error)?.state()
         }
         Err(error) => return Err(error),
