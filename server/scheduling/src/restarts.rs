@@ -4,12 +4,17 @@
 //! each retry that no worker holds. That precedes the proposal of the requests, which thus keep their order, and a
 //! transaction stays atomic.
 
+use std::time::Duration;
+
 use node::concurrent::join_all;
-use node::leadership::dispatch::DispatchEvent;
+use node::leadership::dispatch::{DispatchEvent, DispatcherHandle};
 use node::partition::Replica;
 use scheduler::command::{IfExists, Schedule};
-use scheduler::dispatcher::TriggerGeneration;
+use scheduler::dispatcher::{Holding, TriggerGeneration};
 use scheduler::read;
+
+/// The interval for asking again whether a worker holds a job.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The jobs of one partition that requests will restart, and whose retries have fired.
 #[derive(Default)]
@@ -34,12 +39,21 @@ impl FiredRetries {
         if self.0.is_empty() {
             return;
         }
-        let Some(dispatcher) = replica.dispatcher() else { return };
+        // If another node leads, the request's own proposal reports that.
+        let Ok(dispatcher) = replica.wait_for_dispatcher().await else { return };
         let mut postponements = Vec::new();
         for trigger in self.0.drain(..) {
-            let event = move |reply| DispatchEvent::PostponeRetryUnlessHeld { trigger, reply };
-            postponements.push(dispatcher.send_and_await_reply(replica.number(), event));
+            postponements.push(postpone_unless_held(&dispatcher, replica.number(), trigger));
         }
         join_all(postponements).await;
     }
+}
+
+async fn postpone_unless_held(dispatcher: &DispatcherHandle, partition: u32, trigger: TriggerGeneration) {
+    // A new leader knows the leases only after its grace period. Callers would not retry a rejection before that.
+    let ask = |reply| DispatchEvent::Holding(trigger.clone(), reply);
+    while dispatcher.send_and_await_reply(partition, ask).await == Some(Holding::Unknown) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    dispatcher.send_and_await_reply(partition, |reply| DispatchEvent::PostponeRetryUnlessHeld { trigger, reply }).await;
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::stream;
+use node::time::clock::Clock;
 use proto::v1;
 use proto::v1::operation::Operation;
 
@@ -69,6 +70,15 @@ async fn every_call_that_restarts_replaces_a_due_retry() {
     one.scheduler().transact(transaction).await.unwrap();
     assert_replaced("atomic").await;
     crate::support::assert_verified(&one.stop().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_replaces_a_due_retry_once_it_knows_the_leases() {
+    let one = start().await;
+    add_due_retry(&one, "due").await;
+    let one = One::open(one.stop().await, Clock::real(), |config| config.partition_count = 1).await;
+    within(one.scheduler().schedule(restart("due"))).await.unwrap();
+    one.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
