@@ -4,12 +4,15 @@ use std::ops::ControlFlow;
 
 use crate::keys::{self, IdHash};
 use crate::lane::Class;
-use crate::record::links::{self, ConcurrencyKeyRow, Dependent, ParentRow, PendingChild, TriggerLinks};
+use crate::record::links::{
+    self, ConcurrencyKeyRow, Dependent, FollowUp, FollowUpMoves, ParentRow, PendingChild, TriggerLinks,
+};
 use crate::record::{IdRecord, Stage, decode_links};
 use crate::state::trigger_state::read_encoded_row;
-use crate::store::{Read, StoreError, try_scan};
+use crate::store::{Read, StoreError, break_if, try_scan};
 
-use super::view::TriggerView;
+use super::meta;
+use super::view::{TriggerView, get_trigger};
 
 /// The reasons why a trigger is blocked. All are empty if its last obstacle has ended, but the follow-up that unblocks
 /// it has not run yet.
@@ -65,6 +68,27 @@ pub fn ids_stopped_with(store: &dyn Read, view: &TriggerView, max: usize) -> Res
         }
     }
     Ok(ids)
+}
+
+/// Returns whether the trigger with this id is a parent, or was one until its end.
+pub fn is_parent(store: &dyn Read, namespace: &str, id: &str) -> Result<bool, StoreError> {
+    Ok(get_trigger(store, namespace, id)?.is_some_and(|view| view.first_generation_as_parent().is_some()))
+}
+
+/// Returns whether later entries have yet to stop the descendants of some parent of the namespace.
+pub fn has_unfinished_stop(store: &dyn Read, namespace: &str) -> Result<bool, StoreError> {
+    let meta = meta(store)?;
+    if meta.stored_follow_ups_end == 0 {
+        return Ok(false);
+    }
+    let mut is_found = false;
+    let [from, to] = [meta.stored_follow_ups_start, meta.stored_follow_ups_end].map(keys::follow_up);
+    try_scan(store, &from, &to, |_, value| {
+        let follow_up: FollowUp = links::decode(value)?;
+        is_found = follow_up.namespace == namespace && matches!(follow_up.moves, Some(FollowUpMoves::StopChildren(_)));
+        Ok(break_if(is_found))
+    })?;
+    Ok(is_found)
 }
 
 fn obstacles(store: &dyn Read, namespace: &str, links: &TriggerLinks) -> Result<Obstacles, StoreError> {

@@ -79,6 +79,15 @@ pub struct TriggerHistory {
 }
 
 impl TriggerView {
+    /// Returns the generation with which a parent was created, or `None` for any other trigger.
+    pub(super) fn first_generation_as_parent(&self) -> Option<Generation> {
+        let number = match self.content.as_ref().and_then(|content| content.links.as_ref()) {
+            Some(links) if links.options_as_parent.is_some() => links.first_generation,
+            _ => self.ended_parent_first_generation,
+        };
+        (number != 0).then(|| Generation::from_number(number))
+    }
+
     /// Returns whether links keep its next attempt from firing.
     pub fn is_blocked(&self) -> bool {
         is_blocked(self.lane, self.position)

@@ -12,6 +12,7 @@
 //! - [`convert`]: validates requests and turns them into commands, and turns deliveries into messages.
 //! - [`triggers`]: schedules, changes, lists and watches triggers and dead letters.
 //! - `restarts`: lets RESTART replace a job whose retry is due.
+//! - `descendants`: lets a call that stops a parent wait until its descendants are stopped.
 //! - [`executors`]: delivers work over streams and polls, and takes outcomes.
 //! - `topics`: settings, pauses and backlogs of topics and namespaces.
 //! - `bulk`: changes to all triggers that match a filter.
@@ -28,6 +29,7 @@ mod alerts;
 mod bulk;
 mod campaigns;
 pub mod convert;
+mod descendants;
 pub mod executors;
 mod failing;
 mod restarts;

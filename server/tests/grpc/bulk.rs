@@ -597,7 +597,33 @@ async fn a_preview_stops_counting_dependents_at_its_limit() {
     let mut abort = Bulk::preview(one, BulkAction::Abort, of_topic(TOPIC)).await;
     assert_eq!(abort.dependents, (10_000, true));
     assert_eq!(abort.apply().await, (1, Some(1)));
-    until(async || (one.get("{t}10099").await.state() == v1::TriggerState::Aborted).then_some(())).await;
+    assert_eq!(one.get("{t}10099").await.state(), v1::TriggerState::Aborted);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_call_that_stops_a_parent_responds_when_its_descendants_are_stopped() {
+    let one = &World::without_executors(|_| {}).await.one;
+    for call in ["cancel", "abort", "transact"] {
+        let id = format!("{{{call}}}root");
+        schedule_all(&one.channel, [json!({ "id": id, "topic": TOPIC, "children": {} })]).await;
+        let child = |number: u64| json!({ "id": format!("{{{call}}}{number}"), "topic": "other", "parent": id });
+        for first in (0..4_000).step_by(500) {
+            schedule_all(&one.channel, (first..first + 500).map(child)).await;
+        }
+
+        let mut client = one.scheduler();
+        let cancel = v1::CancelRequest { id: id.clone(), ..Default::default() };
+        match call {
+            "cancel" => drop(client.cancel(cancel).await.unwrap()),
+            "abort" => drop(client.abort(v1::AbortRequest { id, ..Default::default() }).await.unwrap()),
+            _ => {
+                let operations = vec![v1::Operation { operation: Some(v1::operation::Operation::Cancel(cancel)) }];
+                let request = v1::TransactRequest { operations, request_id: "stop".into(), ..Default::default() };
+                client.transact(request).await.unwrap();
+            }
+        }
+        assert_eq!(one.get(&format!("{{{call}}}3999")).await.state(), v1::TriggerState::Aborted, "{call}");
+    }
 }
 
 /// Returns a job of the key `k`. The jobs alternate between two topics, beginning with the newer one.

@@ -131,6 +131,8 @@ fn an_unfinished_stop_misses_the_children_of_a_restarted_parent() {
     let mut linked = Linked::with([new("p", parent(false))].into_iter().chain((0..1_100).map(child)));
     linked.entry(vec![cancel("p")]);
     assert_eq!(linked.states("1023 1024"), "Cancelled Scheduled");
+    let is_stopping = |namespace| read::has_unfinished_stop(&linked.partition.store, namespace).unwrap();
+    assert_eq!([NAMESPACE, "other"].map(is_stopping), [true, false]);
     linked.all([restart("p", parent(false)), restart("0", child_of("p")), restart("1098", child_of("p"))]);
     assert_eq!(linked.states("0 1098 1099"), "Fired Fired Cancelled");
     linked.all([cancel("p")]);

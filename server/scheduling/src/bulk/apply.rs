@@ -30,6 +30,7 @@ use super::passes::{BulkPass, needs_several_passes, retain_without_selected_wait
 use super::plan::{BulkAction, BulkEffect, BulkPlan};
 use super::token::{BulkToken, encode_cursor};
 use super::{BulkHandler, shifts, total};
+use crate::descendants;
 
 /// The interval for checking whether a dispatcher has stopped delivering a paused topic.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -112,6 +113,10 @@ impl BulkHandler {
                 );
             }
             let (response, cursor) = self.change_page(plan, partition, &mut progress).await?;
+            if plan.ends_triggers() {
+                // A repeated page waits too, although it no longer finds the parents that its first try stopped.
+                descendants::await_all_stopped(partition, &plan.trigger_filter.namespace).await?;
+            }
             progress.has_pass_changed_any |= response.changed > 0;
             if cursor.is_none() {
                 next_pass = progress.pass().next(plan, progress.has_pass_changed_any, has_blocked_triggers()?);

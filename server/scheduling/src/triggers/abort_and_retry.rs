@@ -18,6 +18,7 @@ use scheduler::reply::{Receipt, Refusal, Reply};
 use tokio::sync::oneshot;
 
 use super::TriggerHandler;
+use crate::descendants;
 
 impl LeaderHandler<v1::AbortRequest> for TriggerHandler {
     async fn handle_on_leader(
@@ -30,11 +31,13 @@ impl LeaderHandler<v1::AbortRequest> for TriggerHandler {
             leader.replica.read_few_rows_local(|rows| read::get_trigger(rows, leader.namespace, &message.id))?;
         let generation = stored.map_or(Generation::from_number(0), |view| view.generation);
         let namespace = leader.namespace.to_owned();
+        let id = message.id.clone();
         let expected_generation = message.expected_generation;
         // The dispatcher sets `undelivered_generation` if it knows that the trigger was never delivered.
-        let command = Abort { namespace, id: message.id, expected_generation, request_id, undelivered_generation: 0 };
+        let command = Abort { namespace, id, expected_generation, request_id, undelivered_generation: 0 };
         // The ignored flag is false if the trigger had already been stopped.
         let (receipt, _) = abort_through_dispatcher(leader.replica, command, generation).await?;
+        descendants::await_stopped(leader.replica, leader.namespace, &message.id).await?;
         Ok(v1::AbortResponse { receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)) })
     }
 }

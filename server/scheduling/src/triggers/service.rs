@@ -23,6 +23,7 @@ use super::TriggerHandler;
 use super::propose;
 use crate::convert::old_due_times::{check_reschedule, validate_schedule_on_leader};
 use crate::convert::{self, prefix_invalid_field_paths};
+use crate::descendants;
 
 #[tonic::async_trait]
 impl SchedulerService for TriggerHandler {
@@ -144,12 +145,11 @@ impl LeaderHandler<v1::CancelRequest> for TriggerHandler {
         message: v1::CancelRequest,
     ) -> Result<v1::CancelResponse, Error> {
         // The empty text is the prefix of field names in errors.
-        match leader
-            .replica
-            .commit_scheduler_command(CommandKind::Cancel(convert::cancel_command(message, "")?))
-            .await?
-        {
+        let command = convert::cancel_command(message, "")?;
+        let id = command.id.clone();
+        match leader.replica.commit_scheduler_command(CommandKind::Cancel(command)).await? {
             Reply::Ended(receipt) => {
+                descendants::await_stopped(leader.replica, leader.namespace, &id).await?;
                 Ok(v1::CancelResponse { receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)) })
             }
             other => Err(unexpected_reply("Cancel", other)),

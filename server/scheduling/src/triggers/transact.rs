@@ -13,8 +13,9 @@ use scheduler::reply::{Refusal, Reply};
 use scheduler::upgrade::PREVIOUS_RELEASE_LEVEL;
 
 use super::{TriggerHandler, propose};
-use crate::restarts::FiredRetries;
 use crate::convert::{self, old_due_times};
+use crate::descendants;
+use crate::restarts::FiredRetries;
 
 impl LeaderHandler<v1::TransactRequest> for TriggerHandler {
     async fn handle_on_leader(
@@ -102,6 +103,11 @@ impl TriggerHandler {
         let pending: Vec<PendingOperation> = command.operations.iter().filter_map(PendingOperation::of).collect();
         match leader.replica.commit_scheduler_command(CommandKind::Transact(command)).await? {
             Reply::Transacted { replies, replayed } => {
+                for operation in &pending {
+                    if let PendingOperation::Cancel { id } = operation {
+                        descendants::await_stopped(leader.replica, leader.namespace, id).await?;
+                    }
+                }
                 let results =
                     pending.into_iter().zip(replies).map(|(pending, reply)| pending.into_result(leader, reply));
                 Ok(v1::TransactResponse { results: results.collect::<Result<_, _>>()?, replayed })
@@ -118,7 +124,7 @@ fn is_request_id_rejected(result: &Result<v1::TransactResponse, Error>) -> bool 
 /// The parts of an operation that are needed to build its result.
 enum PendingOperation {
     Schedule { id: String },
-    Cancel,
+    Cancel { id: String },
     Reschedule { local: Option<LocalTime> },
     RunNow,
 }
@@ -127,7 +133,7 @@ impl PendingOperation {
     fn of(operation: &Operation) -> Option<PendingOperation> {
         Some(match operation.change.as_ref()? {
             TransactChange::Schedule(command) => PendingOperation::Schedule { id: command.id.clone() },
-            TransactChange::Cancel(_) => PendingOperation::Cancel,
+            TransactChange::Cancel(command) => PendingOperation::Cancel { id: command.id.clone() },
             TransactChange::Reschedule(command) => PendingOperation::Reschedule { local: command.local_time.clone() },
             TransactChange::RunNow(_) => PendingOperation::RunNow,
         })
@@ -139,7 +145,7 @@ impl PendingOperation {
             (PendingOperation::Schedule { id }, reply) => OperationResponse::Schedule(
                 propose::schedule_response_with_state(leader.replica, leader.namespace.to_owned(), id, reply)?,
             ),
-            (PendingOperation::Cancel, Reply::Ended(receipt)) => OperationResponse::Cancel(v1::CancelResponse {
+            (PendingOperation::Cancel { .. }, Reply::Ended(receipt)) => OperationResponse::Cancel(v1::CancelResponse {
                 receipt: Some(wire::receipt_to_proto(partition, &receipt)),
             }),
             (PendingOperation::Reschedule { local }, Reply::Moved(receipt)) => {
