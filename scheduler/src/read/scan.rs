@@ -12,7 +12,7 @@ use std::rc::Rc;
 
 use crate::command::HistoryLevel;
 use crate::keys::{self, IdHash};
-use crate::lane::{Class, Generation, LaneId, Position};
+use crate::lane::{Class, LaneId, Position};
 use crate::record::links::BLOCKED_RETRY_DUE;
 use crate::record::links::PARENT_LABEL;
 use crate::record::{
@@ -78,14 +78,20 @@ fn oldest_ended(store: &dyn Read, query: &ListQuery) -> Result<Option<Position>,
     Ok(match &query.labels[..] {
         _ if !ENDED_STATES.iter().any(|state| query.includes_state(*state)) => None,
         [] => Some(Position::MIN),
-        [label] if label.key == PARENT_LABEL => get_trigger(store, &query.namespace, &label.value)?.map(|parent| {
-            let links = parent.content.and_then(|content| content.links);
-            // The parent's generation at its creation. Older children belong to an earlier parent with the same id.
-            let first = links.map_or(parent.ended_parent_first_generation, |links| links.first_generation);
-            Position { due: parent.first_scheduled_at, generation: Generation::from_number(first) }
-        }),
+        [label] if label.key == PARENT_LABEL => oldest_ended_child(store, query, &label.value)?,
         _ => None,
     })
+}
+
+/// Returns `None` if no parent has this id, so that `parent` is a label like any other.
+fn oldest_ended_child(store: &dyn Read, query: &ListQuery, parent_id: &str) -> Result<Option<Position>, StoreError> {
+    let Some(parent) = get_trigger(store, &query.namespace, parent_id)? else { return Ok(None) };
+    let Some(generation) = parent.first_generation_as_parent() else { return Ok(None) };
+    // Older children belong to an earlier parent with the same id. A search of all states finds them, but a handler
+    // that sums the outputs of its completed children must not.
+    let is_search_of_all_states = query.states.is_empty() && query.history != HistoryUse::Ignored;
+    let first_own_child = Position { due: parent.first_scheduled_at, generation };
+    Ok(Some(if is_search_of_all_states { Position::MIN } else { first_own_child }))
 }
 
 /// Returns whether a query is a search. The children of a parent that can be read are found through their link to it.

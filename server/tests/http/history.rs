@@ -79,6 +79,15 @@ async fn a_callers_own_label_named_parent_finds_ended_triggers() {
     until(async || world.one.scheduler().schedule(job.clone()).await.ok()).await;
     http.post(&format!("{TRIGGERS}/notice/cancel"), json!({})).await;
 
-    let page = http.get(&format!("{TRIGGERS}?label=parent=kim")).await.json;
-    assert_eq!(column(&page["triggers"], "id"), ["notice"]);
+    let assert_found = async || {
+        for state in ["", "&state=cancelled"] {
+            let page = http.get(&format!("{TRIGGERS}?label=parent=kim{state}")).await.json;
+            assert_eq!(column(&page["triggers"], "id"), ["notice"], "{state}");
+        }
+    };
+    assert_found().await;
+
+    // A job that has this id, but is not a parent, makes no difference.
+    until(async || world.one.scheduler().schedule(after("kim", "mail", Duration::from_secs(60))).await.ok()).await;
+    assert_found().await;
 }

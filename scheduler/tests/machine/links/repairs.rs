@@ -162,7 +162,7 @@ fn level_6_replays_the_shift_that_gave_up_a_strict_slot() {
 }
 
 #[test]
-fn a_parent_lists_its_ended_children_but_not_those_of_its_predecessor() {
+fn a_parent_lists_its_ended_children_and_only_a_search_of_all_states_finds_those_of_its_predecessor() {
     let mut linked = Linked::with([new("p", parent(false)), new("old", child_of("p")), tomorrow("a", child_of("p"))]);
     linked.all([cancel("p"), restart("p", parent(false)), plain("other")]);
     linked.all(["a", "b", "c"].map(|id| restart(id, child_of("p"))));
@@ -176,6 +176,12 @@ fn a_parent_lists_its_ended_children_but_not_those_of_its_predecessor() {
     };
     assert_eq!(children(&linked, vec![TriggerStatus::Completed]), ["a", "b"]);
     assert_eq!(children(&linked, Vec::new()), ["a", "b", "c"]);
+
+    let labels = vec![Label { key: "parent".into(), value: "p".into() }];
+    let search =
+        ListQuery { labels, history: scheduler::read::HistoryUse::SearchedInNamedStates, ..ListQuery::default() };
+    assert!(list(&linked.partition, search.clone()).iter().any(|id| id == "old"));
+    assert_eq!(list(&linked.partition, ListQuery { states: vec![TriggerStatus::Aborted], ..search }), ["c"]);
 
     linked.pass(1);
     let p = linked.get("p");

@@ -1,12 +1,14 @@
 //! Lists triggers in pages, by default one partition after another.
 
 use node::call::CallContext;
+use node::cluster::queries::Query;
 use node::error::Error;
 use node::leadership::canary;
+use node::partition::Replica;
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
-use rpc::calls::{AnyNodeHandler, LeaderHandler};
+use rpc::calls::AnyNodeHandler;
 use rpc::response_size::{PageBudget, RESPONSE_ITEMS_BYTES_MAX};
 use scheduler::command::Label;
 use scheduler::read::{self, Cursor, DeadLetterFilter, HistoryUse, ListQuery};
@@ -34,7 +36,7 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
     ) -> Result<v1::ListResponse, Error> {
         // The node that the caller has reached decides this for all partitions.
         if !call.forwarded && !message.with_history {
-            message.with_history = self.is_search_of_all_states(namespace, &message, call).await;
+            message.with_history = self.needs_history(namespace, &message, call).await;
         }
         let mut v = Violations::new();
         let filter = message.filter.clone().unwrap_or_default();
@@ -109,18 +111,19 @@ where
 
 impl TriggerHandler {
     /// Returns whether a list must compare its labels with those that ended triggers have kept.
-    async fn is_search_of_all_states(&self, namespace: &str, message: &v1::ListRequest, call: CallContext) -> bool {
+    async fn needs_history(&self, namespace: &str, message: &v1::ListRequest, call: CallContext) -> bool {
         let Some(filter) = &message.filter else { return false };
-        let names_state =
-            !filter.states.is_empty() || filter.blocked || filter.dead_letters.is_some() || message.retrying;
-        if names_state || filter.labels.is_empty() {
+        if filter.labels.is_empty() || filter.blocked || filter.dead_letters.is_some() || message.retrying {
             return false;
         }
-        let Some(parent) = filter.labels.get(PARENT_LABEL).filter(|_| filter.labels.len() == 1) else { return true };
-        // Ended children are found through their parent, which is faster and has no gaps. Without such a trigger,
+        let Some(id) = filter.labels.get(PARENT_LABEL).filter(|_| filter.labels.len() == 1) else {
+            // Each partition searches the named states without being asked.
+            return filter.states.is_empty();
+        };
+        // Ended children are found through their parent, which is faster and has no gaps. Without such a parent,
         // `parent` is a label like any other.
-        let get = v1::GetRequest { namespace: namespace.to_owned(), id: parent.clone(), with_history: false };
-        self.handle_or_forward_to_leader(get, call).await.is_err()
+        let query = IsParentQuery { namespace: namespace.to_owned(), id: id.clone() };
+        !self.node.query_partition(self.node.partition_of(namespace, id), &query, call).await.unwrap_or(false)
     }
 
     /// Returns the part of a page that is in the partition of its token.
@@ -152,6 +155,25 @@ impl TriggerHandler {
             .fill(&mut triggers, cursors.into_iter().zip(partition.triggers_to_proto(page.items).await));
         let after = if triggers.len() < count { last_included_cursor } else { page.next_cursor };
         Ok((triggers, token.next_page_token(after, partitions, |cursor| cursor.to_bytes().to_vec())))
+    }
+}
+
+/// Asks whether a trigger is a parent. Get does not show that once it has ended.
+#[derive(prost::Message)]
+pub(super) struct IsParentQuery {
+    #[prost(string, tag = "1")]
+    namespace: String,
+    #[prost(string, tag = "2")]
+    id: String,
+}
+
+impl Query for IsParentQuery {
+    const NAME: &'static str = "triggers.is_parent";
+    const LEADER_ONLY: bool = true;
+    type Response = bool;
+
+    async fn run(&self, replica: &Replica) -> Result<bool, Error> {
+        replica.read_few_rows_local(|rows| read::is_parent(rows, &self.namespace, &self.id))
     }
 }
 

@@ -32,6 +32,7 @@ use node::sharing::Pool;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
+    node.queries().register::<list::IsParentQuery>();
     node.queries().register::<list_by_time::PageByTimeQuery>();
     node.queries().register::<coverage::CoverageQuery>();
     node.queries().register::<total::MatchingTriggerCountQuery>();
