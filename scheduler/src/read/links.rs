@@ -31,10 +31,9 @@ pub struct Obstacles {
 pub(super) fn add_link_state(store: &dyn Read, mut view: TriggerView) -> Result<TriggerView, StoreError> {
     let Some(links) = view.content.as_ref().and_then(|content| content.links.as_deref()) else { return Ok(view) };
     let namespace = &view.namespace;
-    view.child_counts = match links.waits_for_children() {
-        true => read_parent(store, namespace, &view.id)?.map(|parent| parent.counts),
-        false => links.final_child_counts,
-    };
+    let parent = if links.waits_for_children() { read_parent(store, namespace, &view.id)? } else { None };
+    view.child_counts = parent.as_ref().map(|parent| parent.counts).or(links.final_child_counts);
+    view.children_left = parent.and_then(unindexed_children);
     if view.is_blocked() {
         view.blocked_by = Some(obstacles(store, namespace, links)?);
     } else if view.lane.class() == Class::Dead {
@@ -68,6 +67,16 @@ pub fn ids_stopped_with(store: &dyn Read, view: &TriggerView, max: usize) -> Res
         }
     }
     Ok(ids)
+}
+
+/// Returns how many pending children go on if this trigger is stopped, or `None` if none do. Only a parent that was
+/// created below feature level 8 leaves them.
+pub fn children_left_by_stop(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<u32>, StoreError> {
+    Ok(read_parent(store, namespace, id)?.and_then(unindexed_children))
+}
+
+fn unindexed_children(parent: ParentRow) -> Option<u32> {
+    (!parent.has_child_index && parent.counts.pending > 0).then_some(parent.counts.pending)
 }
 
 /// Returns whether the trigger with this id is a parent, or was one until its end.

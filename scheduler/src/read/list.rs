@@ -40,6 +40,8 @@ pub struct ListQuery {
     pub only_blocked: bool,
     /// Matches only triggers in a retry lane.
     pub only_retrying: bool,
+    /// Matches no trigger that has ended. A dead letter ends when it is dropped.
+    pub only_unfinished: bool,
     /// Matches only the dead letters that meet these conditions, and have not been dropped.
     pub dead_letter_filter: Option<DeadLetterFilter>,
     /// Maximum number of triggers on a page.
@@ -130,6 +132,7 @@ impl Default for ListQuery {
             direction: Direction::Ascending,
             only_blocked: false,
             only_retrying: false,
+            only_unfinished: false,
             dead_letter_filter: None,
             limit: 100,
             page_bytes_max: usize::MAX,

@@ -60,7 +60,7 @@ pub use failures::latest_failure;
 pub(crate) use history::has_ended_rows;
 pub use history::{SearchGap, add_history, search_gaps};
 pub use leased::{generation_of_fired_retry, visit_leased_rows};
-pub use links::{Obstacles, has_unfinished_stop, ids_stopped_with, is_parent};
+pub use links::{Obstacles, children_left_by_stop, has_unfinished_stop, ids_stopped_with, is_parent};
 pub use list::{Cursor, DeadLetterFilter, HistoryUse, ListQuery, Page, list};
 pub use local_time::{LocalTimeTrigger, local_time_triggers};
 pub use namespace::{namespace, namespace_whose_pause_applies, namespaces};

@@ -166,7 +166,7 @@ impl<'a> LaneScan<'a> {
             Class::Blocked => wants_scheduled,
         };
         self.unfinished_count = if wants_unfinished { unfinished_in_lane(store, self.lane)? } else { 0 };
-        self.includes_ended &= class.is_first_attempt();
+        self.includes_ended &= class.is_first_attempt() && !query.only_unfinished;
         // The filter is on the requested time. A trigger that was scheduled in the past or was blocked lies later than
         // that, up to the millisecond after the watermark.
         let delayed_end = self.watermark.after(Delay::from_millis(2));

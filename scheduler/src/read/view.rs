@@ -63,6 +63,8 @@ pub struct TriggerView {
     pub blocked_by: Option<Obstacles>,
     /// Set for a parent that has not ended.
     pub child_counts: Option<ChildCounts>,
+    /// See [`children_left_by_stop`](super::children_left_by_stop).
+    pub children_left: Option<u32>,
     /// Whether it is a dead letter that other triggers wait for.
     pub blocks_others: bool,
     /// Set by [`add_history`](super::add_history).
@@ -281,6 +283,7 @@ pub(super) fn assemble_view(
         ended_parent_first_generation: 0,
         blocked_by: None,
         child_counts: None,
+        children_left: None,
         blocks_others: false,
         history: None,
     })

@@ -91,6 +91,19 @@ async fn a_change_covers_only_the_state_the_error_and_the_time_of_its_list() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_cancellation_leads_to_the_dead_letters_that_it_leaves() {
+    let shop = Shop::start().await;
+    shop.schedule("dead", 2, json!({ "topic": "mail", "when": { "after": "0s" } })).await;
+    shop.work("mail", 2, json!({ "fail": { "error": "bounced" } })).await;
+    let operator = shop.person("operator").await;
+    let preview = operator.open("bulk?topic=mail&action=cancel").await;
+    preview.assert_shows(&["a requeue would run them: 2 triggers"], &[]);
+    let drop = operator.open(preview.href("Drop dead letters")).await;
+    operator.submit(&drop.post_form("bulk").with("reason", "wrong")).await;
+    operator.open("bulk?topic=mail&action=cancel").await.assert_shows(&[], &["a requeue would run them"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_cancellation_stops_a_campaign_that_has_begun() {
     let shop = Shop::start().await;
     for (person, state) in [("marketer", ""), ("operator", "SCHEDULED")] {

@@ -19,8 +19,8 @@ use crate::scheduling::trigger::list::{FilterOptions, parse_label};
 pub enum BulkSubcommand {
     /// Stops triggers, whether they wait, retry or run, with their dependents and descendants.
     ///
-    /// Those that have fired end as ABORTED, and running handlers are signalled. Debounced triggers, the timers of
-    /// series, and the triggers of gifts and orders are left out.
+    /// Those that have fired end as ABORTED, and running handlers are signalled. Dead letters, debounced triggers, the
+    /// timers of series, and the triggers of gifts and orders are left out.
     #[command(visible_alias = "abort")]
     Cancel(BulkOptions),
     /// Shifts the due time of triggers that have not fired.
@@ -282,6 +282,13 @@ fn describe_consequences(preview: &PreviewBulkResponse) -> Vec<String> {
         let count = plural(preview.dependents, "other trigger");
         lines.push(format!("also stopped, as dependents or descendants: {at_least}{count}"));
     }
+    if preview.parents_leaving_children > 0 {
+        lines.push(format!(
+            "not stopped, unless the filter selects them: the children of {} from before the upgrade to 0.8.0; use \
+             `bosingak bulk cancel --label parent=ID` for each parent",
+            plural(preview.parents_leaving_children, "parent")
+        ));
+    }
     lines
 }
 
@@ -313,6 +320,11 @@ fn describe_excluded_triggers(action: BulkAction, preview: &PreviewBulkResponse)
         };
         vec![
             (preview.left_pending, "fired trigger", CANCEL_ADVICE),
+            (
+                preview.left_dead_letters,
+                "dead letter",
+                "; a requeue would run such work, so use `bosingak bulk drop` with the same filter",
+            ),
             (debounced, "debounced trigger", advice),
             (series, "series timer", "; `bosingak series pause ID` stops a series"),
             (
@@ -361,6 +373,15 @@ mod tests {
                 "also stopped, as dependents or descendants: at least 7 other triggers"
             ]
         );
+    }
+
+    #[test]
+    fn a_preview_names_the_dead_letters_and_the_children_that_stay() {
+        let preview = PreviewBulkResponse { left_dead_letters: 2, parents_leaving_children: 1, ..Default::default() };
+        let text = [describe_consequences(&preview), describe_excluded_triggers(BulkAction::Abort, &preview)].concat();
+        for expected in ["children of 1 parent", "--label parent=ID", "left alone: 2 dead letters", "bulk drop"] {
+            assert!(text.iter().any(|line| line.contains(expected)), "{expected}: {text:?}");
+        }
     }
 
     #[test]

@@ -29,6 +29,8 @@ impl Client {
             total.running += page.running;
             total.dependents += page.dependents;
             total.has_more_dependents |= page.has_more_dependents;
+            total.left_dead_letters += page.left_dead_letters;
+            total.parents_leaving_children += page.parents_leaving_children;
             total.first.extend(page.first);
             total.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
             total.first.truncate(SAMPLES_MAX);

@@ -71,7 +71,10 @@ fn a_parent_of_level_7_leaves_its_children_alone() {
     let commands = vec![new("p", parent(false)), new("old", child_of("p"))];
     partition.apply_bytes(1, entry_at_level(LEVEL_0_7, 1_000, commands)).unwrap();
     let mut linked = Linked { partition, now: 1_000 };
-    linked.all([new("new", child_of("p")), cancel("p")]);
+    linked.all([new("new", child_of("p")), new("q", parent(false)), new("child", child_of("q"))]);
+    assert_eq!(["p", "q"].map(|id| linked.get(id).children_left), [Some(2), None]);
+    assert_eq!(read::children_left_by_stop(&linked.partition.store, NAMESPACE, "p").unwrap(), Some(2));
+    linked.all([cancel("p")]);
     assert_eq!(linked.states("old new"), "Fired Fired");
 }
 

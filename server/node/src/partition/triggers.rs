@@ -89,6 +89,7 @@ pub fn trigger_to_proto(partition: &Partition, mut view: TriggerView) -> v1::Tri
             key_holders: blocked.concurrency_slot_holder_ids,
         }),
         child_counts: view.child_counts.map(child_counts_to_proto),
+        children_left: view.children_left,
         dependencies,
         blocks_others: view.blocks_others,
         expired_leases,

@@ -143,7 +143,10 @@ impl BulkPlan {
     /// Returns the states that a preview lists.
     pub fn previewed_states(&self) -> Vec<TriggerStatus> {
         match self.action {
-            BulkAction::Cancel | BulkAction::Abort | BulkAction::Shift(_) | BulkAction::SkipToDeadLetters => {
+            BulkAction::Cancel | BulkAction::Abort => {
+                vec![TriggerStatus::Scheduled, TriggerStatus::Fired, TriggerStatus::DeadLettered]
+            }
+            BulkAction::Shift(_) | BulkAction::SkipToDeadLetters => {
                 vec![TriggerStatus::Scheduled, TriggerStatus::Fired]
             }
             BulkAction::Requeue | BulkAction::DropDeadLetters => vec![TriggerStatus::DeadLettered],

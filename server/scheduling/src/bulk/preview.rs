@@ -2,10 +2,12 @@
 
 use node::call::CallContext;
 use node::error::Error;
+use node::validate::is_application_trigger;
 use node::wire;
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::read::{self, ListQuery, TriggerView};
+use scheduler::reply::TriggerStatus;
 
 use super::consequences::{count_dependents, count_running};
 use super::plan::{BulkAction, BulkEffect, BulkPlan};
@@ -39,6 +41,8 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
             sum.running += page.running;
             sum.dependents += page.dependents;
             sum.has_more_dependents |= page.has_more_dependents;
+            sum.left_dead_letters += page.left_dead_letters;
+            sum.parents_leaving_children += page.parents_leaving_children;
             sum.first.extend(page.first);
             sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
             sum.first.truncate(SAMPLES_MAX);
@@ -74,7 +78,7 @@ impl BulkHandler {
         }
         let partition = &partition.require_local_replica()?;
         let _permit = self.try_acquire_page_permit(plan, call)?;
-        let query = ListQuery { states: plan.previewed_states(), ..plan.trigger_filter.clone() };
+        let query = ListQuery { states: plan.previewed_states(), only_unfinished: true, ..plan.trigger_filter.clone() };
         let (meta, page) = partition
             .read_linearizable(|rows| Ok((read::meta(rows)?, read::list(rows, &query, progress.cursor())?)))
             .await?;
@@ -115,6 +119,9 @@ impl BulkHandler {
                     }
                 }
                 BulkEffect::WillStillRun => response.left_pending += 1,
+                BulkEffect::Ignore if plan.ends_triggers() && view.state == TriggerStatus::DeadLettered => {
+                    response.left_dead_letters += u64::from(is_application_trigger(&view.id));
+                }
                 BulkEffect::Ignore => {}
             }
         }
@@ -123,6 +130,8 @@ impl BulkHandler {
                 partition.read_local(|rows| count_dependents(rows, plan, preview_position, &counted_views))?;
             response.dependents = dependents.count;
             response.has_more_dependents = dependents.is_incomplete;
+            response.parents_leaving_children =
+                counted_views.iter().filter(|view| view.children_left.is_some()).count() as u64;
         }
         if plan.action == BulkAction::Abort {
             response.running = count_running(partition, &counted_views).await;

@@ -29,6 +29,7 @@ impl LeaderHandler<v1::AbortRequest> for TriggerHandler {
         let request_id = check_ids(leader, &message.id, &message.request_id)?;
         let stored =
             leader.replica.read_few_rows_local(|rows| read::get_trigger(rows, leader.namespace, &message.id))?;
+        let children_left = stored.as_ref().and_then(|view| view.children_left);
         let generation = stored.map_or(Generation::from_number(0), |view| view.generation);
         let namespace = leader.namespace.to_owned();
         let id = message.id.clone();
@@ -38,7 +39,10 @@ impl LeaderHandler<v1::AbortRequest> for TriggerHandler {
         // The ignored flag is false if the trigger had already been stopped.
         let (receipt, _) = abort_through_dispatcher(leader.replica, command, generation).await?;
         descendants::await_stopped(leader.replica, leader.namespace, &message.id).await?;
-        Ok(v1::AbortResponse { receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)) })
+        Ok(v1::AbortResponse {
+            receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)),
+            children_left,
+        })
     }
 }
 

@@ -147,10 +147,13 @@ impl LeaderHandler<v1::CancelRequest> for TriggerHandler {
         // The empty text is the prefix of field names in errors.
         let command = convert::cancel_command(message, "")?;
         let id = command.id.clone();
+        let children_left =
+            leader.replica.read_few_rows_local(|rows| read::children_left_by_stop(rows, leader.namespace, &id))?;
         match leader.replica.commit_scheduler_command(CommandKind::Cancel(command)).await? {
             Reply::Ended(receipt) => {
                 descendants::await_stopped(leader.replica, leader.namespace, &id).await?;
-                Ok(v1::CancelResponse { receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)) })
+                let receipt = Some(wire::receipt_to_proto(leader.replica.number(), &receipt));
+                Ok(v1::CancelResponse { receipt, children_left })
             }
             other => Err(unexpected_reply("Cancel", other)),
         }

@@ -147,6 +147,7 @@ impl PendingOperation {
             ),
             (PendingOperation::Cancel { .. }, Reply::Ended(receipt)) => OperationResponse::Cancel(v1::CancelResponse {
                 receipt: Some(wire::receipt_to_proto(partition, &receipt)),
+                children_left: None,
             }),
             (PendingOperation::Reschedule { local }, Reply::Moved(receipt)) => {
                 OperationResponse::Reschedule(v1::RescheduleResponse {

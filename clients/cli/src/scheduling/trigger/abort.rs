@@ -3,7 +3,7 @@
 use futures::StreamExt;
 use proto::v1::{AbortRequest, Execution, Outcome, Receipt};
 
-use super::batch::{BatchResults, TriggerIds};
+use super::batch::{BatchResults, TriggerIds, describe_children_left};
 use crate::common::Context;
 use crate::common::failure::Failure;
 use crate::common::output::print_note;
@@ -20,7 +20,10 @@ pub async fn run(context: &mut Context, options: TriggerIds) -> Result<u8, Failu
     let responses: Vec<_> = futures::stream::iter(calls).buffered(CALLS_IN_FLIGHT_MAX).collect().await;
     let mut results = BatchResults::new();
     for (id, response) in ids.iter().zip(responses) {
-        results.record(id, response, |response| describe_outcome(id, &response.receipt.unwrap_or_default()))?;
+        results.record(id, response, |response| {
+            describe_outcome(id, &response.receipt.unwrap_or_default())
+                + &describe_children_left(id, response.children_left)
+        })?;
     }
     if ids.len() != 1 {
         print_note(

@@ -73,7 +73,9 @@ pub async fn cancel(context: &mut Context, options: TriggerIds) -> Result<u8, Fa
             responses = item_results(context.client.batch_cancel(chunk.iter().map(cancel_request).collect()).await);
         }
         for (id, response) in chunk.iter().zip(responses) {
-            results.record(id, response, |_| format!("{} is cancelled", escape_controls(id)))?;
+            results.record(id, response, |response| {
+                format!("{} is cancelled{}", escape_controls(id), describe_children_left(id, response.children_left))
+            })?;
         }
     }
     if ids.len() > 1 {
@@ -83,6 +85,16 @@ pub async fn cancel(context: &mut Context, options: TriggerIds) -> Result<u8, Fa
         );
     }
     results.print_and_get_exit_code(context)
+}
+
+/// Returns a further line about the children that a stopped parent has left, if there are any.
+pub fn describe_children_left(id: &str, children_left: Option<u32>) -> String {
+    let Some(count) = children_left else { return String::new() };
+    format!(
+        "\nleft alone: {count} of its children, because it was created before the upgrade to 0.8.0; to stop them, use \
+         `bosingak bulk cancel --label 'parent={}'`",
+        escape_controls(id)
+    )
 }
 
 fn read_ids_from_stdin() -> Result<Vec<String>, Failure> {

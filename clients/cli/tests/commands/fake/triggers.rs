@@ -118,7 +118,10 @@ impl SchedulerService for Fake {
                 Some(operation::Operation::Schedule(item)) if item.when.is_some() => {
                     operation_result::Result::Schedule(self.schedule(Request::new(item)).await?.into_inner())
                 }
-                _ => operation_result::Result::Cancel(CancelResponse { receipt: receipt(Outcome::Cancelled) }),
+                _ => operation_result::Result::Cancel(CancelResponse {
+                    receipt: receipt(Outcome::Cancelled),
+                    children_left: None,
+                }),
             };
             results.push(OperationResult { result: Some(result) });
         }
@@ -141,7 +144,7 @@ impl SchedulerService for Fake {
         use batch_cancel_result::Result as Item;
         let results = request.into_inner().items.into_iter().map(|item| {
             let result = match refused(&item.id) {
-                Ok(()) => Item::Ok(CancelResponse { receipt: receipt(Outcome::Cancelled) }),
+                Ok(()) => Item::Ok(CancelResponse { receipt: receipt(Outcome::Cancelled), children_left: None }),
                 Err(status) => Item::Error(as_item(status)),
             };
             BatchCancelResult { result: Some(result) }
@@ -166,7 +169,10 @@ impl SchedulerService for Fake {
             "later" => (Outcome::Cancelled, Execution::Unspecified),
             _ => (Outcome::Aborted, Execution::NeverDelivered),
         };
-        ok(AbortResponse { receipt: receipt(outcome).map(|it| Receipt { execution: execution.into(), ..it }) })
+        ok(AbortResponse {
+            children_left: None,
+            receipt: receipt(outcome).map(|it| Receipt { execution: execution.into(), ..it }),
+        })
     }
 
     async fn retry_now(&self, request: Request<RetryNowRequest>) -> Answer<RetryNowResponse> {

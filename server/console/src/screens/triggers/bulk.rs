@@ -125,6 +125,19 @@ fn still_pending_line(cx: &Cx, action: BulkAction, count: u64) -> NoticeLine {
     NoticeLine::new(text, cx.link_if_permitted(cx.t("대신 모두 취소", "Cancel all instead"), "bulk", &cancel))
 }
 
+fn dead_letters_line(cx: &Cx, count: u64) -> NoticeLine {
+    let count = cx.format_trigger_count(count);
+    let text = tr!(
+        cx,
+        "데드 레터인 {count}는 그대로 두며, 재처리하면 실행됩니다.",
+        "Dead letters are left alone, and a requeue would run them: {count}."
+    );
+    let conditions = cx.current_params_named(&["topic", "label", "from", "to"]);
+    let drop = [conditions, vec![("state", "DEAD_LETTERED"), ("action", "drop")]].concat();
+    let link = cx.link_if_permitted(cx.t("데드 레터 폐기", "Drop dead letters"), "bulk", &drop);
+    NoticeLine::new(text, link.filter(|_| cx.may_open_screen("triggers")))
+}
+
 /// The sums over all pages of a preview.
 #[derive(Default)]
 struct Preview {
@@ -146,6 +159,7 @@ struct Consequences {
     /// The dependents and descendants that are stopped too.
     dependents: u64,
     has_more_dependents: bool,
+    parents_leaving_children: u64,
 }
 
 /// The numbers of triggers that match the filter, but would not change.
@@ -156,6 +170,7 @@ struct UnchangedCounts {
     debounced: u64,
     series: u64,
     past_deadline: u64,
+    dead_letters: u64,
     /// All others, such as those of gifts and orders.
     other: u64,
 }
@@ -173,9 +188,11 @@ async fn read_preview(cx: &Cx, change: &BulkChange) -> Result<Preview, Error> {
         unchanged.series += page.kept_series;
         unchanged.will_still_run += page.left_pending;
         unchanged.past_deadline += page.past_deadline;
+        unchanged.dead_letters += page.left_dead_letters;
         consequences.running += page.running;
         consequences.dependents += page.dependents;
         consequences.has_more_dependents |= page.has_more_dependents;
+        consequences.parents_leaving_children += page.parents_leaving_children;
         earliest.extend(page.first);
         earliest.sort_by_key(|sample| from_proto_time(sample.due));
         earliest.truncate(SAMPLES_SHOWN);
@@ -302,16 +319,33 @@ fn cancellation_lines(cx: &Cx, consequences: &Consequences) -> Vec<NoticeLine> {
             "Also stopped, as dependents or descendants: {at_least}{count}."
         ));
     }
+    if consequences.parents_leaving_children > 0 {
+        let count = cx.format_trigger_count(consequences.parents_leaving_children);
+        lines.push(tr!(
+            cx,
+            "0.8.0으로 업그레이드하기 전에 만든 부모: {count}. 이 조건에 맞지 않는 자식은 계속 진행되므로 부모마다 레이블 parent=ID로 취소하세요.",
+            "Parents from before the upgrade to 0.8.0: {count}. Their children go on, unless this filter selects \
+             them. Cancel those by the label parent=ID."
+        ));
+    }
     lines.into_iter().map(NoticeLine::from).collect()
 }
 
 fn unchanged_lines(cx: &Cx, change: &BulkChange, unchanged: UnchangedCounts) -> Vec<NoticeLine> {
-    let UnchangedCounts { will_still_run: mut pending, debounced, series, past_deadline, other: mut kept } = unchanged;
+    let UnchangedCounts {
+        will_still_run: mut pending,
+        debounced,
+        series,
+        past_deadline,
+        dead_letters,
+        other: mut kept,
+    } = unchanged;
     let mut lines = Vec::new();
     if change.action() == BulkAction::Skip {
         pending += std::mem::take(&mut kept);
     }
     lines.extend((pending > 0).then(|| still_pending_line(cx, change.action(), pending)));
+    lines.extend((dead_letters > 0).then(|| dead_letters_line(cx, dead_letters)));
     if debounced > 0 {
         let count = cx.format_trigger_count(debounced);
         let text = tr!(

@@ -145,7 +145,11 @@ fn confirmation(cx: &Cx, action: TriggerAction, chosen: &[Trigger]) -> Vec<Block
         .fields((action == TriggerAction::DropDeadLetter).then(|| cx.reason_field()));
     let form =
         Form { back: Some(back_link(cx)), ..if action.is_dangerous() { form.with_destructive_button() } else { form } };
-    let caution = chosen.iter().find_map(|trigger| trigger_links::warning_before_action(cx, trigger, action));
+    // The warning of a parent that leaves its children comes first, because the usual one would be false for it.
+    let parents_leaving_children = chosen.iter().filter(|trigger| trigger.children_left.is_some());
+    let caution = parents_leaving_children
+        .chain(chosen.iter())
+        .find_map(|trigger| trigger_links::warning_before_action(cx, trigger, action));
     [table].into_iter().chain(caution).chain([form.into()]).collect()
 }
 

@@ -238,6 +238,11 @@ pub fn warning_before_action(cx: &Cx, trigger: &Trigger, action: TriggerAction) 
             "차단된 트리거입니다. 시각을 바꿔도 다른 트리거를 계속 기다립니다.",
             "It is blocked. At a new time, it still waits for the other triggers.",
         ),
+        TriggerAction::Cancel if trigger.children_left.is_some() => cx.t(
+            "0.8.0으로 업그레이드하기 전에 만든 부모는 취소해도 자식이 계속 진행됩니다. 자식은 레이블 parent=ID로 일괄 취소하세요. 이 트리거에 의존하는 트리거는 함께 취소됩니다.",
+            "A parent from before the upgrade to 0.8.0 does not stop its children. Cancel those in a bulk change, by \
+             the label parent=ID. Any triggers that depend on it are cancelled too.",
+        ),
         // The API does not list a trigger's dependents, and it may fire before the form is sent. So always warn.
         TriggerAction::Cancel => cx.t(
             "이미 발동된 트리거는 일부 또는 전부 실행되었을 수 있습니다. 이 트리거에 의존하는 트리거와 모든 하위 트리거도 취소됩니다.",
