@@ -27,8 +27,11 @@ pub(super) struct Schedule {
 /// Returns the runs that a change moves into the past, and that therefore start at once.
 pub(super) fn starting_at_once(before: &Schedule, after: &Schedule, now: u64) -> Vec<Date> {
     let due_before = before.due_runs(now);
+    let overdue_names: BTreeSet<String> = before.due_dates(now).map(|date| date.local_time).collect();
+    let is_kept_overdue =
+        |date: &Date| after.series.dates_of_previous_rules.contains(date) && overdue_names.contains(&date.local_time);
     let mut starting = after.due_runs(now);
-    starting.retain(|date| !due_before.contains(date) && !after.series.dates_of_previous_rules.contains(date));
+    starting.retain(|date| !due_before.contains(date) && !is_kept_overdue(date));
     starting
 }
 
@@ -84,8 +87,12 @@ impl Schedule {
         if series.settings.missed() != MissedDatePolicy::All {
             return plan::advance_command(series, rule, now).date_to_run.into_iter().collect();
         }
-        let due_dates = plan::all_unhandled_dates(series, rule, now).take_while(|date| date.due_ms <= now);
-        due_dates.take(DATES_MAX).filter(|date| plan::will_run(series, rule, date)).collect()
+        self.due_dates(now).filter(|date| plan::will_run(series, rule, date)).collect()
+    }
+
+    fn due_dates(&self, now: u64) -> impl Iterator<Item = Date> {
+        let unhandled = plan::all_unhandled_dates(&self.series, &self.rule, now);
+        unhandled.take_while(move |date| date.due_ms <= now).take(DATES_MAX)
     }
 
     /// Returns `None` if there is none within a year from now.
