@@ -196,6 +196,7 @@ class CommandChecksTest {
         traced.send(traced.commands(Clock.systemUTC(), command -> {})
                 .schedule("t", "traced")
                 .after(HOUR)
+                .allowPast()
                 .build());
         assertEquals("", traced.get("traced").traceparent());
         assertEquals(

@@ -9,9 +9,11 @@ import io.bosingak.test.BosingakTest;
 import io.bosingak.test.DevCluster;
 import java.time.Duration;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.parallel.Isolated;
 
 /** A client without an address, which the application has built before the test's node starts. */
 @BosingakTest
+@Isolated
 class DefaultClientTest {
     private static final Bosingak APPLICATION =
             Bosingak.builder().namespace("default").build();

@@ -49,7 +49,10 @@ class VirtualTimeTest {
                         throw new RetryException("later", Duration.ofHours(3));
                     }
                 }));
-        Command pending = client.schedule("first").after(HOUR).build();
+        Command pending = client.schedule("first", "pending")
+                .after(HOUR)
+                .ifExists(IfExists.KEEP)
+                .build();
         time.onSettle(() -> client.send(pending));
         time.advance(Duration.ofDays(1));
         worker.close();
