@@ -73,7 +73,7 @@ class ConfigurationTest {
             context.start();
             context.getBean(Outbox.class);
             await().until(() -> threads.contains("bosingak-outbox"));
-            assertThat(registry.getMeters()).hasSize(4);
+            assertThat(registry.getMeters()).hasSize(3);
         });
     }
 

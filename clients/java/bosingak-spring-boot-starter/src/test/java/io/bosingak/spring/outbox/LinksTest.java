@@ -143,7 +143,7 @@ class LinksTest {
     void aLongQueueOfOwnIdsSharesBatchesUpToATriggerThatIsRunning() throws Exception {
         try (Deployment deployment = new Deployment(DatabaseServer.POSTGRESQL)) {
             Instance instance = deployment.start(Calls.class);
-            deployment.client.schedule("other", "300-{k}").at(NOW).send();
+            deployment.client.schedule("job", "300-{k}").at(NOW).send();
             await().until(() -> deployment.state("300-{k}") == State.FIRED);
             instance.commit(outbox -> IntStream.range(0, 400).forEach(n -> outbox.scheduleOrReplace("job", n + "-{k}")
                     .concurrency("k")

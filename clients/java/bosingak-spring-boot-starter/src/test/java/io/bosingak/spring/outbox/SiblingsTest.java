@@ -163,7 +163,7 @@ class SiblingsTest {
     void aChildFreesItsThreadIfASiblingWaitsForAnotherJob() throws Exception {
         try (Deployment deployment = new Deployment(DatabaseServer.POSTGRESQL)) {
             deployment.start(Children.class);
-            deployment.client.schedule("unhandled", "taken-{overlaps}").at(NOW).send();
+            deployment.client.schedule("sibling", "taken-{overlaps}").at(NOW).send();
             addFamily(deployment, "overlaps");
             await().until(() ->
                     deployment.client.get("c-{overlaps}").lastError().contains("the outbox"));
