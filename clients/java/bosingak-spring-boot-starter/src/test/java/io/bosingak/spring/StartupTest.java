@@ -15,6 +15,7 @@ import io.bosingak.test.TestTime;
 import io.bosingak.worker.Delivery;
 import io.bosingak.worker.Handler;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.stream.Stream;
@@ -33,6 +34,8 @@ import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Scope;
 import org.springframework.context.annotation.ScopedProxyMode;
+import org.springframework.core.env.StandardEnvironment;
+import org.springframework.core.env.SystemEnvironmentPropertySource;
 import org.springframework.scheduling.annotation.Async;
 
 @BosingakTest
@@ -82,6 +85,24 @@ class StartupTest {
         assertThat(output.getOut().lines().filter(line -> line.contains("is unknown")))
                 .satisfiesOnlyOnce(line -> assertThat(line).contains("bosingak.namespce"))
                 .noneMatch(line -> line.contains("bosingak.worker"));
+    }
+
+    @Test
+    @Tag("boot3")
+    void anEmptyVariableDoesNotOverrideAProperty() {
+        StandardEnvironment environment = new StandardEnvironment();
+        String name = StandardEnvironment.SYSTEM_ENVIRONMENT_PROPERTY_SOURCE_NAME;
+        Map<String, Object> variables =
+                Map.of("BOSINGAK_NAMESPACE", "", "BOSINGAK_WORKER_ENABLED", "", "BOSINGAK_TIMEOUT", "2m");
+        environment.getPropertySources().replace(name, new SystemEnvironmentPropertySource(name, variables));
+        try (ConfigurableApplicationContext app = Apps.app(cluster.addresses().get(0))
+                .environment(environment)
+                .properties("bosingak.namespace=shop")
+                .run()) {
+            assertThat(app.getBean(Bosingak.class).namespace()).isEqualTo("shop");
+            assertThat(app.getBeansOfType(BosingakWorker.class)).hasSize(1);
+            assertThat(app.getBean(BosingakProperties.class).timeout()).hasMinutes(2);
+        }
     }
 
     static class Printer {
