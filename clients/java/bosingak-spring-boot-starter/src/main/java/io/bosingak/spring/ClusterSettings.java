@@ -200,6 +200,7 @@ final class ClusterSettings {
                             application.equals(series.trigger().labels().get(LABEL)))
                     .map(Series::id)
                     .filter(id -> definitions.stream().map(Definition::id).noneMatch(id::equals))
+                    .filter(id -> !disabled.contains(id))
                     .toList();
         } catch (BosingakException e) {
             // An application that only handles triggers may have no key that can list series.
@@ -208,7 +209,9 @@ final class ClusterSettings {
         }
         for (String id : orphans) {
             LOG.warn(
-                    "The series {} has no active @Recurring method. To delete it, run: "
+                    "The series {} has no @Recurring method in this instance. If no instance has one, its latest job "
+                            + "waits, and runs when the method returns. To switch a method off, keep its bean and "
+                            + "give it the rule \"-\". To delete the series, run: "
                             + "bosingak series delete {} --namespace {} --abort-pending",
                     id,
                     id,

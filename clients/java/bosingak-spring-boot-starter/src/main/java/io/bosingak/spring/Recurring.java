@@ -19,7 +19,7 @@ import java.lang.annotation.Target;
 @Target(ElementType.METHOD)
 @Retention(RetentionPolicy.RUNTIME)
 public @interface Recurring {
-    /** The value of {@link #cron} or {@link #every} that turns the method off. */
+    /** The value of {@link #cron} or {@link #every} that turns the method off. Use it instead of a condition on the bean. */
     String DISABLED = "-";
 
     /** The name of the job. Its series and its topic are {@code spring.application.name}, a dot, and this name. */

@@ -360,13 +360,16 @@ class RecurringTest {
 
     @Test
     @ExtendWith(OutputCaptureExtension.class)
-    void aRemovedMethodGivesOneWarningWithTheCommandThatDeletesItsSeries(CapturedOutput output) {
+    void onlyARemovedMethodGivesAWarningWithTheCommandThatDeletesItsSeries(CapturedOutput output) {
         start(Failing.class, "spring.application.name=other").close();
-        start(Failing.class).close();
-        start(Job.class, "every=1h");
+        for (String id : List.of("shop.failing", "shop.job")) {
+            bosingak.series(id, id).every(ofHours(1)).label("app", "shop").put();
+        }
+        start(Job.class, "every=-");
         await().until(() -> output.getOut().contains("bosingak series delete"));
-        await().until(() -> Thread.getAllStackTraces().keySet().stream()
-                .noneMatch(thread -> thread.getName().equals("bosingak-series")));
+        await().until(() -> Thread.getAllStackTraces().values().stream()
+                .flatMap(Stream::of)
+                .noneMatch(frame -> frame.getMethodName().equals("reportOrphans")));
         assertThat(output.getOut().lines().filter(line -> line.contains("bosingak series delete")))
                 .singleElement()
                 .asString()
