@@ -4,6 +4,7 @@ import io.bosingak.spring.jdbc.Database.Session;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.function.Function;
+import java.util.function.Predicate;
 import javax.sql.DataSource;
 import org.jspecify.annotations.Nullable;
 import org.springframework.dao.DataAccessResourceFailureException;
@@ -45,16 +46,20 @@ public final class EndedTransactions implements TransactionExecutionListener {
         return ended() != null;
     }
 
-    /** Runs statements in a transaction of their own, after that of the calling thread has ended. */
-    public <T> T write(Function<Session, T> statements) {
+    /**
+     * Runs statements in a transaction of their own, after that of the calling thread has ended.
+     *
+     * @param isPrimary tests whether the connection of a read-only transaction leads to a primary, and not to a replica
+     */
+    public <T> T write(Function<Session, T> statements, Predicate<Session> isPrimary) {
         TransactionExecution ended = ended();
-        // Unless it comes straight from a pool, the connection of a read-only transaction may lead to a replica.
-        if (ended == null || (ended.isReadOnly() && !database.isPlainPool())) {
+        if (ended == null) {
             return database.write(statements);
         }
         Connection connection = DataSourceUtils.getConnection(dataSource);
         try {
-            return ended.isReadOnly() ? commitAsWriter(connection, statements) : commit(connection, statements);
+            boolean canWrite = !ended.isReadOnly() || makeWritable(connection, isPrimary);
+            return canWrite ? commit(connection, statements) : database.write(statements);
         } catch (SQLException e) {
             throw new DataAccessResourceFailureException("the connection to the database failed", e);
         } finally {
@@ -113,14 +118,18 @@ public final class EndedTransactions implements TransactionExecutionListener {
                 : (TransactionExecution) TransactionSynchronizationManager.getResource(new Key(this, connection));
     }
 
-    /** Spring resets the connection's read-only flag after the callbacks, so it is not restored here. */
-    private static <T> T commitAsWriter(Connection connection, Function<Session, T> statements) throws SQLException {
+    /** Returns false if that is impossible. Spring resets the read-only flag after the callbacks. */
+    private boolean makeWritable(Connection connection, Predicate<Session> isPrimary) throws SQLException {
         if (!connection.getAutoCommit()) {
             // A callback's query has begun another read-only transaction.
             connection.rollback();
         }
+        if (!database.isPlainPool() && !commit(connection, isPrimary::test)) {
+            return false;
+        }
         connection.setReadOnly(false);
-        return commit(connection, statements);
+        // A proxy ignores that call if it has a separate pool for reading.
+        return !connection.isReadOnly();
     }
 
     @SuppressWarnings("try")

@@ -81,6 +81,22 @@ final class Coverage {
                         + " bosingak.outbox.relay=false");
     }
 
+    /** Returns whether the session has the same server, table and user as a target's own connections. */
+    boolean isPrimary(Session session) {
+        Place place = Place.of(session);
+        if (probes.values().stream().anyMatch(probe -> place.equals(probe.place))) {
+            return true;
+        }
+        for (Probe probe : probes.values()) {
+            // The target may have been unreachable, or its server may have been restarted.
+            Place probed = probe.place;
+            if (probe.isUndecided() || (probed != null && probed.location().equals(place.location()))) {
+                probe.run();
+            }
+        }
+        return false;
+    }
+
     /** Asks all targets again before it gives up, because a failover or a migration can change their location. */
     private @Nullable Relay search(Location location, String server) {
         relays.refresh();
@@ -110,7 +126,12 @@ final class Coverage {
         return null;
     }
 
-    private record Place(Location location, String server) {}
+    private record Place(Location location, String server, String user) {
+        static Place of(Session session) {
+            String user = session.jdbc().queryForObject("SELECT CURRENT_USER", String.class);
+            return new Place(Location.of(session), Location.server(session), String.valueOf(user));
+        }
+    }
 
     /** Finds the place of one relay's table on a thread of its own, which has no tenant and no transaction. */
     private final class Probe {
@@ -138,8 +159,7 @@ final class Coverage {
                     new CompletableFuture<Boolean>().completeOnTimeout(false, PROBE_SECONDS_MAX, TimeUnit.SECONDS);
             Thread thread = threads.create("bosingak-outbox-probe", () -> {
                 try {
-                    place = relay.target()
-                            .transaction(session -> new Place(Location.of(session), Location.server(session)));
+                    place = relay.target().transaction(Place::of);
                 } catch (RuntimeException e) {
                     // The relay has the same failure, and logs it.
                     hasNoRoute = !(e instanceof DataAccessException);

@@ -23,6 +23,9 @@ final class OutboxMeters implements MeterBinder {
 
     @Override
     public void bindTo(MeterRegistry registry) {
+        if (!relays.sends()) {
+            return;
+        }
         Map<Relay, List<Meter>> meters = new HashMap<>();
         relays.watch(current -> {
             for (Relay relay : List.copyOf(meters.keySet())) {

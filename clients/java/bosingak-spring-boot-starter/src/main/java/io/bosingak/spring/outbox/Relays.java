@@ -83,12 +83,10 @@ final class Relays implements SmartLifecycle, Drainable, OutboxHealth, AutoClose
         });
     }
 
-    /** Passes the relays to a watcher, now and after each change, unless this instance sends no rows. */
+    /** Passes the relays to a watcher, now and after each change. */
     synchronized void watch(Consumer<List<Relay>> watcher) {
-        if (sends) {
-            watchers.add(watcher);
-            inform(watcher);
-        }
+        watchers.add(watcher);
+        inform(watcher);
     }
 
     /** Returns the relays, after it has followed the changes of the targets. */

@@ -59,11 +59,13 @@ final class Writer {
     }
 
     private void insertAndCommit(Command command) {
-        Relay written = ended.write(session -> {
-            Relay relay = coverage.relayOf(session);
-            OutboxTable.insert(session, mark(command, relay));
-            return relay;
-        });
+        Relay written = ended.write(
+                session -> {
+                    Relay relay = coverage.relayOf(session);
+                    OutboxTable.insert(session, mark(command, relay));
+                    return relay;
+                },
+                coverage::isPrimary);
         if (written != null) {
             written.wake();
         }

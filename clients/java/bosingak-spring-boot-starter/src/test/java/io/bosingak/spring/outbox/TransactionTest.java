@@ -1,12 +1,14 @@
 package io.bosingak.spring.outbox;
 
 import static io.bosingak.spring.outbox.Deployment.LATER;
+import static io.bosingak.spring.outbox.Deployment.await;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.bosingak.error.InvalidException;
 import io.bosingak.error.NotFoundException;
 import io.bosingak.model.Trigger;
+import io.bosingak.spring.jdbc.Database;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
@@ -21,14 +23,17 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.context.annotation.Bean;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.orm.jpa.persistenceunit.PersistenceManagedTypes;
 import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
+import org.springframework.test.util.ReflectionTestUtils;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
@@ -89,6 +94,49 @@ class TransactionTest {
             instance.commit(outbox -> instance.context.publishEvent(new Placed("a")));
             readOnly.executeWithoutResult(status -> instance.context.publishEvent(new Placed("b")));
             assertThat(deployment.rows()).isEqualTo(2);
+        }
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void aListenerAfterAReadOnlyTransactionNeedsNoSecondConnectionOfAWrappedPool(DatabaseServer server)
+            throws Exception {
+        try (Deployment deployment = new Deployment(server)) {
+            deployment.set("spring.datasource.hikari.maximum-pool-size", "1");
+            Instance instance = deployment.set("bosingak.outbox.relay", "false").start(Listeners.class, LazyPool.class);
+            Coverage coverage = (Coverage) ReflectionTestUtils.getField(instance.bean(Writer.class), "coverage");
+            await().until(() -> instance.bean(Database.class).transaction(coverage::isPrimary));
+
+            queryAndPublish(instance);
+            assertThat(deployment.rows()).isOne();
+        }
+    }
+
+    @Test
+    void aListenerAfterAReadOnlyTransactionDoesNotWriteToTheReplica() throws Exception {
+        try (Deployment replica = new Deployment(DatabaseServer.POSTGRESQL);
+                Deployment deployment = new Deployment(DatabaseServer.POSTGRESQL)) {
+            deployment.set("routes", "replica " + replica.url);
+            Instance instance = deployment.start(Listeners.class, RoutingTest.Routing.class);
+            queryAndPublish(instance);
+            instance.drain();
+            assertThat(deployment.state("placed")).isEqualTo(Trigger.State.SCHEDULED);
+        }
+    }
+
+    private static void queryAndPublish(Instance instance) {
+        TransactionTemplate readOnly = new TransactionTemplate(instance.transaction.getTransactionManager());
+        readOnly.setReadOnly(true);
+        readOnly.executeWithoutResult(status -> {
+            instance.bean(JdbcTemplate.class).execute("SELECT 1");
+            instance.context.publishEvent(new Placed("placed"));
+        });
+    }
+
+    static class LazyPool implements BeanPostProcessor {
+        @Override
+        public Object postProcessAfterInitialization(Object bean, String name) {
+            return bean instanceof DataSource pool ? new LazyConnectionDataSourceProxy(pool) : bean;
         }
     }
 
