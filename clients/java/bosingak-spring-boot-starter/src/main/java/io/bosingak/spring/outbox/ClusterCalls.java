@@ -13,6 +13,7 @@ import io.bosingak.internal.Transport;
 import io.bosingak.json.Json;
 import io.bosingak.model.Scheduled;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.Collection;
 import java.util.HashMap;
 import java.util.Iterator;
@@ -70,6 +71,29 @@ final class ClusterCalls {
         return Map.copyOf(found);
     }
 
+    /** Reads the jobs whose handlers wrote some of these rows, and returns why such a row cannot be sent now. */
+    Map<Long, BosingakException> ownObstacles(List<RowSummary> round, Supplier<Instant> clock)
+            throws InterruptedException {
+        List<RowSummary> own =
+                round.stream().filter(row -> row.isOwn() && row.restarts()).toList();
+        TriggerLookup lookup = new TriggerLookup(client);
+        Map<Long, BosingakException> obstacles = new ConcurrentHashMap<>();
+        Problem unread = Problem.of(503, "UNAVAILABLE", "a job could not be read within bosingak.outbox.lease");
+        own.forEach(row -> obstacles.put(row.seq(), unread.toException()));
+        // A partition that is down must leave time for the rows of the others.
+        long start = System.nanoTime();
+        long deadline = start + (lease.deadlineNanos() - start) / 2;
+        forEachUntil(deadline, own, row -> {
+            try {
+                OwnRows.requireFinished(lookup.trigger(row), clock.get());
+                obstacles.remove(row.seq());
+            } catch (BosingakException e) {
+                obstacles.put(row.seq(), e);
+            }
+        });
+        return Map.copyOf(obstacles);
+    }
+
     /**
      * Makes a second call for each row whose first result is not final, and replaces that result. A row whose second
      * call has no result is left without one, and so is sent again.
@@ -123,7 +147,8 @@ final class ClusterCalls {
 
     /** KEEP succeeds whatever has the id. If two features use one id in their own topics, that would lose a job. */
     private Command.Result checkTopic(RowSummary row, Command.Result kept) {
-        String topic = new TriggerLookup(client).topic(row);
+        TriggerLookup.Found found = new TriggerLookup(client).trigger(row);
+        String topic = found == null ? null : found.topic();
         if (topic == null || topic.equals(row.fields().topic())) {
             return kept;
         }

@@ -35,7 +35,8 @@ public final class Outbox {
 
     /**
      * Starts a call that schedules a trigger once for its id, such as the points of an order. While the cluster retains
-     * the id, a repeat changes nothing, also after a cancel. This is {@link IfExists#KEEP}.
+     * the id, a repeat changes nothing, also after a cancel. This is {@link IfExists#KEEP}. A handler's call for
+     * its own id throws, because it could never take effect: use {@link #scheduleOrReplace}.
      *
      * <p>In all schedules, {@code after} counts from now, by the application's {@code Clock}.
      */

@@ -93,10 +93,16 @@ final class OutboxTable {
         return summaries(after == 0 ? "" : skipping.formatted(after), PAGE_ROWS);
     }
 
-    /** Returns the first waiting row above {@code after} for the id of each of these rows. */
-    List<RowSummary> nextRows(List<RowSummary> rows, long after) {
+    /**
+     * Returns the first waiting row of each kind above {@code after}, for the ids of these rows. An id may have
+     * thousands of rows, but its first cancel and its first replacement suffice to supersede a schedule.
+     */
+    List<RowSummary> laterRows(List<RowSummary> rows, long after) {
+        // A schedule that replaces nothing has its id as its request id.
+        String kind = "operation, request_id = trigger_id, request_id = '%s', request_id = '%s'"
+                .formatted(ABORTS, ADDED_BY_ITSELF);
         String sql = "SELECT MIN(seq) FROM bosingak_outbox WHERE error IS NULL AND seq > " + after
-                + " AND trigger_id IN " + placeholders(rows) + " GROUP BY trigger_id, namespace";
+                + " AND trigger_id IN " + placeholders(rows) + " GROUP BY trigger_id, namespace, " + kind;
         Object[] ids = rows.stream().map(row -> row.id().getBytes(UTF_8)).toArray();
         List<Long> seqs = database.transaction(session -> session.jdbc().queryForList(sql, Long.class, ids));
         return seqs.isEmpty() ? List.of() : summaries(" AND seq IN " + placeholders(seqs), seqs.size(), seqs.toArray());

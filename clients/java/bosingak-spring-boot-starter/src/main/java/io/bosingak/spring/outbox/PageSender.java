@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.bosingak.Bosingak;
 import io.bosingak.Command;
 import io.bosingak.IfExists;
+import io.bosingak.error.BosingakException;
 import io.bosingak.error.InvalidException;
 import io.bosingak.error.Problem;
 import io.bosingak.json.Json;
@@ -54,7 +55,6 @@ final class PageSender {
     private static final int ROUNDS_BEFORE_LOOKUP = 8;
     // A day less than the cluster accepts without allowPast, because the clocks may differ.
     private static final Duration OLD_DUE_AGE = Duration.ofDays(29);
-    private static final Duration POSTPONEMENT = Duration.ofDays(1);
 
     private final ClusterCalls calls;
     private final Supplier<Instant> clock;
@@ -115,22 +115,30 @@ final class PageSender {
                 continue;
             }
             List<RowSummary> round = open.takeRound();
+            // These lookups precede the reading of the rows, because another relay may send rows meanwhile.
+            Map<Long, BosingakException> obstacles = calls.ownObstacles(round, clock);
+            if (!lease.hold()) {
+                return End.NO_LEASE;
+            }
             Map<Long, Command> commands = read(round);
             List<RowSummary> guarded = round.stream()
-                    .filter(row -> row.restarts() && (row.isChild() || row.isOwn()) && !open.isIdle(row))
+                    .filter(row -> row.restarts() && row.isChild() && !open.isIdle(row))
                     .toList();
-            Map<Long, Command.Result> results = callGuardingRestarts(adjustTimes(round, commands, treatments), guarded);
+            Map<Long, Command> ready = adjustTimes(round, commands, treatments);
+            ready.keySet().removeAll(obstacles.keySet());
+            Map<Long, Command.Result> results = callGuardingRestarts(ready, guarded);
             calls.followUp(round, results);
             // An event must have the application's own command.
             results.replaceAll((seq, result) -> new Command.Result(commands.get(seq), null, null, result.error()));
+            obstacles.forEach(
+                    (seq, error) -> results.put(seq, new Command.Result(commands.get(seq), null, null, error)));
             List<Long> finished = new ArrayList<>();
             int unanswered = 0;
             for (RowSummary row : round) {
                 if (commands.containsKey(row.seq())) {
-                    Verdict verdict = settle(row.seq(), results.get(row.seq()));
-                    if (verdict == Verdict.TOO_EARLY && treatments.get(row) == Treatment.DROP_IF_HELD) {
-                        verdict = Verdict.DONE;
-                    }
+                    Command.Result result = results.get(row.seq());
+                    boolean isObsolete = isObsolete(row, treatments.get(row), result);
+                    Verdict verdict = isObsolete ? Verdict.DONE : settle(row.seq(), result);
                     switch (verdict) {
                         case DONE, TOO_LATE -> finished.add(row.seq());
                         case TOO_EARLY -> holds.add(row);
@@ -218,7 +226,7 @@ final class PageSender {
         Map<Long, Command> adjusted = new LinkedHashMap<>(commands);
         for (RowSummary row : round) {
             if (treatments.get(row) == Treatment.POSTPONE) {
-                Map<String, Object> when = Map.of("after", POSTPONEMENT);
+                Map<String, Object> when = Map.of("after", SupersededRows.POSTPONEMENT);
                 adjusted.computeIfPresent(row.seq(), (seq, command) -> withField(command, "when", when));
             } else if (row.fields().when() != null && row.earliestDue().isBefore(now.minus(OLD_DUE_AGE))) {
                 adjusted.computeIfPresent(row.seq(), (seq, command) -> withField(command, "allowPast", true));
@@ -228,9 +236,8 @@ final class PageSender {
     }
 
     /**
-     * RESTART would run a completed child again, and would abort a failing job whose own handler wrote the row. So such
-     * rows are first sent with REPLACE, which the cluster rejects once a trigger has fired. A handler's own row then
-     * waits until its job has ended, and a child is restarted only if it does not repeat a child of its parent.
+     * RESTART would run a completed child again. So such a row is first sent with REPLACE, which the cluster rejects once
+     * a trigger has fired. The child is then restarted only if it does not repeat a child of its parent.
      */
     private Map<Long, Command.Result> callGuardingRestarts(Map<Long, Command> commands, List<RowSummary> guarded)
             throws InterruptedException {
@@ -240,7 +247,6 @@ final class PageSender {
         Map<Long, Command.Result> results = new HashMap<>(calls.callAll(first));
         List<RowSummary> fired = guarded.stream()
                 .filter(row -> Verdict.isLate(results.get(row.seq())))
-                .filter(row -> !row.isOwn() || Verdict.of(results.get(row.seq())) != Verdict.TOO_EARLY)
                 .toList();
         Map<RowSummary, TriggerLookup.Result> found = calls.lookUp(fired);
         List<RowSummary> restarts = new ArrayList<>();
@@ -269,6 +275,17 @@ final class PageSender {
                 command.operation(), command.namespace(), command.id(), command.requestId(), Json.write(body));
     }
 
+    /** Returns whether a row that the cluster has not accepted can be dropped, because a later call supersedes it. */
+    private static boolean isObsolete(RowSummary row, @Nullable Treatment treatment, Command.@Nullable Result result) {
+        if (treatment == null || result == null) {
+            return false;
+        }
+        Verdict verdict = Verdict.of(result);
+        // If the row has been sent before with its own due time, the cluster rejects it as other content.
+        boolean mayBeResent = treatment == Treatment.POSTPONE && !row.keeps();
+        return verdict == Verdict.TOO_EARLY || (verdict == Verdict.PARK && mayBeResent);
+    }
+
     /** Reports a rejection, and parks the row if that is its verdict. */
     private Verdict settle(long seq, Command.@Nullable Result result) {
         if (result == null) {
@@ -295,9 +312,9 @@ final class PageSender {
         return verdict;
     }
 
-    /** A late cancel is harmless if the handler checks its data. A late reschedule, which 0.7.0 wrote, loses the job. */
+    /** A late cancel is harmless if the handler checks its data. Any other late call loses a run. */
     private void reportLate(Command command, String error) {
-        if (command.kind() == Command.Kind.RESCHEDULE) {
+        if (command.kind() != Command.Kind.CANCEL && !command.closesChildren()) {
             LOG.warn(
                     "{} from the outbox came too late, so nothing runs at the new time: {} (target {})",
                     command,

@@ -68,6 +68,11 @@ record RowSummary(
                 row.seq(), row.operation(), row.namespace(), row.id(), body.length, row.age(), mark, fields);
     }
 
+    /** Returns the rule of a schedule that is known to be valid JSON, as in {@link Fields}. */
+    static String ifExists(Command schedule) {
+        return String.valueOf(Json.parse(schedule.body().getBytes(UTF_8)).getOrDefault("ifExists", ""));
+    }
+
     String trigger() {
         return namespace + "/" + id;
     }

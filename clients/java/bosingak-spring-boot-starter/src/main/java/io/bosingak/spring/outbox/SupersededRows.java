@@ -3,32 +3,38 @@ package io.bosingak.spring.outbox;
 import io.bosingak.Command;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.Deque;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Supplier;
+import org.jspecify.annotations.Nullable;
 import org.springframework.util.function.SingletonSupplier;
 
 /**
- * Finds the schedules that a later call of their id has replaced or cancelled. After a delay of the relay they would
+ * Finds the schedules that any later call of their id has replaced or cancelled. After a delay of the relay they would
  * fire at once, before that call arrives.
+ *
+ * <p>Such a schedule must not fire, but it must take its id, because a later {@code scheduleOnce} must find it taken.
+ * So it is postponed. It is left out only if the very next call takes the id in its place.
  */
 final class SupersededRows {
     /** The ways in which the relay treats such a schedule. */
     enum Treatment {
         /** It is not sent. */
         DROP,
-        /** It is sent with a later due time, because its cancelled trigger must keep the id. */
-        POSTPONE,
-        /** It is sent, but dropped if it would wait for a fired trigger, which the cancel behind it must abort. */
-        DROP_IF_HELD
+        /** It is sent, but dropped if it would wait for a fired trigger, which the later call must reach. */
+        DROP_IF_HELD,
+        /** Like DROP_IF_HELD, but it is sent with a later due time. */
+        POSTPONE
     }
 
-    // A schedule with this much time left is sent before its cancel, so that the trigger shows as cancelled.
-    private static final Duration TIME_TO_CANCEL = Duration.ofSeconds(5);
+    static final Duration POSTPONEMENT = Duration.ofDays(1);
+    // Without a backlog, the later call arrives within this time.
+    private static final Duration TIME_TO_SEND_PAGE = Duration.ofSeconds(5);
 
     private final OutboxTable table;
     private final Supplier<Instant> clock;
@@ -42,63 +48,89 @@ final class SupersededRows {
     Map<RowSummary, Treatment> find(List<RowSummary> page) {
         List<RowSummary> rows = new ArrayList<>(page);
         List<RowSummary> schedules =
-                page.stream().filter(row -> row.replaces() || row.keeps()).toList();
-        if (page.size() == OutboxTable.PAGE_ROWS && !schedules.isEmpty()) {
-            rows.addAll(table.nextRows(schedules, page.get(page.size() - 1).seq()));
+                page.stream().filter(SupersededRows::canBeSuperseded).toList();
+        boolean hasBacklog = page.size() == OutboxTable.PAGE_ROWS;
+        if (hasBacklog && !schedules.isEmpty()) {
+            rows.addAll(table.laterRows(schedules, page.get(page.size() - 1).seq()));
         }
+        Duration margin = hasBacklog ? POSTPONEMENT : TIME_TO_SEND_PAGE;
         Supplier<Instant> now = SingletonSupplier.of(clock);
-        Map<String, RowSummary> nextRows = new HashMap<>();
-        Set<String> stoppedTriggers = new HashSet<>();
+        Map<String, Deque<RowSummary>> laterRows = new HashMap<>();
         Map<RowSummary, Treatment> superseded = new HashMap<>();
         for (int i = rows.size() - 1; i >= 0; i--) {
             RowSummary row = rows.get(i);
-            RowSummary next = nextRows.put(row.trigger(), row);
-            if (row.aborts() && row.fields().expectedGeneration().isEmpty()) {
-                stoppedTriggers.add(row.trigger());
-            } else if (row.is(Command.Kind.RESCHEDULE) || row.is(Command.Kind.CLOSE_CHILDREN)) {
+            Deque<RowSummary> later = laterRows.computeIfAbsent(row.trigger(), trigger -> new ArrayDeque<>());
+            if (row.is(Command.Kind.RESCHEDULE) || row.is(Command.Kind.CLOSE_CHILDREN)) {
                 // This row needs the trigger of the schedule before it.
-                stoppedTriggers.remove(row.trigger());
-            } else if (next != null && isTimer(row) && isUndoneBeforeDue(row, next, now.get())) {
-                superseded.put(row, Treatment.DROP);
-            } else if (stoppedTriggers.contains(row.trigger()) && row.fields().children() == null) {
-                boolean isDueSoon = isDueSoon(row, now.get());
-                if (row.replaces()) {
-                    superseded.put(row, isDueSoon ? Treatment.DROP : Treatment.DROP_IF_HELD);
-                } else if (row.keeps() && isDueSoon) {
-                    superseded.put(row, Treatment.POSTPONE);
+                later.clear();
+            } else if (canBeSuperseded(row) && !later.isEmpty()) {
+                Treatment treatment = treatment(row, later, now.get(), margin);
+                if (treatment != null) {
+                    superseded.put(row, treatment);
                 }
             }
+            later.addFirst(row);
         }
         if (!superseded.isEmpty()) {
-            // A row between the two calls may need the trigger to exist.
+            // A row between the two calls may need the trigger to exist, and only a replacement can be dropped.
             Set<String> needed =
                     table.tagsWithDependents(rows.get(rows.size() - 1).seq());
-            superseded.keySet().removeIf(row -> needed.contains(row.tag()) && !row.keeps());
+            superseded.keySet().removeIf(row -> needed.contains(row.tag()) && row.replaces());
         }
         return superseded;
     }
 
-    private static boolean isTimer(RowSummary row) {
-        return row.restarts() && !row.hasLinks() && row.fields().when() != null;
+    /** A damaged row has no topic, and a parent is needed by its children. */
+    private static boolean canBeSuperseded(RowSummary row) {
+        return row.is(Command.Kind.SCHEDULE)
+                && !row.fields().topic().isEmpty()
+                && row.fields().children() == null;
     }
 
-    /** Returns whether the trigger would never have fired if both rows had been direct calls. */
-    private static boolean isUndoneBeforeDue(RowSummary row, RowSummary next, Instant now) {
+    private static @Nullable Treatment treatment(
+            RowSummary row, Deque<RowSummary> later, Instant now, Duration margin) {
+        // Each attempt of a job may write its next run, and only the last of those rows counts.
+        if (row.isOwn() && later.stream().anyMatch(RowSummary::isOwn)) {
+            return Treatment.DROP;
+        }
+        RowSummary next = later.getFirst();
+        if (row.restarts() && next.restarts() && undoes(next, row, now)) {
+            return Treatment.DROP;
+        }
+        if (later.stream().anyMatch(call -> undoes(call, row, now))) {
+            boolean isDueSoon = row.earliestDue().isBefore(now.plus(margin));
+            return isDueSoon ? Treatment.POSTPONE : Treatment.DROP_IF_HELD;
+        }
+        // An own row may wait for days, and must not hold back a newer schedule for that long.
+        if (row.isOwn() && later.stream().anyMatch(call -> isReplacement(call, row))) {
+            return Treatment.DROP_IF_HELD;
+        }
+        return null;
+    }
+
+    /** Returns whether the call would have stopped the row's trigger if both had been direct calls. */
+    private static boolean undoes(RowSummary call, RowSummary row, Instant now) {
         Instant due = row.earliestDue();
         // An age does not depend on the database's clock being right. A test's clock stands still while rows age.
-        if (!now.minus(next.age()).isBefore(due) || due.equals(now)) {
-            return false;
+        boolean isBeforeDue = now.minus(call.age()).isBefore(due) && !due.equals(now);
+        if (call.is(Command.Kind.CANCEL)) {
+            return call.fields().expectedGeneration().isEmpty() && (call.aborts() || isBeforeDue);
         }
-        if (next.is(Command.Kind.CANCEL)) {
-            return next.fields().expectedGeneration().isEmpty() && isDueSoon(row, now);
-        }
-        // The cluster rejects a replacement in another topic, and a repeated request id replaces nothing.
-        return isTimer(next)
-                && next.fields().topic().equals(row.fields().topic())
-                && !next.fields().requestId().equals(row.fields().requestId());
+        return isBeforeDue && isTimer(row) && isTimer(call) && isReplacement(call, row);
     }
 
-    private static boolean isDueSoon(RowSummary row, Instant now) {
-        return row.earliestDue().isBefore(now.plus(TIME_TO_CANCEL));
+    /**
+     * The cluster rejects a replacement in another topic, and a repeated request id replaces nothing. An own row may
+     * never be sent, because its job can be stopped.
+     */
+    private static boolean isReplacement(RowSummary call, RowSummary row) {
+        return call.restarts()
+                && !call.isOwn()
+                && call.fields().topic().equals(row.fields().topic())
+                && !call.fields().requestId().equals(row.fields().requestId());
+    }
+
+    private static boolean isTimer(RowSummary row) {
+        return !row.hasLinks() && row.fields().when() != null;
     }
 }

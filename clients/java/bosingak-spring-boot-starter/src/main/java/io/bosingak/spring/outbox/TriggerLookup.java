@@ -6,6 +6,7 @@ import io.bosingak.internal.Checks;
 import io.bosingak.internal.Request;
 import io.bosingak.json.Records;
 import io.bosingak.model.Trigger.State;
+import java.time.Instant;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
@@ -28,7 +29,15 @@ final class TriggerLookup {
 
     /** Some fields of a trigger. */
     public record Found(
-            String topic, State state, long generation, long firstGeneration, String parent, String formerParent) {}
+            String topic,
+            State state,
+            long generation,
+            long firstGeneration,
+            String parent,
+            String formerParent,
+            @Nullable Instant due,
+            boolean dropped,
+            String lastError) {}
 
     private static final Logger LOG = LoggerFactory.getLogger(TriggerLookup.class);
 
@@ -41,7 +50,7 @@ final class TriggerLookup {
 
     Result find(RowSummary row) {
         try {
-            Found trigger = get(path(row, row.id()));
+            Found trigger = trigger(row);
             if (trigger == null) {
                 return Result.IDLE;
             }
@@ -57,11 +66,10 @@ final class TriggerLookup {
         }
     }
 
-    /** Returns the topic of the row's trigger, or null if there is no trigger. */
+    /** Returns the row's trigger, or null if there is none. */
     @Nullable
-    String topic(RowSummary row) {
-        Found trigger = get(path(row, row.id()));
-        return trigger == null ? null : trigger.topic;
+    Found trigger(RowSummary row) {
+        return get(path(row, row.id()));
     }
 
     private boolean isRepeatedChild(RowSummary row, Found child) {

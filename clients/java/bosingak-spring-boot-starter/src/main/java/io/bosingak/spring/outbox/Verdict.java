@@ -23,6 +23,7 @@ enum Verdict {
     UNAVAILABLE;
 
     private static final Set<String> LATE_REASONS = Set.of("ALREADY_FIRED", "ALREADY_ENDED");
+    private static final Set<String> REPLACING_RULES = Set.of("replace", "restart");
 
     static Verdict of(Command.Result result) {
         BosingakException error = result.error();
@@ -45,8 +46,14 @@ enum Verdict {
                 && (isStopped || error.reason().equals("NOT_FOUND"))) {
             return DONE;
         }
+        if (error.reason().equals(OwnRows.JOB_STOPPED)) {
+            return TOO_LATE;
+        }
         if (operation == Command.Operation.SCHEDULE) {
-            return error.reason().equals("ALREADY_FIRED") ? TOO_EARLY : PARK;
+            // A plain schedule would also be rejected after the trigger's end.
+            boolean canWait = error.reason().equals("ALREADY_FIRED")
+                    && REPLACING_RULES.contains(RowSummary.ifExists(result.command()));
+            return canWait ? TOO_EARLY : PARK;
         }
         return isLate(result) ? TOO_LATE : PARK;
     }

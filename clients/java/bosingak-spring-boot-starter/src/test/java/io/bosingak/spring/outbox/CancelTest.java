@@ -4,13 +4,12 @@ import static io.bosingak.spring.outbox.Deployment.LATER;
 import static io.bosingak.spring.outbox.Deployment.NOW;
 import static io.bosingak.spring.outbox.Deployment.await;
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.bosingak.error.NotFoundException;
 import io.bosingak.model.Trigger.State;
 import io.bosingak.spring.TriggerHandler;
 import io.bosingak.worker.Delivery;
 import java.util.List;
+import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.annotation.Autowired;
 
@@ -89,15 +88,17 @@ class CancelTest {
     void anOverdueScheduleDoesNotFireBeforeItsCancel() throws Exception {
         try (Deployment deployment = new Deployment(DatabaseServer.POSTGRESQL)) {
             Instance instance = deployment.start();
+            AtomicReference<String> generated = new AtomicReference<>();
             instance.commit(outbox -> {
                 outbox.scheduleOnce("unhandled", "once").at(NOW).send();
                 outbox.scheduleOrReplace("unhandled", "replacing").at(NOW).send();
-                List.of("once", "replacing").forEach(outbox::cancel);
+                generated.set(outbox.schedule("unhandled").at(NOW).send().id());
+                List.of("once", "replacing", generated.get()).forEach(outbox::cancel);
             });
             instance.drain();
 
-            assertThat(deployment.state("once")).isEqualTo(State.CANCELLED);
-            assertThatThrownBy(() -> deployment.state("replacing")).isInstanceOf(NotFoundException.class);
+            assertThat(List.of("once", "replacing")).map(deployment::state).containsOnly(State.CANCELLED);
+            assertThat(deployment.state(generated.get())).isEqualTo(State.CANCELLED);
         }
     }
 

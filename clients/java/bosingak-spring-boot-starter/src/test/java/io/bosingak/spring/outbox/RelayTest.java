@@ -336,12 +336,12 @@ class RelayTest {
                                 "UPDATE bosingak_outbox SET created = created - ? WHERE seq > 0",
                                 Duration.ofHours(2).toMillis());
             });
-            await().until(() -> deployment.rows() <= 4);
-            assertThat(List.of("pushed", "far")).map(deployment::state).containsOnly(State.SCHEDULED);
-            assertThat(List.of("kept", "needed", "due", "same", "linked"))
+            await().until(() -> deployment.rows() <= 3);
+            assertThat(List.of("pushed", "far", "same")).map(deployment::state).containsOnly(State.SCHEDULED);
+            assertThat(List.of("kept", "needed", "due", "linked"))
                     .map(deployment::state)
                     .containsOnly(State.FIRED);
-            assertThatThrownBy(() -> deployment.state("cancelled")).isInstanceOf(NotFoundException.class);
+            assertThat(deployment.state("cancelled")).isEqualTo(State.CANCELLED);
             assertThat(instance.events).isEmpty();
         }
     }
