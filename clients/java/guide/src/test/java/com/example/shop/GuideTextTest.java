@@ -62,7 +62,7 @@ class GuideTextTest {
         assertThat(find(dependency, Files.readString(Path.of("pom.xml"))))
                 .filteredOn(name -> !List.of("quartz", "db-scheduler", "spring-context-support")
                         .contains(name))
-                .filteredOn(name -> !name.matches("spring-boot-dependencies|h2|.*kafka.*"))
+                .filteredOn(name -> !name.matches("spring-boot-dependencies|h2|mysql-.*|.*kafka.*"))
                 .containsExactlyInAnyOrderElementsOf(find(dependency, maven));
         assertThat(find("\"[\\w.]+:([\\w-]+)", gradle)).containsAll(find(dependency, maven));
     }
