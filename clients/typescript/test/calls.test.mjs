@@ -248,7 +248,10 @@ test('a new leader or missing coverage is not an empty list', async (t) => {
   for (const [coverage, cause] of [[{ gaps: [], newLeader: true }, /new leader/], [undefined, /all topics/]]) {
     const { address } = await fake(t, () => ({ triggers: [], nextPageToken: '', coverage }));
     const own = new bosingak.Client({ addresses: address });
-    assert.deepEqual(await idsOf(own.list({ withHistory: false, running: false, newestFirst: false })), []);
+    const plain = idsOf(own.list({ withHistory: false, running: false, newestFirst: false }));
+    // A node reports its coverage only if the filter implies history.
+    if (coverage) await assert.rejects(plain, cause);
+    else assert.deepEqual(await plain, []);
     await assert.rejects(idsOf(own.list({ running: true })), cause);
   }
 });

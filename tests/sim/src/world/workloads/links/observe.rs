@@ -118,6 +118,7 @@ fn request(command: Schedule) -> v1::ScheduleRequest {
     v1::ScheduleRequest {
         namespace: command.namespace,
         id: command.id,
+        topic: command.topic,
         depends_on: links.depends_on,
         ignore_failed_dependencies: links.ignore_failed_dependencies,
         parent: links.parent,
