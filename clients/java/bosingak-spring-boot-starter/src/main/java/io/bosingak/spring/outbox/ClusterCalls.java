@@ -11,7 +11,6 @@ import io.bosingak.internal.Checks;
 import io.bosingak.internal.Request;
 import io.bosingak.internal.Transport;
 import io.bosingak.json.Json;
-import io.bosingak.model.Scheduled;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Collection;
@@ -95,14 +94,14 @@ final class ClusterCalls {
     }
 
     /**
-     * Makes a second call for each row whose first result is not final, and replaces that result. A row whose second
-     * call has no result is left without one, and so is sent again.
+     * Aborts the triggers whose cancels have found them fired, and replaces those results. A row whose abort has no
+     * result is left without one, and so is sent again.
      */
-    void followUp(List<RowSummary> round, Map<Long, Command.Result> results) throws InterruptedException {
+    void abortFired(List<RowSummary> round, Map<Long, Command.Result> results) throws InterruptedException {
         Map<RowSummary, Command.Result> open = new HashMap<>();
         for (RowSummary row : round) {
             Command.Result first = results.get(row.seq());
-            if (first != null && (needsAbort(row, first) || foundOtherContent(row, first))) {
+            if (first != null && needsAbort(row, first)) {
                 open.put(row, results.remove(row.seq()));
             }
         }
@@ -114,7 +113,7 @@ final class ClusterCalls {
         forEachUntil(deadline, open.keySet(), row -> {
             Command.Result first = open.get(row);
             try {
-                second.put(row.seq(), row.aborts() ? abort(first, deadline) : checkTopic(row, first));
+                second.put(row.seq(), abort(first, deadline));
             } catch (VersionMismatchException e) {
                 LOG.debug("The trigger of row {} of bosingak_outbox has changed before its abort", row.seq(), e);
             } catch (BosingakException e) {
@@ -138,22 +137,6 @@ final class ClusterCalls {
         Duration limit = Duration.ofMillis(Math.max(Transport.millisUntil(deadline), 0));
         client.get().transport().send(request, limit, false);
         return new Command.Result(command, null, null, null);
-    }
-
-    private static boolean foundOtherContent(RowSummary row, Command.Result first) {
-        Scheduled scheduled = first.scheduled();
-        return row.keeps() && scheduled != null && scheduled.existed() && !scheduled.replayed();
-    }
-
-    /** KEEP succeeds whatever has the id. If two features use one id in their own topics, that would lose a job. */
-    private Command.Result checkTopic(RowSummary row, Command.Result kept) {
-        TriggerLookup.Found found = new TriggerLookup(client).trigger(row);
-        String topic = found == null ? null : found.topic();
-        if (topic == null || topic.equals(row.fields().topic())) {
-            return kept;
-        }
-        String detail = row.id() + " is the id of a job in the topic " + topic + "; use another id";
-        throw Problem.of(409, "ALREADY_EXISTS", detail).toException();
     }
 
     private <T> void forEachUntil(long deadline, Collection<T> items, Consumer<T> action) throws InterruptedException {

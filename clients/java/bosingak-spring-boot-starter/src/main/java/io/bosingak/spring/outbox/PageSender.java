@@ -127,7 +127,7 @@ final class PageSender {
             Map<Long, Command> ready = adjustTimes(round, commands, treatments);
             ready.keySet().removeAll(obstacles.keySet());
             Map<Long, Command.Result> results = callGuardingRestarts(ready, guarded);
-            calls.followUp(round, results);
+            calls.abortFired(round, results);
             // An event must have the application's own command.
             results.replaceAll((seq, result) -> new Command.Result(commands.get(seq), null, null, result.error()));
             obstacles.forEach(

@@ -29,7 +29,6 @@ final class TriggerLookup {
 
     /** Some fields of a trigger. */
     public record Found(
-            String topic,
             State state,
             long generation,
             long firstGeneration,
