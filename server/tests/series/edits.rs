@@ -277,6 +277,8 @@ fn an_exclusion_follows_its_run() {
         for (rule, expected) in [("0 9 27 * *", "27T09:00"), ("0 9 10 * *", "27T09:00"), ("0 7 20 * *", "20T07:00")] {
             world.put(seoul(rule));
             assert_eq!(exclusions(&world), [format!("2027-02-{expected}")], "{rule}");
+            // An earlier edit would count as a correction of this one.
+            world.until_ms(world.now + 86_400_000);
         }
         world.until("28T23:00");
         assert_eq!((world.ran().len(), world.not_run(NotRunReason::Excluded)), (0, vec!["20T07:00".to_owned()]));
