@@ -104,9 +104,9 @@ class RecorderTest {
         Commands later = client.commands(Clock.fixed(NOW, ZoneOffset.UTC), command -> {});
         assertInvalid("when", () -> later.schedule("remind", "a").at(old).build());
         assertInvalid("when", () -> client.schedule("remind").at(old).send());
-        assertInvalid("when", () -> client.reschedule("a")
-                .at(local, ZoneId.of("Asia/Seoul"))
-                .send());
+        assertInvalid(
+                "when",
+                () -> client.reschedule("a").at(local, ZoneId.of("Asia/Seoul")).send());
         assertEquals(old, client.schedule("remind").at(old).allowPast().send().due());
     }
 
