@@ -51,8 +51,8 @@ final class OwnRows implements HandlerInterceptor {
     }
 
     /**
-     * Returns if an own row can be sent: its job has completed, has passed its deadline, or is a dropped dead letter.
-     * Otherwise it throws the rejection that makes the row wait, or drops it.
+     * Returns if an own row can be sent: its job has completed, or has passed its deadline. Otherwise it throws the
+     * rejection that makes the row wait, or drops it.
      */
     static void requireFinished(TriggerLookup.@Nullable Found job, Instant now) {
         if (job == null) {
@@ -64,7 +64,7 @@ final class OwnRows implements HandlerInterceptor {
                 switch (job.state()) {
                     case COMPLETED -> null;
                     case FIRED, UNRECOGNIZED -> wait;
-                    case DEAD_LETTERED -> job.dropped() ? null : wait;
+                    case DEAD_LETTERED -> job.dropped() ? stopped : wait;
                     case ABORTED -> job.lastError().equals(EXPIRED) ? null : stopped;
                     case CANCELLED -> stopped;
                     // A requeued dead letter is due at once. A job that is due later has replaced the row's job.

@@ -315,11 +315,7 @@ final class PageSender {
     /** A late cancel is harmless if the handler checks its data. Any other late call loses a run. */
     private void reportLate(Command command, String error) {
         if (command.kind() != Command.Kind.CANCEL && !command.closesChildren()) {
-            LOG.warn(
-                    "{} from the outbox came too late, so nothing runs at the new time: {} (target {})",
-                    command,
-                    error,
-                    target);
+            LOG.warn("{} from the outbox came too late, and has no effect: {} (target {})", command, error, target);
         } else {
             LOG.info("{} from the outbox came too late: {}", command, error);
         }

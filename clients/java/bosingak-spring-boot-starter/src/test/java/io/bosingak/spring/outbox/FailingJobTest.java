@@ -126,10 +126,14 @@ class FailingJobTest {
                     .payload("new plan")
                     .send());
             await().until(() -> deployment.rows() == 0);
-            assertThat(ids)
-                    .map(id -> deployment.client.get(id).payloadText())
-                    .containsExactly("next month", "next month", "new plan");
-            assertThat(instance.events).isEmpty();
+            assertThat(deployment.client.get("requeued").payloadText()).isEqualTo("next month");
+            assertThat(deployment.client.get("replaced").payloadText()).isEqualTo("new plan");
+            assertThat(deployment.state("dropped")).isEqualTo(State.DEAD_LETTERED);
+            await().until(() -> !instance.events.isEmpty());
+            assertThat(instance.events)
+                    .extracting(
+                            event -> event.command().id() + " " + event.error().reason())
+                    .containsExactly("dropped JOB_STOPPED");
         }
     }
 

@@ -269,7 +269,7 @@ class RelayTest {
             assertThat(output.getOut().lines().filter(line -> line.contains("WARN") && line.contains("too late")))
                     .singleElement()
                     .asString()
-                    .contains("fired", "nothing runs at the new time");
+                    .contains("fired", "came too late, and has no effect");
             String reasons = "SELECT split_part(error, ':', 1) FROM bosingak_outbox ORDER BY seq";
             assertThat(deployment.jdbc.queryForList(reasons, String.class))
                     .containsExactly("NOT_FOUND", "DAMAGED", "INVALID_FIELD");
