@@ -118,6 +118,7 @@ struct RawEntry {
 }
 
 /// A command of an entry, decoded for the fast path of simple Schedules or for the general path.
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation per command")]
 enum DecodedCommand<'a> {
     Fast(SimpleSchedule<'a>),
     General(Command),
