@@ -105,7 +105,8 @@ fn a_mistyped_rule_that_is_corrected_neither_repeats_nor_loses_the_month() {
 
 #[test]
 fn a_change_of_zone_in_two_steps_keeps_one_run_a_night() {
-    let (in_utc, in_seoul) = (job("0 18 * * *", "UTC"), seoul("0 3 * * *"));
+    let in_utc = job("0 18 * * *", "UTC");
+    let in_seoul = seoul("0 3 * * *");
     for halfway in [job("0 3 * * *", "UTC"), seoul("0 18 * * *")] {
         for (old, new) in [(&in_utc, &in_seoul), (&in_seoul, &in_utc)] {
             let mut world = World::with(old.clone(), "26T00:00");

@@ -34,8 +34,8 @@ enum Outcome {
     Lost,
 }
 
-/// What the edits of one history change, beside the policies. An edit that changes both could keep its moment, and then
-/// moves the names of all runs to other days. `edits.rs` tests that.
+/// The edits of one history change either the rule or the zone. An edit of both can move the names of all runs to other
+/// days, which this checker cannot count. `edits.rs` tests that case.
 #[derive(Clone)]
 enum Edits {
     RulesIn(&'static str),

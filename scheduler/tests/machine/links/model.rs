@@ -406,7 +406,8 @@ impl Model {
     /// Returns false if there was no result to pass on.
     fn pass_next_result_on(&mut self) -> bool {
         let Some(News { job: from, outcome, is_final }) = self.news.pop_front() else { return false };
-        let (id, output) = (self.jobs[from].id.clone(), self.jobs[from].output.clone());
+        let id = self.jobs[from].id.clone();
+        let output = self.jobs[from].output.clone();
         let mut in_link_order: Vec<_> = (0..self.jobs.len()).collect();
         in_link_order.sort_by_key(|at| self.jobs[*at].limit_of);
         for at in in_link_order {

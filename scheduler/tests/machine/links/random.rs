@@ -129,7 +129,9 @@ impl World {
                 }
                 let if_exists =
                     [IfExists::Same, IfExists::Replace, IfExists::Restart, IfExists::Restart][self.below(4)];
-                let (any_topic, priority, fingerprint) = (self.below(2), self.below(2) as u32, self.next());
+                let any_topic = self.below(2);
+                let priority = self.below(2) as u32;
+                let fingerprint = self.next();
                 // Most replacements keep the topic, because the others are rejected.
                 let topic = found.filter(|_| !self.one_in(4)).map_or(any_topic, |old| self.model.jobs[old].topic);
                 let base = linked(&id, due, links);

@@ -22,7 +22,8 @@ fn restart(id: &str, links: Links) -> CommandKind {
 /// Postpones the trigger's retry in its present position.
 fn postpone(linked: &Linked, id: &str) -> CommandKind {
     let position = linked.get(id).position;
-    let (generation, due_ms) = (position.generation.number(), position.due.as_millis());
+    let generation = position.generation.number();
+    let due_ms = position.due.as_millis();
     CommandKind::PostponeRetry(PostponeRetry { namespace: NAMESPACE.into(), id: id.into(), generation, due_ms })
 }
 

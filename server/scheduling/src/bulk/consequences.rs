@@ -1,4 +1,4 @@
-//! What a preview shows about a change that ends triggers: how many of them run, and which others end with them.
+//! Counts, for the preview of a change that ends triggers, those that are running and the others that end with them.
 
 use std::collections::BTreeSet;
 

@@ -152,7 +152,7 @@ struct Preview {
     unchanged: UnchangedCounts,
 }
 
-/// What a cancellation does besides ending the triggers that wait.
+/// The running triggers and the relatives that a cancellation also stops.
 #[derive(Default)]
 struct Consequences {
     running: u64,
