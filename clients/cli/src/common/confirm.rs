@@ -8,7 +8,7 @@ use crate::common::output::Format;
 /// The option `--yes`.
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub struct ConfirmOption {
-    /// Skips the confirmation. It is also skipped if the environment variable CI is set.
+    /// Skips the confirmation. It is also skipped if the environment variable CI is set, except to false or 0.
     #[arg(short, long)]
     yes: bool,
 }
@@ -34,7 +34,7 @@ impl ConfirmOption {
     }
 
     fn is_preapproved(self) -> bool {
-        self.yes || input::environment::is_set("CI")
+        self.yes || is_running_in_ci()
     }
 
     /// Asks for confirmation on a terminal, and fails if there is no terminal. `action` names the action, as in
@@ -53,6 +53,12 @@ impl ConfirmOption {
             false => usage_error("not confirmed, nothing was done"),
         }
     }
+}
+
+/// Returns whether the variable `CI` says so. Most services set it to `true`, but some to their own name.
+fn is_running_in_ci() -> bool {
+    let value = std::env::var("CI").unwrap_or_default();
+    !matches!(value.trim().to_ascii_lowercase().as_str(), "" | "0" | "false" | "no" | "off")
 }
 
 /// Prints `text`, and reads the answer from standard input.

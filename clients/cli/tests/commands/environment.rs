@@ -13,3 +13,13 @@ fn an_empty_variable_counts_as_unset() {
         assert_eq!(text(&output.stdout), text(&usual.stdout), "{name}");
     }
 }
+
+#[test]
+fn a_variable_that_denies_ci_confirms_nothing() {
+    for (values, is_confirmed) in [(["true", "1", "woodpecker"], true), (["False", "0", ""], false)] {
+        for value in values {
+            let output = bosingak(&["cluster", "remove-node", "3"]).env("CI", value).output().expect("it starts");
+            assert_eq!(!text(&output.stderr).contains("no terminal to confirm"), is_confirmed, "{value}: {output:?}");
+        }
+    }
+}
