@@ -23,6 +23,7 @@ pub mod option_names;
 pub mod output;
 pub mod paging;
 mod plural;
+pub mod private_file;
 pub mod table;
 pub mod text_file;
 pub mod text_fit;

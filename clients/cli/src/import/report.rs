@@ -8,13 +8,14 @@ use tables::import::entry::{RowOutcome, RowReportEntry, to_csv};
 
 use crate::common::failure::Failure;
 use crate::common::output::Output;
+use crate::common::private_file;
 use crate::common::table::escape_controls;
 
 /// The maximum number of problem rows that are printed.
 const PROBLEM_ROWS_SHOWN_MAX: usize = 20;
 
 pub fn write_result_file(path: &Path, entries: &[RowReportEntry]) -> Result<(), Failure> {
-    std::fs::write(path, to_csv(entries)?).map_err(|error| {
+    private_file::write(path, &to_csv(entries)?).map_err(|error| {
         let hint = "close it if a spreadsheet has it open, or name another with --result FILE";
         Failure::error(format!("cannot write {}: {error}", path.display())).with_hint_if_missing(hint)
     })

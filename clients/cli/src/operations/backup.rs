@@ -3,9 +3,8 @@
 //! The manifest starts as the locked file `partitions/UNFINISHED`, the draft, and is renamed to `BACKUP.json` when all
 //! other files are synced. So a directory with a manifest is complete, and one with a draft can be reused.
 
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, BufRead, BufReader, Write};
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Component, Path, PathBuf};
 
 use client::Client;
@@ -16,7 +15,7 @@ use sha2::{Digest, Sha256};
 use crate::common::failure::{EXIT_PARTIAL_OR_UNHEALTHY, Failure};
 use crate::common::output::warn;
 use crate::common::table::escape_controls;
-use crate::common::{Context, timestamp};
+use crate::common::{Context, private_file, timestamp};
 
 const PARTITIONS_DIR: &str = "partitions";
 const MANIFEST_FILE: &str = "BACKUP.json";
@@ -67,8 +66,9 @@ fn claim_directory(dir: &Path) -> io::Result<File> {
         return Err(not_empty());
     }
     // A backup contains personal data, so only the owner may read it.
-    DirBuilder::new().recursive(true).mode(0o700).create(&partitions)?;
-    let file = File::options().write(true).create_new(!is_interrupted).open(&draft)?;
+    private_file::restrict_to_owner(File::open(dir)?);
+    private_file::create_dir_all(&partitions)?;
+    let file = private_file::options().create_new(!is_interrupted).open(&draft)?;
     match file.try_lock() {
         Err(TryLockError::WouldBlock) => return Err(io::Error::other("another backup is writing to it")),
         // On a file system without locks, only the command that created the draft may continue.
@@ -126,7 +126,9 @@ fn store_chunk(dir: &Path, open_file: &mut Option<File>, chunk: &BackupChunk) ->
     let folder = path.parent().unwrap_or(dir);
     let mut file = match open_file.take() {
         Some(file) => file,
-        None => fs::create_dir_all(folder).and_then(|()| File::create_new(&path))?,
+        None => {
+            private_file::create_dir_all(folder).and_then(|()| private_file::options().create_new(true).open(&path))?
+        }
     };
     file.write_all(&chunk.data)?;
     // Only the last chunk of a file has a checksum.

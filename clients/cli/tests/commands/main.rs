@@ -14,6 +14,7 @@ mod key;
 mod limits_of_answers;
 mod links;
 mod operations;
+mod private_files;
 mod replacing;
 mod restore_advice;
 mod scheduling;

@@ -13,7 +13,7 @@ use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
 use crate::common::paging::{self, collect_pages};
 use crate::common::table::{Table, escape_controls};
-use crate::common::{Context, json, money, timestamp};
+use crate::common::{Context, json, money, private_file, timestamp};
 
 #[derive(Subcommand)]
 pub enum OrderSubcommand {
@@ -109,6 +109,10 @@ pub enum OrderSubcommand {
 
 /// Runs a subcommand, and returns the exit code.
 pub async fn run(context: &mut Context, subcommand: OrderSubcommand) -> Result<u8, Failure> {
+    if matches!(subcommand, OrderSubcommand::Export { .. }) {
+        // The shell has created the file of `> orders.csv`, usually readable by everyone.
+        private_file::restrict_to_owner(std::io::stdout());
+    }
     match subcommand {
         OrderSubcommand::Place { sale, id, item, user, units, seats, given_by } => {
             let units = units.unwrap_or_default();
