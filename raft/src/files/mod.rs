@@ -5,8 +5,9 @@ pub(crate) mod checksummed;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod scratch;
 
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use crate::crash;
@@ -51,6 +52,18 @@ pub(crate) fn create_dir_durably(dir: &Path) -> io::Result<()> {
     created.iter().try_for_each(|created| {
         sync_dir(created.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new(".")))
     })
+}
+
+/// Removes all access of the group and of other users to a directory, and so to the files in it. Leaves alone a
+/// directory that is meant for all users, such as `/tmp`.
+pub(crate) fn restrict_dir_to_owner(dir: &Path) -> io::Result<()> {
+    const GROUP_AND_OTHERS: u32 = 0o077;
+    const STICKY: u32 = 0o1000;
+    let mode = fs::metadata(dir)?.permissions().mode();
+    if mode & GROUP_AND_OTHERS == 0 || mode & STICKY != 0 {
+        return Ok(());
+    }
+    fs::set_permissions(dir, Permissions::from_mode(mode & !GROUP_AND_OTHERS))
 }
 
 /// Returns `dir` and its ancestors that do not exist, outermost first.

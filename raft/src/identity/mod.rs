@@ -18,7 +18,9 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 
 use crate::error::Error;
-use crate::files::{checksummed, create_dir_durably, read_text_if_exists, sync_dir, write_atomically};
+use crate::files::{
+    checksummed, create_dir_durably, read_text_if_exists, restrict_dir_to_owner, sync_dir, write_atomically,
+};
 use crate::store::GroupDir;
 use crate::types::partition_of_log_group;
 
@@ -113,7 +115,22 @@ impl DataDirectory {
         {
             return Err(incomplete_directory_error(dir, "log"));
         }
+        directory.restrict_to_owner();
         Ok(directory)
+    }
+
+    /// Closes the directory to other users, because an operator or an earlier release may have created it open.
+    ///
+    /// The log and the stores are closed separately: they can be links to other volumes, and the directory itself can
+    /// be a mount point of root. Some file systems have no permissions, so a failure does not stop the node.
+    fn restrict_to_owner(&self) {
+        for dir in [self.dir.clone(), self.log_dir(), self.state_dir()] {
+            if let Err(error) = restrict_dir_to_owner(&dir)
+                && error.kind() != io::ErrorKind::NotFound
+            {
+                tracing::warn!(dir = %dir.display(), %error, "cannot close a directory to other users");
+            }
+        }
     }
 
     /// Checks that each of `groups`, the Raft groups in the shared log, has its replica. In a new directory, writes
@@ -140,7 +157,11 @@ impl DataDirectory {
 
     /// Returns the directory of a partition.
     pub(crate) fn partition_dir(&self, partition: u32) -> PathBuf {
-        self.dir.join("state").join(partition.to_string())
+        self.state_dir().join(partition.to_string())
+    }
+
+    fn state_dir(&self) -> PathBuf {
+        self.dir.join("state")
     }
 
     pub(crate) fn log_dir(&self) -> PathBuf {
@@ -337,6 +358,22 @@ pub(crate) mod tests {
         let mut identity = DataDirectory::open(dir, cluster, node, partitions)?;
         identity.finish_opening(groups)?;
         Ok(identity)
+    }
+
+    #[test]
+    fn opening_closes_the_data_to_other_users_and_keeps_a_shared_directory_open() {
+        use std::os::unix::fs::PermissionsExt;
+        for (before, after) in [(0o755, 0o700), (0o770, 0o700), (0o1777, 0o1777)] {
+            let dir = tempfile::tempdir().unwrap();
+            drop(open(dir.path(), ("berlin", 1, 4), &[]).unwrap());
+            let paths = ["", "log", "state"].map(|name| dir.path().join(name));
+            for (path, mode) in paths.iter().zip([before, 0o755, 0o755]) {
+                fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
+            }
+            drop(open(dir.path(), ("berlin", 1, 4), &[]).unwrap());
+            let modes = paths.map(|path| path.metadata().unwrap().permissions().mode() & 0o1777);
+            assert_eq!(modes, [after, 0o700, 0o700], "{before:o}");
+        }
     }
 
     fn open_error_text(dir: &Path, cluster: &str, node: u64, partitions: u32) -> String {
