@@ -40,12 +40,15 @@ fn start_nginx(binary: PathBuf, directory: &Path, addresses: &Addresses, node: S
     let shown = format!("{servers}server {{ listen {public_with_api}; {public_server}\n{api_location}}}")
         .replace("listen 80;", &format!("listen {public};"))
         .replace("listen 10.0.0.9:8080;", &format!("listen {private};\n{prefix_location}"))
+        .replace("/var/log/nginx/", "")
         .replace("10.0.0.0/8", "127.0.0.1")
         .replace("10.0.0.1:7300", &node.to_string());
     let shown: Vec<&str> = shown.lines().filter(|line| !line.contains(":7300")).collect();
     let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|name| format!("{name}_temp_path {name};"));
+    // The logs of the `http` block stand for those of a distribution's nginx.conf.
     let text = format!(
-        "daemon off; master_process off; pid pid; error_log stderr; events {{}}\nhttp {{ access_log off; {}\n{}\n}}\n",
+        "daemon off; master_process off; pid pid; error_log stderr; events {{}}\n\
+         http {{ access_log access.log; error_log error.log; {}\n{}\n}}\n",
         folders.join(" "),
         shown.join("\n")
     );
@@ -122,6 +125,22 @@ async fn assert_console_is_private(http: &reqwest::Client, addresses: &Addresses
     }
 }
 
+async fn assert_token_is_not_logged(http: &reqwest::Client, addresses: &Addresses, directory: &Path, token: &str) {
+    for (proxy, path) in [(addresses.public, "gift"), (addresses.public, "mistyped"), (addresses.private, "jobs/g")] {
+        let link = format!("http://{proxy}/{path}/{token}");
+        http.get(&link).header("referer", &link).send().await.expect("a response");
+        // nginx reports a body that is too large as an error. It may close the connection before the response is read.
+        let _ = http.post(&link).body(vec![b'a'; 2 << 20]).send().await;
+    }
+    let read = |name: &str| std::fs::read_to_string(directory.join(name)).expect("a log");
+    http.get(format!("http://{}/v1/last", addresses.private)).send().await.expect("a response");
+    let is_logged = || async { read("bosingak.log").contains("/v1/last").then_some(()).ok_or("no line") };
+    harness::wait::until("the last request in the log", Duration::from_secs(20), is_logged).await.expect("logged");
+    for name in ["bosingak.log", "access.log", "error.log"] {
+        assert!(!read(name).contains(token), "{name}: {}", read(name));
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_console_is_private_and_the_api_and_gifts_work_under_a_prefix() {
     let binary = find_nginx();
@@ -169,6 +188,7 @@ async fn the_console_is_private_and_the_api_and_gifts_work_under_a_prefix() {
     let (url, page) = submit(&http, form, recipient).await;
     let confirm = url.join(between(&page, " action=\"", "\"")).expect("an address");
     assert_eq!(confirm.path(), format!("/jobs/g/{token}/transfer/confirm"));
+    assert_token_is_not_logged(&http, &addresses, directory.path(), token).await;
 
     // The libraries encode an id as one segment, which nginx must neither decode nor normalize.
     fetch(post("triggers", json!({ "id": "a//../{b}%?", "topic": "later", "when": { "after": "1h" } }))).await;
