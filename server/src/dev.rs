@@ -179,8 +179,6 @@ fn node_config(
     config.wait_before_bootstrap = std::time::Duration::ZERO;
     // The page `/try`, for trying out sales.
     config.serves_trial_page = true;
-    // This protects against DNS rebinding.
-    config.requires_loopback_host_header = true;
     config.wallet_enabled |= values.is_left_unset("wallet.enabled");
     Ok(config)
 }
@@ -191,7 +189,7 @@ fn set_up_node_tls(folder: &mut SecretsFolder, node: u64, values: &mut OptionVal
     folder.write_node_certificate(node, &["127.0.0.1".into(), "localhost".into()], false)?;
     let files = TLS_OPTIONS_AND_FILES.into_iter().chain([("api.keys_file", API_KEYS_FILE)]);
     let files = files.map(|(option, file)| (option, folder.node_dir(node).join(file).display().to_string()));
-    for (option, value) in files.chain([("tls.mode", "on".into())]) {
+    for (option, value) in files {
         if values.is_left_unset(option) {
             values.set(option, value, ValueOrigin::Flag);
         }

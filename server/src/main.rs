@@ -186,6 +186,7 @@ fn parse_node_zone(text: &str) -> Result<(u64, String), &'static str> {
 pub fn main() -> ExitCode {
     // jemalloc reads its settings only at startup, so its low-memory settings need a new process image.
     server::allocator::reexec_if_memory_is_low();
+    create_files_for_owner_only();
     let _flush_logs = logging::start_queue();
     match run(Arguments::parse().command) {
         Ok(code) => code,
@@ -197,6 +198,13 @@ pub fn main() -> ExitCode {
             }
         }
     }
+}
+
+/// Sets the umask of the process. Its files hold payloads and personal data, and RocksDB creates most of them.
+#[expect(unsafe_code, reason = "the standard library cannot set the umask")]
+fn create_files_for_owner_only() {
+    // SAFETY: the call has no preconditions.
+    unsafe { libc::umask(0o077) };
 }
 
 /// Runs `verify`, which has its own exit codes: 1 for damage, and 2 if the check could not run.
@@ -221,7 +229,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             set.extend(data.map(|dir| format!("node.data={dir}")));
             set.extend(json.then(|| "log.format=json".to_string()));
             let config = Config::from_options(&read_options(config.as_deref(), &set)?)?;
-            preflight::reject_accidentally_insecure_bootstrap(&config)?;
+            preflight::check_network_access(&config)?;
             preflight::check_key_and_certificate_files(&config)?;
             logs::start(&config)?;
             build_runtime()?.block_on(serve(config, ready_file.as_deref()))
@@ -298,12 +306,14 @@ fn check_config(file: Option<&str>) -> anyhow::Result<()> {
     let warn = |warning: String| eprintln!("bosingakd: warning: {warning}");
     // A file in the working directory can hide one of the same name beside the configuration.
     values.shadowed_file_warnings().into_iter().for_each(warn);
+    preflight::check_network_access(&config)?;
     preflight::check_key_and_certificate_files(&config)?;
     Tls::load_certificates(&config)?.expiry_warnings().into_iter().for_each(warn);
-    // Only a warning here: the check may run in another directory, or on another machine, than the node.
-    let bootstrap_problem =
-        preflight::reject_accidentally_insecure_bootstrap(&config).err().map(|error| error.to_string());
-    node::health::warnings::about_config(&config).into_iter().chain(bootstrap_problem).for_each(warn);
+    if config.tls.is_some() && values.text("tls.mode")? == "auto" {
+        let advice = "set it to \"on\", or to \"migrate\" while a caller or a node has no TLS";
+        warn(format!("tls.mode is not set, so plaintext is rejected, unlike in 0.7.0; {advice}"));
+    }
+    node::health::warnings::about_config(&config).into_iter().for_each(warn);
     print_line("ok");
     Ok(())
 }

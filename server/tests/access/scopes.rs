@@ -213,7 +213,7 @@ async fn streams_end_with_their_key(nodes: &Guarded) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn anonymous_callers_are_counted_and_dev_rejects_unknown_host_names() {
+async fn anonymous_callers_are_counted_and_unknown_host_names_are_rejected() {
     let node = Guarded::start(1, &[("api.anonymous", "true"), ("api.dev_hosts", "my-box.test")]).await;
     for (key, status) in [("", 200), ("app.s", 200), ("app.wrong", 401), ("worker.s", 403)] {
         assert_eq!(node.call(0, key, "GET triggers", Null).await.status, status, "{key}");

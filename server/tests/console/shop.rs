@@ -44,6 +44,8 @@ impl Shop {
             .expect("written");
         let configure = |config: &mut Config| {
             (config.console_enabled, config.api_keys_file, config.allows_anonymous_access) = (true, Some(keys), true);
+            // Most tests advance the clock by hours while a person stays signed in.
+            config.console_idle_timeout = None;
             change(config);
         };
         Shop { world: World::open(dir, NOON_BEFORE, configure).await, client: http_client() }

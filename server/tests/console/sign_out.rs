@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use node::config::{Config, OptionValues};
+
 use super::person::Person;
 use super::shop::Shop;
 
@@ -32,6 +34,17 @@ async fn a_sign_out_ends_every_copy_of_its_cookie_and_no_other_sign_in() {
     page.assert_shows(&["Sign in to the console"], &["only in this browser", "company account"]);
     assert!(!copy.is_signed_in().await && !respelled.is_signed_in().await);
     assert!(second_sign_in.is_signed_in().await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn by_default_a_sign_in_ends_after_thirty_minutes_without_input() {
+    let defaults = Config::from_options(&OptionValues::defaults()).unwrap();
+    let shop = Shop::start_with(|config| config.console_idle_timeout = defaults.console_idle_timeout).await;
+    let person = shop.person("operator").await;
+    shop.world.advance(30 * 60 - 1).await;
+    assert!(person.refresh("timer").await.html.contains("data-expires-in=\"1\""));
+    shop.world.advance(1).await;
+    assert!(!person.is_signed_in().await);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -30,6 +30,10 @@ fn a_node_rejects_invalid_or_accidentally_open_settings() {
         .unwrap();
     let (certificate, key) = ("tls.certificate_file", "tls.private_key_file");
     let (exposed, auto, no_keys) = (("listen.client", "0.0.0.0:7300"), ("tls.mode", "auto"), ("api.keys_file", ""));
+    let no_files = ["tls.ca_file", certificate, key, "tls.public_certificate_file", "tls.public_private_key_file"]
+        .map(|it| (it, ""));
+    let without_certificates = |more: &[(&'static str, &'static str)]| [&no_files[..], &[auto], more].concat();
+    let required = ("tls.client_certificates", "required");
     #[rustfmt::skip]
     let cases: &[Case<'_>] = &[
         (&[("tls.ca_file", "pasted")], &[]),
@@ -42,25 +46,38 @@ fn a_node_rejects_invalid_or_accidentally_open_settings() {
         (&[(certificate, "old.pem"), (key, "old.key")], &["old.pem", "expired", "--renew"]),
         (&[(certificate, "foreign.pem"), (key, "foreign.key")], &["foreign.pem", "not issued by", "ca.pem"]),
         (&[("node.id", "2")], &["node.pem", "for node-2.bosingak.internal", "bosingak setup"]),
-        (&[("tls.client_certificates", "required"), auto], &["tls.client_certificates", "tls.mode"]),
-        (&[("tls.client_certificates", "required"), ("api.anonymous", "true")], &["needs a key"]),
+        (&[required, ("tls.mode", "migrate")], &["tls.client_certificates", "tls.mode"]),
+        (&[required, auto], &[]),
+        (&without_certificates(&[required]), &[certificate]),
+        (&[required, ("api.anonymous", "true")], &["needs a key"]),
         (&[("api.keys_file", "ca.pem")], &["api.keys_file"]),
         (&[("gift.key_file", "ca.pem")], &["gift.key_file", "64 hexadecimal digits"]),
         (&[auto, no_keys], &[]),
         (&[exposed], &[]),
-        (&[exposed, auto], &["tls.mode"]),
-        (&[("listen.peers", "[::]:7301"), auto], &["tls.mode"]),
+        (&[exposed, auto], &[]),
+        (&without_certificates(&[no_keys]), &[]),
+        (&without_certificates(&[exposed]), &["tls.mode"]),
+        (&without_certificates(&[("listen.peers", "[::]:7301")]), &["tls.mode"]),
         (&[exposed, no_keys], &["api.keys_file"]),
-        (&[exposed, auto, no_keys, ("cluster.join", "true")], &[]),
+        (&without_certificates(&[exposed, no_keys, ("cluster.join", "true")]), &["tls.mode", "api.keys_file"]),
+        (&[exposed, no_keys, ("tls.mode", "off"), ("api.anonymous", "true")], &[]),
     ];
     for (settings, said) in cases {
         match files.config(1, settings).and_then(|config| {
-            preflight::check_key_and_certificate_files(&config)
-                .and(preflight::reject_accidentally_insecure_bootstrap(&config))
+            preflight::check_key_and_certificate_files(&config).and(preflight::check_network_access(&config))
         }) {
             Err(error) if !said.is_empty() => assert_mentions(error, said),
             outcome => assert!(outcome.is_ok() && said.is_empty(), "{settings:?}: {outcome:?}"),
         }
+    }
+}
+
+#[test]
+fn a_node_with_certificates_accepts_plaintext_only_on_request() {
+    let files = Files::new();
+    for (mode, allows_plaintext) in [("auto", false), ("on", false), ("migrate", true)] {
+        let tls = files.config(1, &[("tls.mode", mode)]).unwrap().tls.unwrap();
+        assert_eq!(tls.allows_plaintext, allows_plaintext, "{mode}");
     }
 }
 

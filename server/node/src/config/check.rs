@@ -42,7 +42,7 @@ impl Config {
             advertise_peers: Some(values.text("listen.advertise_peers")?).filter(|text| !text.is_empty()),
             trusted_proxies: values.parse_list("listen.trusted_proxies", EXPECTED_NETWORKS_TEXT, networks::parse)?,
             tls: TlsConfig::from_options(values)?,
-            tls_mode_is_set: values.text("tls.mode")? != "auto",
+            is_tls_turned_off: values.text("tls.mode")? == "off",
             heartbeat,
             election_min,
             election_max,
@@ -96,10 +96,9 @@ impl Config {
             } else {
                 election_max * 2
             },
-            // These three have no option. The first limits the open calls of the method Wait.
+            // These two have no option. The first limits the open calls of the method Wait.
             wait_calls_max: 10_000,
             serves_trial_page: false,
-            requires_loopback_host_header: false,
             dev_hosts: values.parse_list("api.dev_hosts", "host names such as \"bosingak.test\"", parse_host)?,
             payload_key_directory: values.credential_file_path("payload.key_directory")?,
             gift_key_file: values.credential_file_path("gift.key_file")?,

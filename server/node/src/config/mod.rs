@@ -98,8 +98,8 @@ pub struct Config {
     pub trusted_proxies: Networks,
     /// `tls.*`; `None`: TLS is off.
     pub tls: Option<TlsConfig>,
-    /// `tls.mode` is not "auto".
-    pub tls_mode_is_set: bool,
+    /// `tls.mode` is "off": the operator has chosen plaintext.
+    pub is_tls_turned_off: bool,
     /// `raft.heartbeat`.
     pub heartbeat: Duration,
     /// `raft.election_min`.
@@ -168,8 +168,6 @@ pub struct Config {
     pub wait_calls_max: usize,
     /// Whether `/try` is served. It has no option: only `bosingakd dev` sets it.
     pub serves_trial_page: bool,
-    /// Whether the `Host` header is checked against DNS rebinding. Only `bosingakd dev` sets it.
-    pub requires_loopback_host_header: bool,
     /// `api.dev_hosts`, in lower case and without ports.
     pub dev_hosts: Vec<String>,
     /// `payload.key_directory`; with `None`, this node cannot seal or open payloads.

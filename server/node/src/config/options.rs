@@ -121,7 +121,7 @@ pub const OPTIONS: &[OptionDefinition] = &[
     OptionDefinition {
         key: "tls.mode",
         meaning: "\"on\" accepts only TLS, \"migrate\" accepts TLS and plaintext, and \"off\" accepts only plaintext. \
-                  \"auto\" means \"migrate\" if a certificate is set, and \"off\" otherwise.",
+                  \"auto\" means \"on\" if a certificate is set. Without one, it allows plaintext only on loopback.",
         kind: ValueKind::OneOf(&["auto", "off", "migrate", "on"]),
         default: "auto",
     },
@@ -351,7 +351,7 @@ pub const OPTIONS: &[OptionDefinition] = &[
     OptionDefinition {
         key: "api.keys_file",
         meaning: "TOML file of the API keys. Give all nodes the same file. It is reloaded when it changes. If empty, \
-                  authentication is off.",
+                  authentication is off, which beyond loopback needs `api.anonymous`.",
         kind: ValueKind::Text,
         default: "",
     },
@@ -371,8 +371,9 @@ pub const OPTIONS: &[OptionDefinition] = &[
     },
     OptionDefinition {
         key: "api.dev_hosts",
-        meaning: "Host names that `bosingakd dev` accepts in addition to IP addresses, localhost and names that end in \
-                  .internal. `bosingakd serve` accepts every name.",
+        meaning: "Host names that a node accepts if it listens on loopback and needs no API key, as `bosingakd dev` \
+                  does. It always accepts IP addresses, localhost and names that end in .internal. Other nodes accept \
+                  every name.",
         kind: ValueKind::List,
         default: "",
     },
@@ -433,7 +434,7 @@ pub const OPTIONS: &[OptionDefinition] = &[
         meaning: "Time without input after which a sign-in to the console ends: at least 1m, or \"0ms\" for never. \
                   Use the same value on all nodes.",
         kind: ValueKind::Duration(0, DAY / 2),
-        default: "0ms",
+        default: "30m",
     },
     OptionDefinition {
         key: "oidc.issuer",

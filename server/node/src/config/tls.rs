@@ -30,13 +30,14 @@ pub struct CertificateFiles {
 
 impl TlsConfig {
     pub(super) fn from_options(values: &OptionValues) -> Result<Option<TlsConfig>, Error> {
-        // The modes are "off", "on" (only TLS), "migrate" (TLS and plaintext) and "auto", which means "migrate" if a
+        // The modes are "off", "on" (only TLS), "migrate" (TLS and plaintext) and "auto", which means "on" if a
         // certificate is set, and "off" otherwise.
         let mode = values.text("tls.mode")?;
         let requires_client_certificates = values.text("tls.client_certificates")? == "required";
         let requires_api_key =
             values.credential_file_path("api.keys_file")?.is_some() && !values.is_true("api.anonymous")?;
-        if requires_client_certificates && !(mode == "on" && requires_api_key) {
+        let accepts_only_tls = mode == "on" || mode == "auto";
+        if requires_client_certificates && !(accepts_only_tls && requires_api_key) {
             let expected = "\"off\", unless tls.mode is \"on\" and every caller needs a key of api.keys_file";
             return Err(values.invalid_value_error("tls.client_certificates", expected.into()));
         }
@@ -51,13 +52,13 @@ impl TlsConfig {
         };
         match (ca, node) {
             (Some(ca), Some(node)) => Ok(Some(TlsConfig {
-                allows_plaintext: mode != "on",
+                allows_plaintext: !accepts_only_tls,
                 ca_file: ca,
                 node_certificate: node,
                 public_certificate: public,
                 requires_client_certificates,
             })),
-            (None, None) if mode == "auto" && public.is_none() => Ok(None),
+            (None, None) if mode == "auto" && public.is_none() && !requires_client_certificates => Ok(None),
             (_, None) => missing("tls.certificate_file"),
             (None, _) => missing("tls.ca_file"),
         }

@@ -15,7 +15,7 @@ use crate::cluster::reports::{HashMismatch, PeerReport};
 use crate::config::Config;
 use crate::node::Node;
 use crate::security::gift_vault::{GiftVault, read_used_fingerprints};
-use crate::security::preflight::{exposes_client_or_peer_port, is_client_port_exposed};
+use crate::security::preflight::{accepts_calls_without_key, exposes_client_or_peer_port, is_client_port_exposed};
 use crate::time::clock::sleep_until_process_wide_tick;
 
 /// The start of each warning about blocked triggers, by which the console finds them in the status.
@@ -230,7 +230,7 @@ pub fn about_config(config: &Config) -> Vec<String> {
     if exposes_client_or_peer_port(config) && tls.is_none() {
         warnings.push("no TLS: traffic can be read, and anyone can act as a node; see `bosingak setup`".into());
     }
-    if is_client_port_exposed(config) && (config.api_keys_file.is_none() || config.allows_anonymous_access) {
+    if is_client_port_exposed(config) && accepts_calls_without_key(config) {
         warnings.push("calls need no API key; set api.keys_file, then remove api.anonymous".into());
     }
     if config.gift_key_file.is_none() && !read_used_fingerprints(&config.data_dir).is_empty() {

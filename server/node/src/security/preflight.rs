@@ -35,24 +35,32 @@ pub(crate) fn may_create_gift_key(config: &Config) -> bool {
     config.initial_members.len() <= 1 && !config.joins_existing_cluster
 }
 
-/// Rejects the bootstrap of a cluster that would be open to the network by accident. The error names the missing
-/// options. Nodes of existing clusters pass, so that an upgrade does not stop them.
-pub fn reject_accidentally_insecure_bootstrap(config: &Config) -> Result<(), Error> {
+/// Rejects a configuration that would open the node to the network by accident. The error names the missing options.
+pub fn check_network_access(config: &Config) -> Result<(), Error> {
     let mut missing = String::new();
-    if exposes_client_or_peer_port(config) && !config.tls_mode_is_set {
-        missing += "\n  tls.mode = \"on\" with certificates, or \"off\" in a network that you trust";
+    if exposes_client_or_peer_port(config) && config.tls.is_none() && !config.is_tls_turned_off {
+        missing += "\n  certificates in the section tls, or tls.mode = \"off\" in a network that you trust";
     }
     if is_client_port_exposed(config) && config.api_keys_file.is_none() && !config.allows_anonymous_access {
         missing += "\n  api.keys_file, or api.anonymous = \"true\" to give every caller full access";
     }
-    if missing.is_empty() || config.joins_existing_cluster || raft::Config::was_data_dir_ever_used(&config.data_dir) {
+    if missing.is_empty() {
         return Ok(());
     }
     Err(Error::Unusable(format!(
-        "{} contains no cluster yet, and a new cluster that listens beyond loopback needs{missing}\n\
-         `bosingak setup FOLDER --node 1=HOST` writes certificates, keys and a configuration",
-        config.data_dir.display()
+        "a node that listens beyond loopback needs{missing}\n\
+         `bosingak setup FOLDER --node 1=HOST` writes certificates, keys and a configuration. For a cluster that is \
+         in use, follow \"Add TLS and keys to a running cluster\" in docs/operations/tls.md"
     )))
+}
+
+/// Returns whether the node's only protection is that other machines cannot reach its client port.
+pub fn is_protected_only_by_loopback(config: &Config) -> bool {
+    !is_client_port_exposed(config) && accepts_calls_without_key(config)
+}
+
+pub(crate) fn accepts_calls_without_key(config: &Config) -> bool {
+    config.api_keys_file.is_none() || config.allows_anonymous_access
 }
 
 /// Returns whether other machines may reach the client port or the peer port.

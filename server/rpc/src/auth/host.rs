@@ -1,5 +1,5 @@
-//! The `Host` check of `bosingakd dev`. Without it, a web page could point its own name at 127.0.0.1 and call the node
-//! (DNS rebinding).
+//! The `Host` check of a node that listens on loopback and needs no API key. Without it, a web page could point its own
+//! name at 127.0.0.1 and call the node (DNS rebinding).
 
 use std::net::IpAddr;
 
@@ -7,13 +7,13 @@ use axum::extract::Request;
 use http::uri::Authority;
 use http::{Version, header};
 
-/// Returns whether a development node accepts this request. `dev_hosts` are those of `api.dev_hosts`.
-pub(crate) fn is_allowed_on_dev_node(request: &Request, dev_hosts: &[String]) -> bool {
+/// Returns whether such a node accepts this request. `dev_hosts` are those of `api.dev_hosts`.
+pub(crate) fn is_allowed_without_key(request: &Request, dev_hosts: &[String]) -> bool {
     // Browsers use HTTP/2 only over TLS, where the certificate would not match the attacker's name.
     if request.version() == Version::HTTP_2 {
         return true;
     }
-    // Developers test gift pages on a phone, through a tunnel.
+    // The link of a gift is a secret in itself, and phones open it through a proxy or a tunnel.
     if request.uri().path().trim_start_matches('/').starts_with("g/") {
         return true;
     }

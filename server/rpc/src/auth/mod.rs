@@ -2,7 +2,7 @@
 //!
 //! - `caller` and `session_token` identify the caller.
 //! - `http_routes` maps an HTTP request to the gRPC method whose permissions apply.
-//! - `host` checks the `Host` header of a development server, against DNS rebinding.
+//! - `host` checks the `Host` header on a loopback node that needs no key, against DNS rebinding.
 //! - `staff` restricts the calls of the roles `marketer` and `support` by their content. `marketer_restarts` lets a
 //!   marketer restart cancelled triggers.
 //! - `reader_role` hides job errors from the role `reader`, and `inspector_role` the content of jobs from an

@@ -22,6 +22,7 @@ use node::cluster::forward;
 use node::error::Error;
 use node::ports::{BodyMemoryMeter, BodyOwner, CallerTrust};
 use node::security::api_keys::{CallerIdentity, Role, intern_key_id, roles};
+use node::security::preflight;
 use tonic::Status;
 use tower::Service;
 
@@ -83,15 +84,15 @@ impl Authenticator {
 
     fn has_disallowed_host(&self, request: &Request) -> bool {
         let config = self.gateway.node.config();
-        config.requires_loopback_host_header && !host::is_allowed_on_dev_node(request, &config.dev_hosts)
+        preflight::is_protected_only_by_loopback(config) && !host::is_allowed_without_key(request, &config.dev_hosts)
     }
 
     async fn check_and_serve(self: Arc<Self>, request: Request, route: Route) -> Result<Response, Infallible> {
         if self.has_disallowed_host(&request) {
             let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
             let why = format!(
-                "bosingakd dev does not accept the host \"{host:.253}\": use localhost or an IP address, or start it \
-                 with --allow-host NAME"
+                "a node that needs no API key does not accept the host \"{host:.253}\": use localhost or an IP \
+                 address, or add the name to api.dev_hosts (--allow-host NAME of bosingakd dev)"
             );
             return Ok(rejection_response(&request, Error::ResourceDenied { why }));
         }

@@ -241,7 +241,8 @@ async fn a_running_cluster_gets_tls_keys_and_new_certificates_without_a_failed_c
     shell.run("bosingak api-key new orders --role service --namespaces default --in shop", 0, &[]).await;
     shell.run("bosingak api-key new worker --role executor --topics t --in shop", 0, &[]).await;
     install(&cluster, &["ca.pem", "node.pem", "node.key", "keys.toml"]);
-    roll(&mut cluster, &mut plain, "", &[&FILES[..], &[("api.anonymous", "true")]].concat()).await;
+    let open_to_all = [("tls.mode", "'migrate'"), ("api.anonymous", "true")];
+    roll(&mut cluster, &mut plain, "", &[&FILES[..], &open_to_all].concat()).await;
     for name in [PLAIN, OPEN, WITHOUT_KEY] {
         assert!(total(&cluster, name).await > 0, "{name}");
     }

@@ -7,7 +7,7 @@ use harness::cluster::PATIENCE;
 use harness::ports::Ports;
 use tokio::net::TcpListener;
 
-use crate::setup::{Shell, three};
+use crate::setup::{Shell, assert_only_the_owner_has_access, three};
 
 const OPERATOR: &str = "bosingak --access shop/operator.access";
 
@@ -83,6 +83,7 @@ async fn a_killed_backup_is_repeated_and_restored_and_a_new_node_joins() {
     fs::write(path("backup/partitions/0/CURRENT"), "half").unwrap();
     shell.until(&format!("{OPERATOR} cluster backup backup"), &[]).await;
     operator("cluster backup backup", 2, &["a complete backup"]).await;
+    assert_only_the_owner_has_access(&path("backup"));
 
     operator("user set-password kim --password-file new.txt", 0, &[]).await;
     operator("user erase lee --yes", 0, &[]).await;

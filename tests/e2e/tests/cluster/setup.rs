@@ -1,6 +1,7 @@
 //! The first start of a production cluster: `bosingak setup`, and what a node requires without it.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use e2e::cli;
@@ -162,8 +163,16 @@ async fn setup_and_serve_make_a_cluster_that_can_grow() {
     shell.run(check, 78, &["does not match"]).await;
 }
 
+/// Checks a file, or a directory with all that it contains.
+pub fn assert_only_the_owner_has_access(path: &Path) {
+    assert_eq!(path.metadata().unwrap().permissions().mode() & 0o077, 0, "{}", path.display());
+    for entry in fs::read_dir(path).into_iter().flatten() {
+        assert_only_the_owner_has_access(&entry.unwrap().path());
+    }
+}
+
 #[tokio::test]
-async fn only_a_new_cluster_must_be_open_on_purpose() {
+async fn a_node_is_open_only_on_purpose() {
     let (dir, mut ports) = (tempfile::tempdir().unwrap(), Ports::reserve().unwrap());
     let (shell, first, second) = (Shell(dir.path()), three(&mut ports), three(&mut ports));
     let serve = |port: u16| {
@@ -184,17 +193,29 @@ async fn only_a_new_cluster_must_be_open_on_purpose() {
     let cluster = format!("bosingak --address 127.0.0.1:{first} cluster");
     let (status, warnings) =
         (format!("{cluster} status"), ["warning: node 1: calls need no API key", "node 1: no TLS"]);
-    let mut node = shell.serve(&(serve(first) + " --set tls.mode=off --set api.anonymous=true")).await;
+    let serve_open = |port: u16| serve(port) + " --set tls.mode=off --set api.anonymous=true";
+    let mut node = shell.serve(&serve_open(first)).await;
     shell.until(&status, &warnings).await;
     node.kill().await.unwrap();
-    let _node = shell.serve(&serve(first)).await;
+    assert_only_the_owner_has_access(&dir.path().join(first.to_string()));
+
+    // A node that has data needs the same options, and `check` names them.
+    shell.run(&serve(first), 78, &["tls.mode", "api.keys_file"]).await;
+    fs::write(
+        dir.path().join("open.toml"),
+        format!("[node]\ndata = '{first}'\n[listen]\nclient = '0.0.0.0:{first}'\n"),
+    )
+    .unwrap();
+    shell.run("bosingakd check --config open.toml", 78, &["tls.mode = \"off\"", "api.anonymous = \"true\""]).await;
+    let _node = shell.serve(&serve_open(first)).await;
     shell.until(&status, &warnings).await;
 
     let program = binary::find("bosingakd").unwrap();
     let installed = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
     fs::hard_link(program, installed.path().join("bosingakd")).unwrap();
     let folder = installed.path().file_name().unwrap().display();
-    let _joiner = shell.serve(&format!("{folder}/{} --set node.id=2 --set cluster.join=true", serve(second))).await;
+    let _joiner =
+        shell.serve(&format!("{folder}/{} --set node.id=2 --set cluster.join=true", serve_open(second))).await;
     drop(installed);
     shell
         .run(

@@ -44,8 +44,10 @@ async fn every_role_does_its_work_in_a_browser() -> anyhow::Result<()> {
     let tools = Tools::find();
     let folder = tempfile::tempdir()?;
     let (keys_file, keys) = write_keys(folder.path());
-    // The test sets up its data without a key. The console still asks for one.
-    let settings = [("api.keys_file", keys_file.to_str().expect("text")), ("api.anonymous", "true")];
+    // The test sets up its data without a key. The console still asks for one. The cases of company sign-in cover the
+    // idle timeout, and these the end of a sign-in without one.
+    let keys_path = keys_file.to_str().expect("text");
+    let settings = [("api.keys_file", keys_path), ("api.anonymous", "true"), ("console.idle_timeout", "0ms")];
     let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     let world = World::start(Options { settings, partitions: Some(2), executors: 1, ..Options::default() }).await?;
     let shop = Showcase::fill(&world).await?;
@@ -112,11 +114,9 @@ async fn a_company_account_signs_in_in_a_browser() -> anyhow::Result<()> {
     std::fs::write(folder.path().join("oidc.secret"), &secret)?;
     let (keys_file, keys) = write_keys(folder.path());
     let mut options = harness::cluster::Options::default();
-    for section in ["oidc", "console"] {
-        let (_, rest) = guide.split_once(&format!("[{section}]\n")).expect("the guide has the section");
-        for (key, value) in rest.lines().map_while(|line| line.split_once(" = ")) {
-            options = options.with(&format!("{section}.{key}"), value);
-        }
+    let (_, section) = guide.split_once("[oidc]\n").expect("the guide has the section");
+    for (key, value) in section.lines().map_while(|line| line.split_once(" = ")) {
+        options = options.with(&format!("oidc.{key}"), value);
     }
     let (cluster, nodes) = start_cluster(options, &keys_file).await?;
 

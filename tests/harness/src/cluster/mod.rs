@@ -185,7 +185,7 @@ impl Cluster {
         set("listen", format!("client = \"{}\"", node.client));
         set("listen", format!("peers = \"{}\"", node.peers));
         set("listen", format!("admin = \"{}\"", node.admin));
-        // A new cluster that listens beyond loopback must turn off TLS and authentication explicitly.
+        // A node that listens beyond loopback must turn off TLS and authentication explicitly.
         let has = |prefix| self.options.settings.iter().any(|(key, _)| key.starts_with(prefix));
         if !node.client.ip().is_loopback() {
             if !has("tls.") {
