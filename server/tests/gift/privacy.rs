@@ -44,7 +44,7 @@ async fn ended_gifts_are_deleted_once_a_retention_is_set() {
     let before = world.reconciled().await;
 
     let unset = world.gifts().get_gift_retention(gift::GetGiftRetentionRequest::default()).await.expect("read");
-    assert_eq!((unset.into_inner().keep_days, reason(set(6).await).0), (0, tonic::Code::InvalidArgument));
+    assert_eq!((unset.into_inner().keep_days, reason(set(6).await).0), (1_827, tonic::Code::InvalidArgument));
     assert_eq!(ids(&world).await, ["expired", "waiting"]);
     set(7).await.expect("set");
     until(async || (ids(&world).await == ["waiting"]).then_some(())).await;
@@ -68,6 +68,22 @@ async fn ended_gifts_are_deleted_once_a_retention_is_set() {
     let payment = payment.into_inner().payment.expect("a payment");
     assert_eq!((payment.captured_won, payment.refunded_won), (4_500, 4_500));
     assert_eq!(reason(world.gifts().reserve(later("expired")).await).1, "ALREADY_EXISTS");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_a_setting_an_ended_gift_is_deleted_after_five_years() {
+    let world = World::start().await;
+    world.gifts().reserve(reservation("expired")).await.expect("reserved");
+    world.until_midnight_less(0).await;
+    world.until_state("expired", GiftState::Sent).await;
+    // Advance to noon, because no deletion pass runs at midnight.
+    world.advance(40 * DAY + DAY / 2).await;
+    world.until_state("expired", GiftState::Refunded).await;
+    for _ in 0..6 {
+        assert_eq!(ids(&world).await, ["expired"]);
+        world.advance(365 * DAY).await;
+    }
+    until(async || ids(&world).await.is_empty().then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

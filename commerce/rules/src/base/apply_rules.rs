@@ -156,4 +156,9 @@ scheduler::define_apply_rules! {
         /// The history of a gift that a restore has marked states that its message may be older than the report of it.
         NoteUnknownSendTime,
     }
+
+    LEVEL_0_8 {
+        /// The choice to keep gifts forever is stored, because a namespace without a retention now has the default.
+        StoreUnlimitedGiftRetention,
+    }
 }

@@ -79,8 +79,8 @@ pub use personal_data::person::PersonIdentifier;
 pub use personal_data::privacy::{GiftPrivacyBusiness, PrivacyAction, PrivacyCommand};
 pub use personal_data::redaction::{ERASED_NAME_EN, ERASED_NAME_KO};
 pub use personal_data::retention::{
-    DELETE_GIFTS_MAX, DeleteGifts, GiftToDelete, PreTransferLinksPage, RETENTION_DAYS_RANGE, retention_days,
-    retention_days_by_namespace, scan_pre_transfer_links,
+    DELETE_GIFTS_MAX, DeleteGifts, GiftToDelete, PreTransferLinksPage, RETENTION_DAYS_RANGE, namespaces_with_gifts,
+    retention_days, scan_pre_transfer_links,
 };
 pub(crate) use receive::{accept, transfer};
 pub use record::{Event, Gift, GiftSecrets, Redemption, RestoreMarks, SendAttempt, SendProgress};

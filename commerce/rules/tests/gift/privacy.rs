@@ -15,7 +15,7 @@ use domain::{BusinessCommand, Reason, Refusal, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::store::Read;
-use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2, LEVEL_0_3, LEVEL_0_7};
 
 use crate::world::*;
 
@@ -207,13 +207,25 @@ fn the_work_of_one_command_is_bounded() {
 }
 
 #[test]
-fn a_retention_is_set_and_removed() {
-    let mut world = World::default();
-    for (days, all) in [(30, vec![(SHOP.to_owned(), 30)]), (0, Vec::new())] {
-        ask(&mut world, PrivacyAction::SetRetention(days)).expect("set");
-        assert_eq!(gift::retention_days(&world.store, SHOP).expect("read"), days);
-        assert_eq!(gift::retention_days_by_namespace(&world.store).expect("read"), all);
+fn gifts_are_kept_for_five_years_unless_a_retention_is_set() {
+    for (level, default_days) in [(LEVEL_0_7, 0), (FEATURE_LEVEL, 1_827)] {
+        let mut world = World::at_level(level);
+        assert_eq!(gift::retention_days(&world.store, SHOP, level).expect("read"), default_days);
+        for days in [30, 0] {
+            ask(&mut world, PrivacyAction::SetRetention(days)).expect("set");
+            assert_eq!(gift::retention_days(&world.store, SHOP, level).expect("read"), days);
+        }
+        let row = world.store.get(&keys::gift_retention(SHOP)).expect("read");
+        assert_eq!(row.is_some(), level == FEATURE_LEVEL);
     }
+}
+
+#[test]
+fn a_namespace_with_gifts_is_found_once() {
+    assert_eq!(gift::namespaces_with_gifts(&World::default().store).expect("read"), [""; 0]);
+    let mut world = World::with_gift(World::paid);
+    world.paid("g2");
+    assert_eq!(gift::namespaces_with_gifts(&world.store).expect("read"), [SHOP]);
 }
 
 #[test]
@@ -287,6 +299,7 @@ fn stored_bytes_are_unchanged() {
         ("keys", [keys::gift_retention("shop"), keys::archived_payment("shop", "g1")].concat()),
         ("cleanup", BusinessCommand::wrap::<gift::FeatureLevel4MigrationBusiness>(&()).encode_to_vec()),
         ("retention", stored::encode(&30_u32)),
+        ("retention-forever", stored::encode(&0_u32)),
         ("recipient-erased", stored::encode(&Gift { recipient_erased: true, ..Gift::default() })),
     ] {
         golden.assert_matches_and_read(name, &bytes);

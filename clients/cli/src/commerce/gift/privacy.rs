@@ -36,7 +36,8 @@ struct PersonSelector {
 
 #[derive(Args)]
 pub struct RetentionOptions {
-    /// Deletes gifts this many days after they have ended: 7 to 36500. This applies to existing gifts too.
+    /// Deletes gifts this many days after they have ended: 7 to 36500, by default 1827 (five years). This applies to
+    /// existing gifts too.
     #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(7..=36_500))]
     keep_days: Option<u32>,
     /// Stops deleting gifts.

@@ -13,6 +13,7 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_0_8;
 
 use crate::base::apply_rules::ApplyRule;
 use crate::base::{idempotency, keys};
@@ -20,6 +21,8 @@ use crate::gift::lists::{phone_index, time_index};
 use crate::gift::{Gift, get, watch_id};
 use crate::{notification, payment};
 
+/// The retention of a namespace that has set none: five years, as for orders.
+const DEFAULT_RETENTION_DAYS: u32 = 1_827;
 /// The shortest and the longest retention. Even the shortest outlasts a gift's last notifications, and the last status
 /// queries to its providers.
 pub const RETENTION_DAYS_RANGE: RangeInclusive<u32> = 7..=36_500;
@@ -61,15 +64,28 @@ impl Gift {
     }
 }
 
-/// Returns the days that a namespace keeps ended gifts; 0: forever. `rows` are those of partition 0.
-pub fn retention_days(rows: &dyn Read, namespace: &str) -> Result<u32, StoreError> {
-    Ok(stored::read(rows, "gift retention", &keys::gift_retention(namespace))?.unwrap_or(0))
+/// Returns the days that a namespace keeps ended gifts; 0: forever. `rows` and `feature_level` are those of
+/// partition 0.
+pub fn retention_days(rows: &dyn Read, namespace: &str, feature_level: u32) -> Result<u32, StoreError> {
+    // Below level 8, a missing row may be the choice to keep gifts forever, and an operator could not store it.
+    let default_days = if feature_level >= LEVEL_0_8 { DEFAULT_RETENTION_DAYS } else { 0 };
+    Ok(stored::read(rows, "gift retention", &keys::gift_retention(namespace))?.unwrap_or(default_days))
 }
 
-/// Returns every namespace that has a retention, with its days. `rows` are those of partition 0.
-pub fn retention_days_by_namespace(rows: &dyn Read) -> Result<Vec<(String, u32)>, StoreError> {
-    // One page from the start, without a limit, is the whole table.
-    Ok(stored::scan_table_page(rows, "gift retention", keys::GIFT_RETENTION, None, usize::MAX)?.0)
+/// Returns the namespaces that have gifts in a partition. It reads one row of each.
+pub fn namespaces_with_gifts(rows: &dyn Read) -> Result<Vec<String>, StoreError> {
+    let mut namespaces = Vec::new();
+    let mut from = vec![keys::GIFT];
+    loop {
+        let mut next = None;
+        rows.scan(&from, &[keys::GIFT + 1], &mut |key, _| {
+            next = Some(keys::namespace_of(key));
+            ControlFlow::Break(())
+        })?;
+        let Some(namespace) = next else { return Ok(namespaces) };
+        (_, from) = keys::namespace_range(keys::GIFT, &namespace);
+        namespaces.push(namespace);
+    }
 }
 
 /// Links that were found, each with its gift, and the last hash that was read if there may be more.
@@ -119,10 +135,11 @@ pub fn scan_pre_transfer_links(
 /// Sets the namespace's retention. 0 keeps gifts forever.
 pub(crate) fn set_keep_days(cx: &mut Context, keep_days: u32) -> Result<(), DomainError> {
     let key = keys::gift_retention(cx.namespace());
-    if keep_days == 0 {
+    if keep_days != 0 {
+        check_days(keep_days)?;
+    } else if !cx.has(ApplyRule::StoreUnlimitedGiftRetention) {
         return cx.delete(&key);
     }
-    check_days(keep_days)?;
     cx.put(&key, &keep_days)
 }
 

@@ -16,6 +16,7 @@ use node::time::clock::sleep_until_process_wide_tick;
 use proto::gift::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
+use scheduler::upgrade::{LEVEL_0_8, PREVIOUS_RELEASE_LEVEL};
 
 use crate::gift::GiftHandler;
 
@@ -37,8 +38,11 @@ impl LeaderHandler<v1::GetGiftRetentionRequest> for GiftHandler {
         leader: LeaderContext<'_>,
         _: v1::GetGiftRetentionRequest,
     ) -> Result<v1::GetGiftRetentionResponse, Error> {
-        let keep_days =
-            leader.replica.read_few_rows_linearizable(|rows| gift::retention_days(rows, leader.namespace)).await?;
+        let level = leader.replica.feature_level_for_writes();
+        let keep_days = leader
+            .replica
+            .read_few_rows_linearizable(|rows| gift::retention_days(rows, leader.namespace, level))
+            .await?;
         Ok(v1::GetGiftRetentionResponse { keep_days })
     }
 }
@@ -53,6 +57,11 @@ impl LeaderHandler<v1::SetGiftRetentionRequest> for GiftHandler {
         leader.replica.commit_business_command::<GiftPrivacyBusiness>(leader.namespace, command).await?;
         Ok(v1::SetGiftRetentionResponse { keep_days: message.keep_days })
     }
+
+    /// Below level 8, "forever" would not be stored, and would turn into the default when the upgrade ends.
+    fn feature_level_needed(message: &v1::SetGiftRetentionRequest) -> u32 {
+        if message.keep_days == 0 { LEVEL_0_8 } else { PREVIOUS_RELEASE_LEVEL }
+    }
 }
 
 /// Runs a pass over each namespace that has a retention period, once a day and whenever the period changes. A pass
@@ -63,8 +72,7 @@ pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
     loop {
         sleep_until_process_wide_tick(CHECK_INTERVAL).await;
         let Some(led_replica) = partition.replica_if_leader().filter(may_delete_now) else { continue };
-        let settings =
-            handler.node.settings_replica().and_then(|replica| replica.read_local(gift::retention_days_by_namespace));
+        let settings = limited_retentions(&handler, &led_replica);
         let mut has_failed = false;
         for (namespace, keep_days) in settings.unwrap_or_default() {
             let todays_pass = (KoreanDay::containing(led_replica.current_time()), keep_days);
@@ -88,6 +96,20 @@ pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
             tokio::time::sleep(RETRY_AFTER).await;
         }
     }
+}
+
+/// Returns the namespaces that have gifts in a partition and do not keep them forever, each with its days.
+fn limited_retentions(handler: &GiftHandler, replica: &Replica) -> Result<Vec<(String, u32)>, Error> {
+    let settings = handler.node.settings_replica()?;
+    let level = settings.local_replica_feature_level();
+    let mut retentions = Vec::new();
+    for namespace in replica.read_local(gift::namespaces_with_gifts)? {
+        let keep_days = settings.read_few_rows_local(|rows| gift::retention_days(rows, &namespace, level))?;
+        if keep_days != 0 {
+            retentions.push((namespace, keep_days));
+        }
+    }
+    Ok(retentions)
 }
 
 fn may_delete_now(replica: &Replica) -> bool {
