@@ -16,8 +16,10 @@ pub struct ApiKey {
     pub topics: Vec<String>,
     /// The shop that a key with the role `shop` is bound to.
     pub shop: Option<String>,
-    /// The rights that a key with the role `support` is denied.
+    /// The dangerous rights of its role that the key is denied.
     pub denied_rights: Vec<String>,
+    /// The dangerous rights of its role that were asked for.
+    pub allowed_rights: Vec<String>,
 }
 
 impl ApiKey {
@@ -31,6 +33,7 @@ impl ApiKey {
             topics: Vec::new(),
             shop: None,
             denied_rights: Vec::new(),
+            allowed_rights: Vec::new(),
         }
     }
 
@@ -44,12 +47,21 @@ impl ApiKey {
         sha256_hex(self.secret.as_bytes())
     }
 
+    /// Returns the lists of the key's entry, each with the name of its field. The entry leaves out an empty one.
+    pub fn lists(&self) -> [(&'static str, &Vec<String>); 4] {
+        [
+            ("namespaces", &self.namespaces),
+            ("topics", &self.topics),
+            ("deny", &self.denied_rights),
+            ("allow", &self.allowed_rights),
+        ]
+    }
+
     /// Returns the key's entry for the keys file, without a trailing newline.
     pub fn keys_file_entry(&self) -> String {
         let mut row =
             format!("[[keys]]\nid = \"{}\"\nsha256 = \"{}\"\nrole = \"{}\"", self.id, self.secret_sha256(), self.role);
-        for (field, list) in [("namespaces", &self.namespaces), ("topics", &self.topics), ("deny", &self.denied_rights)]
-        {
+        for (field, list) in self.lists() {
             if !list.is_empty() {
                 row += &format!("\n{field} = {}", toml::Value::from(list.clone()));
             }

@@ -45,6 +45,7 @@ const KEYS: &[(&str, &str, &str)] = &[
     ("auditor", "inspector", ""),
     ("helpdesk", "inspector", "deny = ['full-data']"),
     ("worker", "executor", ""),
+    ("mailer", "executor", "deny = ['reserved-topics']"),
     ("both", "application", "namespaces = ['shop']"),
     ("tenant", "operator", "namespaces = ['shop']"),
     ("payer", "executor", "namespaces = ['shop']\ntopics = ['payment.*']"),

@@ -10,7 +10,7 @@ use serde_json::Value::Null;
 use serde_json::json;
 use tonic::{Code, Status};
 
-use super::{Guarded, by, comparable, write_keys};
+use super::{Guarded, by, comparable, reservation, write_keys};
 use crate::support::{Work, outcome, poll_request, request, success, until, within};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -238,4 +238,38 @@ async fn anonymous_callers_are_counted_and_unknown_host_names_are_rejected() {
         );
     }
     node.cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_is_denied_the_reserved_topics_works_only_on_others() {
+    let nodes = Guarded::start(1, &[]).await;
+    for topic in ["gift.send", "payment.refund", "notify.sms"] {
+        let poll = json!({ "executor": "e", "topics": ["newsletter", topic], "max": 1 });
+        let answer = nodes.call(0, "mailer.s", "POST work/poll", poll).await;
+        assert!(answer.status == 403 && answer.json.to_string().contains("reserved-topics"), "{}", answer.json);
+    }
+
+    let own = json!({ "id": "own", "topic": "notify.users", "when": { "after": "0s" } });
+    nodes.ok("app.s", "POST triggers", own).await;
+    let delivery = take(&nodes, "mailer.s", "shop", "notify.users").await;
+    assert_eq!(complete(&nodes, 0, "mailer.s", success(&delivery)).await.verdict(), OutcomeVerdict::Accepted);
+
+    // The reservation waits for its payment, which another key has taken.
+    let report_payment = async {
+        let delivery = take(&nodes, "worker.s", "shop", "payment.confirm").await;
+        complete(&nodes, 0, "mailer.s", success(&delivery)).await.verdict()
+    };
+    tokio::select! {
+        answer = nodes.call(0, "app.s", "POST gifts", reservation("gift-1", "kim")) => panic!("{}", answer.json),
+        verdict = report_payment => assert_eq!(verdict, OutcomeVerdict::NotFound),
+    }
+
+    let warning = until(async || {
+        let status = nodes.ok("root.s", "GET /v1/cluster", Null).await;
+        let mut warnings = status["warnings"].as_array()?.iter().map(ToString::to_string);
+        warnings.find(|text| text.contains("only by default"))
+    })
+    .await;
+    assert!(warning.contains("worker (reserved-topics)") && !warning.contains("mailer"), "{warning}");
+    nodes.cluster.shutdown().await;
 }

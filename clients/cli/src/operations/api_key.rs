@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use tls::{ApiKey, new_secret};
 
 use crate::common::failure::Failure;
-use crate::common::output::{Output, warn};
+use crate::common::output::Output;
 use crate::common::table::Table;
 
 /// The longest name of a namespace, topic or shop.
 const NAME_CHARS_MAX: usize = 64;
 /// The fields of a key that `list` prints. The hash is not among them.
-const LISTED_FIELDS: [&str; 7] = ["id", "role", "namespaces", "topics", "shop", "deny", "subject"];
+const LISTED_FIELDS: [&str; 8] = ["id", "role", "namespaces", "topics", "shop", "deny", "allow", "subject"];
 
 #[derive(Subcommand)]
 pub enum ApiKeySubcommand {
@@ -33,16 +33,15 @@ pub enum ApiKeySubcommand {
         /// Binds a shop's key to this shop: it can use vouchers and redeem gifts only under that name.
         #[arg(long)]
         shop: Option<String>,
-        /// Denies these rights to a support key, separated by commas. Both are recommended. An inspector can be denied
-        /// full-data.
+        /// Gives the key these dangerous rights, separated by commas. It is denied the others.
         #[arg(long, value_enum, value_delimiter = ',', value_name = "RIGHTS")]
-        deny: Vec<SupportRight>,
+        allow: Vec<DangerousRight>,
         /// A folder created by `bosingak setup`. Writes ID.access there, and adds the key to the keys file of every
         /// node.
         #[arg(long = "in", value_name = "FOLDER")]
         folder: Option<PathBuf>,
     },
-    /// Lists the keys of a keys file, with their roles, limits and denied rights. Works offline.
+    /// Lists the keys of a keys file, with their roles, limits and rights. Works offline.
     List {
         /// The api.keys_file of a node.
         file: PathBuf,
@@ -90,21 +89,35 @@ impl Role {
     }
 }
 
-/// A right that a support key has unless it is denied.
+/// A right that a new key has only if it is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum SupportRight {
-    /// Reading names, addresses and messages without masks, and listing all gifts or orders. For an inspector:
-    /// reading payloads, outputs and errors.
+pub enum DangerousRight {
+    /// For support: reading names, addresses and messages without masks, and listing all gifts or orders. For an
+    /// inspector: reading payloads, outputs and errors.
     FullData,
-    /// Refunding a gift that was sent, and ignoring the terms when an order is cancelled.
+    /// For support: refunding a gift that was sent, and ignoring the terms when an order is cancelled.
     RefundsBeyondTerms,
+    /// For an executor or an application: working on the topics of payments, gifts and their notifications. A key with
+    /// --topics has those that it lists.
+    ReservedTopics,
 }
 
-impl SupportRight {
+impl DangerousRight {
     fn name(self) -> &'static str {
         match self {
-            SupportRight::FullData => "full-data",
-            SupportRight::RefundsBeyondTerms => "refunds-beyond-terms",
+            DangerousRight::FullData => "full-data",
+            DangerousRight::RefundsBeyondTerms => "refunds-beyond-terms",
+            DangerousRight::ReservedTopics => "reserved-topics",
+        }
+    }
+
+    /// Returns the rights that a key of this role has unless its entry denies them.
+    fn of_role(role: Role) -> &'static [DangerousRight] {
+        match role {
+            Role::Support => &[DangerousRight::FullData, DangerousRight::RefundsBeyondTerms],
+            Role::Inspector => &[DangerousRight::FullData],
+            Role::Executor | Role::Application => &[DangerousRight::ReservedTopics],
+            _ => &[],
         }
     }
 }
@@ -112,14 +125,14 @@ impl SupportRight {
 /// Runs the command without a server.
 pub fn run(out: &mut Output, subcommand: ApiKeySubcommand) -> Result<(), Failure> {
     match subcommand {
-        ApiKeySubcommand::New { id, role, namespaces, topics, shop, deny, folder } => {
+        ApiKeySubcommand::New { id, role, namespaces, topics, shop, allow, folder } => {
             check_id(&id)?;
             let [namespaces, topics] = [namespaces, topics]
                 .map(|list| list.iter().map(|name| input::text::fold_lookalikes_and_trim(name)).collect::<Vec<_>>());
             check_scope(role, &namespaces, &topics)?;
             let shop = shop.map(|shop| validate_shop_name(role, &shop)).transpose()?;
-            let deny = validate_denied_rights(out, role, &deny)?;
-            let key = ApiKey { namespaces, topics, shop, denied_rights: deny, ..ApiKey::new(&id, role.name()) };
+            let mut key = ApiKey { namespaces, topics, shop, ..ApiKey::new(&id, role.name()) };
+            assign_rights(&mut key, role, &allow)?;
             if let Some(folder) = folder {
                 return crate::operations::setup::add_api_key(out, &folder, &key);
             }
@@ -145,7 +158,7 @@ fn print_key(out: &mut Output, key: &ApiKey) -> Result<(), Failure> {
     if out.is_json() {
         let mut document =
             json!({ "key": key.bearer_token(), "id": key.id, "sha256": key.secret_sha256(), "role": key.role });
-        for (field, list) in [("namespaces", &key.namespaces), ("topics", &key.topics), ("deny", &key.denied_rights)] {
+        for (field, list) in key.lists() {
             if !list.is_empty() {
                 document[field] = json!(list);
             }
@@ -179,7 +192,7 @@ fn list(out: &mut Output, path: &Path) -> Result<(), Failure> {
         // `None`: the list has no next page.
         return out.write_json_list("keys", keys.map(fields).collect(), None);
     }
-    let mut table = Table::new(&["ID", "ROLE", "NAMESPACES", "TOPICS", "SHOP", "DENY", "SUBJECT"]);
+    let mut table = Table::new(&["ID", "ROLE", "NAMESPACES", "TOPICS", "SHOP", "DENY", "ALLOW", "SUBJECT"]);
     let cell = |value: &Value| match value.as_array() {
         Some(names) => names.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(","),
         None => value.as_str().unwrap_or("-").to_owned(),
@@ -188,31 +201,23 @@ fn list(out: &mut Output, path: &Path) -> Result<(), Failure> {
     out.write_table(&table)
 }
 
-/// Returns the names of the denied rights, and warns about those that a support key keeps.
-fn validate_denied_rights(out: &Output, role: Role, deny: &[SupportRight]) -> Result<Vec<String>, Failure> {
-    const DENY_BOTH: &str = "--deny full-data,refunds-beyond-terms";
-    let is_support = matches!(role, Role::Support);
-    let is_deniable =
-        |right: &SupportRight| is_support || (matches!(role, Role::Inspector) && *right == SupportRight::FullData);
-    if !deny.iter().all(is_deniable) {
-        let hint = format!("bosingak api-key new park --role support {DENY_BOTH}");
-        return Err(Failure::usage(
-            "--deny",
-            "expected only with --role support, or as full-data with --role inspector",
-            hint,
-        ));
+/// Allows a key the dangerous rights that were asked for, and denies it the others of its role.
+fn assign_rights(key: &mut ApiKey, role: Role, asked_for: &[DangerousRight]) -> Result<(), Failure> {
+    let rights_of_role = DangerousRight::of_role(role);
+    if let Some(right) = asked_for.iter().find(|right| !rights_of_role.contains(right)) {
+        let message = format!("{} does not apply to the role {}", right.name(), role.name());
+        return Err(Failure::usage("--allow", message, "bosingak api-key new park --role support --allow full-data"));
     }
-    let (denied, granted): (Vec<SupportRight>, Vec<SupportRight>) =
-        SupportRight::value_variants().iter().partition(|right| deny.contains(right));
-    if is_support && !granted.is_empty() {
-        let ability = |right| match right {
-            SupportRight::FullData => "read the personal data of all customers",
-            SupportRight::RefundsBeyondTerms => "refund more than the terms give",
-        };
-        let abilities = granted.into_iter().map(ability).collect::<Vec<_>>().join(", and ");
-        warn(out.format, &format!("this key can {abilities}. For most staff, create it with {DENY_BOTH}"));
+    // A list of topics decides about the reserved ones too, unless it allows every topic.
+    let has_topic_list = !key.topics.is_empty() && !key.topics.iter().any(|topic| topic == "*");
+    for right in rights_of_role {
+        if asked_for.contains(right) {
+            key.allowed_rights.push(right.name().to_owned());
+        } else if !has_topic_list {
+            key.denied_rights.push(right.name().to_owned());
+        }
     }
-    Ok(denied.into_iter().map(|right| right.name().to_owned()).collect())
+    Ok(())
 }
 
 /// Rejects a key's `--namespaces` and `--topics` if they would make the nodes reject the whole keys file.

@@ -141,17 +141,25 @@ fn setup_rejects_nodes_and_files_that_pods_cannot_have() {
 }
 
 #[test]
-fn both_denials_are_recommended_for_support_keys() {
-    let new = |more: &[&str]| run(&[&["api-key", "new", "park", "--role"], more].concat());
-    let both = new(&["support", "--deny", "refunds-beyond-terms,full-data"]);
-    assert!(text(&both.stdout).ends_with("deny = [\"full-data\", \"refunds-beyond-terms\"]\n"), "{both:?}");
-    assert!(both.stderr.is_empty() && new(&["service"]).stderr.is_empty());
-    for output in [new(&["support"]), new(&["support", "--deny", "full-data"])] {
-        let is_recommended = text(&output.stderr).contains("--deny full-data,refunds-beyond-terms");
-        assert!(output.status.success() && is_recommended, "{output:?}");
+fn a_new_key_has_a_dangerous_right_only_if_it_is_asked_for() {
+    let new = |more: &str| run(&Vec::from_iter("api-key new park --role".split(' ').chain(more.split(' '))));
+    for (arguments, end_of_entry) in [
+        ("support", "deny = ['full-data', 'refunds-beyond-terms']"),
+        ("support --allow full-data", "deny = ['refunds-beyond-terms']\nallow = ['full-data']"),
+        ("inspector", "deny = ['full-data']"),
+        ("executor", "deny = ['reserved-topics']"),
+        ("executor --topics *", "topics = ['*']\ndeny = ['reserved-topics']"),
+        ("executor --topics payment.*", "topics = ['payment.*']"),
+        ("executor --allow reserved-topics", "role = 'executor'\nallow = ['reserved-topics']"),
+        ("application", "deny = ['reserved-topics']"),
+        ("service", "role = 'service'"),
+    ] {
+        let output = new(arguments);
+        assert!(text(&output.stdout).trim_end().ends_with(&end_of_entry.replace('\'', "\"")), "{output:?}");
     }
-    assert!(!text(&new(&["support"]).stdout).contains("deny"));
-    assert_eq!(new(&["service", "--deny", "full-data"]).status.code(), Some(2));
+    for arguments in ["service --allow full-data", "inspector --allow refunds-beyond-terms"] {
+        assert_eq!(new(arguments).status.code(), Some(2), "{arguments}");
+    }
 }
 
 #[test]

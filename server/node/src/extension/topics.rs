@@ -53,6 +53,11 @@ impl BuiltInTopics {
         self.0.iter().find(|row| row.name == topic).map_or(0, |row| row.reserved_by)
     }
 
+    /// Returns whether any business reserves a topic, in the namespaces in which it has records.
+    pub fn is_reservable(self, topic: &str) -> bool {
+        self.businesses_using(topic) != 0
+    }
+
     /// Returns the topics whose executors may report a result of this type, or `None` if any executor may.
     pub fn allowing_result(self, type_name: &str) -> Option<Vec<&'static str>> {
         self.names_if_any(|row| row.result_type.is_some_and(|pattern| matches_pattern(type_name, pattern)))

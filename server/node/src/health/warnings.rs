@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
+use scheduler::upgrade::LEVEL_0_8;
 use sha2::{Digest, Sha256};
 
 use super::episodes::{EpisodeChanges, EpisodeTracker};
@@ -33,6 +34,10 @@ pub fn for_cluster(node: &Node) -> Vec<String> {
         warnings.into_iter().for_each(|text| by_text.entry(text).or_default().push(id.to_string()));
     }
     let mut all_warnings = about_differences_between_nodes(node);
+    // Nodes of 0.7.0 would reject the keys file that this warning asks for.
+    if node.settings_replica().is_ok_and(|replica| replica.local_replica_feature_level() >= LEVEL_0_8) {
+        all_warnings.extend(node.api_keys().default_rights_warning());
+    }
     for (text, ids) in by_text {
         all_warnings.push(format!("{}: {text}", format_noun_with_numbers("node", &ids)));
     }

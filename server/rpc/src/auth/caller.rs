@@ -7,7 +7,8 @@ use axum::extract::FromRequestParts;
 use http::Extensions;
 use http::request::Parts;
 use node::error::Error;
-use node::security::api_keys::{ApiKey, KeyScope, Role, namespace_or_default};
+use node::extension::BuiltInTopics;
+use node::security::api_keys::{ApiKey, DeniableRight, KeyScope, Role, namespace_or_default};
 
 use super::session_token::SessionToken;
 
@@ -77,6 +78,11 @@ impl Caller {
         Some(&key.scope).filter(|scope| **scope != KeyScope::default())
     }
 
+    /// Returns whether the caller's key is kept from some namespaces or topics.
+    pub fn has_namespace_or_topic_limits(&self) -> bool {
+        self.api_key_scope().is_some() || self.is_denied(DeniableRight::ReservedTopics)
+    }
+
     /// Rejects a namespace that the caller may not use. The error does not reveal whether the namespace exists.
     pub fn check_namespace_access(&self, namespace: &str) -> Result<(), Error> {
         let namespace = namespace_or_default(namespace);
@@ -110,10 +116,25 @@ impl Caller {
         }
     }
 
+    /// Rejects an executor's call unless its key may work on one of these topics.
+    pub fn check_may_work_on_one_of(&self, built_in: BuiltInTopics, topics: &[&str]) -> Result<(), Error> {
+        self.check_allows_one_of_topics(topics)?;
+        if topics.iter().all(|topic| built_in.is_reservable(topic)) {
+            let action = "work on the topics that are reserved for payments, gifts and their notifications";
+            self.check_right(DeniableRight::ReservedTopics, action)?;
+        }
+        Ok(())
+    }
+
     /// Rejects an executor that asks for a namespace or topic that its key does not allow.
-    pub fn check_subscription_access(&self, namespace: &str, topics: &[String]) -> Result<(), Error> {
+    pub fn check_subscription_access(
+        &self,
+        built_in: BuiltInTopics,
+        namespace: &str,
+        topics: &[String],
+    ) -> Result<(), Error> {
         self.check_namespace_access(namespace)?;
-        topics.iter().try_for_each(|topic| self.check_allows_one_of_topics(&[topic]))
+        topics.iter().try_for_each(|topic| self.check_may_work_on_one_of(built_in, &[topic]))
     }
 
     /// Logs a denial, and returns its text for the caller.

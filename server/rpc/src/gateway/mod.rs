@@ -21,7 +21,7 @@ use proto::call::v1::TopicRule;
 
 pub use hooks::CallHooks;
 
-use crate::audit::{self, AuditLog};
+use crate::audit::{self, AuditClass, AuditLog};
 use crate::auth::caller::Caller;
 use crate::auth::{inspector_role, marketer_restarts, reader_role, staff};
 use crate::calls::{CallHandler, Handler, ResponseFuture};
@@ -167,11 +167,12 @@ impl Gateway {
         handler: &CallHandler,
         message: &Bytes,
     ) -> Result<(), Error> {
-        if caller.api_key_scope().is_none() && !caller.is_end_user() {
+        if !caller.has_namespace_or_topic_limits() && !caller.is_end_user() {
             return Ok(());
         }
-        if let Some(topics) = self.node.extension().topics().allowing_call(handler.declaration.name) {
-            caller.check_allows_one_of_topics(&topics)?;
+        let built_in = self.node.extension().topics();
+        if let Some(topics) = built_in.allowing_call(handler.declaration.name) {
+            caller.check_may_work_on_one_of(built_in, &topics)?;
         }
         if let Some(namespaces) = self.hooks.namespaces_of_batch(handler.declaration, message) {
             return namespaces.iter().try_for_each(|namespace| caller.check_namespace_access(namespace));
@@ -186,8 +187,12 @@ impl Gateway {
 impl<'a> CheckedCall<'a> {
     /// Passes the request to its handler, with an audit entry if the call needs one.
     pub fn audit_and_run(self, message: Bytes) -> ResponseFuture<'a> {
-        let declaration = self.handler.declaration;
-        if audit::is_audited(declaration, self.gateway.hooks.audit_class(declaration), self.caller, self.call) {
+        self.audit_as_and_run(self.gateway.hooks.audit_class(self.handler.declaration), message)
+    }
+
+    /// Like [`Self::audit_and_run`], for a request whose content decides its class.
+    pub fn audit_as_and_run(self, class: AuditClass, message: Bytes) -> ResponseFuture<'a> {
+        if audit::is_audited(self.handler.declaration, class, self.caller, self.call) {
             Box::pin(self.run_audited(message))
         } else {
             self.run_handler(message)

@@ -39,7 +39,7 @@ impl ExecutorHandler {
         let executor: Arc<str> = message.executor.as_str().into();
         // An API key may be restricted to some namespaces and topics. `None` marks an outcome that is still to be
         // reported.
-        let mut results: Vec<Option<v1::OutcomeResult>> = match caller.api_key_scope().is_some() {
+        let mut results: Vec<Option<v1::OutcomeResult>> = match caller.has_namespace_or_topic_limits() {
             true => self.scope_rejections(caller, &message.outcomes).await,
             false => vec![None; message.outcomes.len()],
         };

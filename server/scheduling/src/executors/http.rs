@@ -26,7 +26,7 @@ pub(crate) async fn poll(
 ) -> Result<JsonResponse, Problem> {
     let mut message: v1::PollRequest = body.parse_message()?;
     fill_or_match_path_parameter(&mut message.namespace, &namespace, "namespace")?;
-    caller.check_subscription_access(&namespace, &message.topics)?;
+    caller.check_subscription_access(api.gateway.node.extension().topics(), &namespace, &message.topics)?;
     // End the poll if the caller loses its rights while it waits. The gateway, which checks, limits and audits all
     // calls, returns `None` for a caller that cannot lose them.
     let revoked = api.gateway.watch_revocation(&caller).unwrap_or_else(|| std::future::pending().boxed());

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use node::concurrent::join_all;
 use node::error::Error;
-use node::extension::BuiltInTopics;
-use node::security::api_keys::namespace_or_default;
+use node::extension::{BuiltInTopics, Extension};
+use node::security::api_keys::{DeniableRight, namespace_or_default};
 use proto::v1;
 use proto::v1::work_request::Message;
 use proto::v1::work_response::Message as ResponseMessage;
@@ -62,13 +62,15 @@ impl ExecutorHandler {
     /// Returns whether the key allows the namespace and the topic of an outcome's trigger.
     async fn may_report(&self, caller: &Caller, outcome: &v1::DeliveryOutcome) -> Result<bool, Error> {
         let v1::DeliveryOutcome { namespace, id, generation, .. } = outcome;
-        is_in_scope(caller, namespace, id, *generation, |trigger| self.topic_of_outcome(trigger)).await
+        is_in_scope(self.node.extension(), caller, namespace, id, *generation, |trigger| self.topic_of_outcome(trigger))
+            .await
     }
 
     /// Returns whether the key allows the namespace and the topic of a lease's trigger.
     async fn may_hold(&self, caller: &Caller, lease: &v1::HeldLease) -> Result<bool, Error> {
         let v1::HeldLease { namespace, id, generation, .. } = lease;
-        is_in_scope(caller, namespace, id, *generation, |trigger| self.topic_of_renewal(trigger)).await
+        is_in_scope(self.node.extension(), caller, namespace, id, *generation, |trigger| self.topic_of_renewal(trigger))
+            .await
     }
 
     /// Returns the result of [`Self::may_hold`] for each lease.
@@ -141,21 +143,33 @@ impl ExecutorHandler {
     }
 }
 
-/// Returns whether the caller's key allows a trigger. `find_topic` is called only if the key is limited to topics.
+/// Returns whether the caller's key allows a trigger. `find_topic` is called only if the topic matters.
 async fn is_in_scope<F: Future<Output = Result<Option<Arc<str>>, Error>>>(
+    extension: &dyn Extension,
     caller: &Caller,
     namespace: &str,
     id: &str,
     generation: u64,
     find_topic: impl FnOnce(LeasedTrigger) -> F,
 ) -> Result<bool, Error> {
-    let Some(scope) = caller.api_key_scope() else { return Ok(true) };
     let namespace = namespace_or_default(namespace);
-    if scope.topics.is_empty() || !scope.allows_namespace(namespace) {
-        return Ok(scope.allows_namespace(namespace));
+    let scope = caller.api_key_scope();
+    if scope.is_some_and(|scope| !scope.allows_namespace(namespace)) {
+        return Ok(false);
     }
-    let topic = find_topic(LeasedTrigger { namespace: namespace.into(), id: id.into(), generation }).await?;
-    Ok(topic.is_some_and(|topic| scope.allows_topic(&topic)))
+    let has_topic_list = scope.is_some_and(|scope| !scope.topics.is_empty());
+    // Most workers are denied the reserved topics. The id shows that a job is their own, which saves them the lookup.
+    let must_not_be_reserved = caller.is_denied(DeniableRight::ReservedTopics) && extension.owned_trigger(id).is_some();
+    if !has_topic_list && !must_not_be_reserved {
+        return Ok(true);
+    }
+
+    let trigger = LeasedTrigger { namespace: namespace.into(), id: id.into(), generation };
+    let Some(topic) = find_topic(trigger).await? else { return Ok(false) };
+    if must_not_be_reserved && extension.topics().is_reservable(&topic) {
+        return Ok(false);
+    }
+    Ok(scope.is_none_or(|scope| scope.allows_topic(&topic)))
 }
 
 /// The responses to the items that an executor was not allowed to send.
@@ -183,9 +197,9 @@ fn check_result_in_scope(built_in: BuiltInTopics, caller: &Caller, outcome: &v1:
     else {
         return Ok(());
     };
-    if caller.api_key_scope().is_none() {
+    if !caller.has_namespace_or_topic_limits() {
         return Ok(());
     }
     let type_name = result.type_url.rsplit('/').next().unwrap_or_default();
-    built_in.allowing_result(type_name).map_or(Ok(()), |topics| caller.check_allows_one_of_topics(&topics))
+    built_in.allowing_result(type_name).map_or(Ok(()), |topics| caller.check_may_work_on_one_of(built_in, &topics))
 }

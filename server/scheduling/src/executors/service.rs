@@ -40,8 +40,11 @@ pub(super) const BUFFERED_RESPONSES: usize = 4;
 #[tonic::async_trait]
 impl ExecutorService for ExecutorHandler {
     async fn poll(&self, request: Request<v1::PollRequest>) -> Result<Response<v1::PollResponse>, Status> {
-        Caller::from_extensions(request.extensions())
-            .check_subscription_access(&request.get_ref().namespace, &request.get_ref().topics)?;
+        Caller::from_extensions(request.extensions()).check_subscription_access(
+            self.node.extension().topics(),
+            &request.get_ref().namespace,
+            &request.get_ref().topics,
+        )?;
         // A poll is limited by its own `wait`, and not by the call timeout.
         let response = self.long_poll(request.into_inner()).await.map_err(Status::from)?;
         Ok(Response::new(response))
@@ -123,16 +126,17 @@ impl ExecutorHandler {
             Some(Err(status)) => return Err(status),
             _ => return Err(Error::invalid("message", "expected hello as the first message").into()),
         };
-        caller.check_subscription_access(&hello.namespace, &hello.topics)?;
+        let built_in = self.node.extension().topics();
+        caller.check_subscription_access(built_in, &hello.namespace, &hello.topics)?;
         self.node.sharing().count_call(&hello.namespace, is_forwarded || hello.polled.is_some());
         // A stream is forwarded at most once. A `direct` executor connects to leaders itself, so it gets the leader's
         // address instead.
         let may_forward = !is_forwarded && !hello.direct;
         // A caller that is not restricted to certain namespaces or topics needs no filter.
-        if caller.api_key_scope().is_none() {
+        if !caller.has_namespace_or_topic_limits() {
             return self.open_session(hello, inbound, may_forward).await;
         }
-        caller.check_subscription_access(&hello.namespace, &hello.run_alone_exempt_topics)?;
+        caller.check_subscription_access(built_in, &hello.namespace, &hello.run_alone_exempt_topics)?;
         self.remove_forbidden_leases(&caller, &mut hello.held).await;
         let (inbound, refusals) = self.filter_stream_by_scope(caller, inbound);
         Ok(refusals.merge_into(self.open_session(hello, inbound, may_forward).await?))

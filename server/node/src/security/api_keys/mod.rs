@@ -12,15 +12,16 @@
 //! role = "service"       # operator, service, executor, application, shop, reader, marketer or support
 //! namespaces = ["shop"]  # optional: the only ones it may use; executors and marketers may also list `topics`
 //! shop = "jongno"        # optional, only with the role shop: the one shop for which it acts
-//! deny = ["full-data"]   # optional, only with the role support: full-data, refunds-beyond-terms
+//! deny = ["full-data"]   # optional: full-data, refunds-beyond-terms or reserved-topics, depending on the role
+//! allow = []             # optional: those of these rights that the key has on purpose
 //! ```
 //!
 //! A caller sends `authorization: Bearer ID.SECRET`. Secrets have 256 random bits, so a plain hash protects them. The
 //! file must still be kept secret: a caller with one of its `node_secrets` is treated as a node, and may call every
 //! method. The file is reloaded when it changes. An invalid file is ignored, with a warning.
 //!
-//! `denials` implements the field `deny`, and `scope` the fields `namespaces` and `topics`. `topic_scopes` looks up the
-//! keys that are limited to topics. `sign_in` signs the console's session cookies.
+//! `denials` implements the fields `deny` and `allow`, and `scope` the fields `namespaces` and `topics`. `topic_scopes`
+//! looks up the keys that are limited to topics. `sign_in` signs the console's session cookies.
 
 mod credential;
 mod denials;
@@ -97,9 +98,7 @@ impl KeyFile {
     fn revoke_reduced_keys(&mut self, old: &KeyFile) {
         for (id, old) in &old.keys {
             match self.keys.get_mut(id) {
-                Some(new)
-                    if (&new.credential, new.role) == (&old.credential, old.role) && new.scope.covers(&old.scope) =>
-                {
+                Some(new) if new.keeps_all_rights_of(old) => {
                     Arc::make_mut(new).revoked = old.revoked.clone();
                 }
                 _ => old.revoked.cancel(),
@@ -117,11 +116,21 @@ pub struct ApiKey {
     pub scope: KeyScope,
     /// The rights that the key is denied, sorted.
     pub denied_rights: Vec<DeniableRight>,
+    /// The deniable rights that the key's entry asks for, sorted.
+    allowed_rights: Vec<DeniableRight>,
     /// The shop that a key of the role `shop` is bound to, or empty.
     shop: String,
-    /// Cancelled when a reload removes the key, changes its secret or role, or narrows its scope. This ends its
-    /// streams.
+    /// Cancelled when a reload removes the key, changes its secret or role, narrows its scope or denies it a right.
+    /// This ends its streams.
     pub revoked: CancellationToken,
+}
+
+impl ApiKey {
+    fn keeps_all_rights_of(&self, old: &ApiKey) -> bool {
+        (&self.credential, self.role) == (&old.credential, old.role)
+            && self.scope.covers(&old.scope)
+            && self.denied_rights.iter().all(|right| old.denied_rights.contains(right))
+    }
 }
 
 #[derive(Deserialize)]
@@ -144,6 +153,8 @@ struct RawKey {
     shop: Option<String>,
     #[serde(default)]
     deny: Vec<DeniableRight>,
+    #[serde(default)]
+    allow: Vec<DeniableRight>,
 }
 
 impl ApiKeys {
@@ -313,7 +324,7 @@ fn validate_key_file(raw: RawKeyFile, comparison_hash: Bytes) -> Result<KeyFile,
     let mut keys = HashMap::new();
     let mut subjects = BTreeSet::new();
     for (number, key) in raw.keys.into_iter().enumerate() {
-        let RawKey { id, sha256, subject, role, namespaces, topics, shop, deny } = key;
+        let RawKey { id, sha256, subject, role, namespaces, topics, shop, deny, allow } = key;
         let is_id_byte = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'_';
         if id.is_empty() || id.len() > 64 || !id.bytes().all(is_id_byte) || id == NODE_KEY_ID {
             return Err(format!("keys[{number}].id: expected 1 to 64 of a-z, 0-9, - and _, and not {NODE_KEY_ID:?}"));
@@ -328,13 +339,19 @@ fn validate_key_file(raw: RawKeyFile, comparison_hash: Bytes) -> Result<KeyFile,
         let scope = KeyScope::new(role, namespaces, topics).map_err(|error| format!("keys[{number}].{error}"))?;
         let shop = shop::validate_bound_shop(role, shop).map_err(|error| format!("keys[{number}].{error}"))?;
         let denied_rights =
-            denials::validate_denied_rights(role, deny).map_err(|error| format!("keys[{number}].{error}"))?;
+            denials::validate_rights("deny", role, deny).map_err(|error| format!("keys[{number}].{error}"))?;
+        let allowed_rights =
+            denials::validate_rights("allow", role, allow).map_err(|error| format!("keys[{number}].{error}"))?;
+        if let Some(right) = allowed_rights.iter().find(|right| denied_rights.contains(right)) {
+            return Err(format!("keys[{number}].allow: expected no right that deny lists too, got {}", right.name()));
+        }
         let key = ApiKey {
             id: intern_key_id(&id),
             credential,
             role,
             scope,
             denied_rights,
+            allowed_rights,
             shop,
             revoked: CancellationToken::new(),
         };
@@ -436,6 +453,21 @@ mod tests {
     }
 
     #[test]
+    fn a_new_denial_ends_the_streams_of_a_key() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let hash = hash_of("s");
+        let entry = format!("node_secrets = ['{SECRET}']\n[[keys]]\nid = 'w'\nsha256 = '{hash}'\nrole = 'executor'\n");
+        std::fs::write(file.path(), &entry).expect("written");
+        let keys = ApiKeys::open(Some(file.path())).expect("valid");
+        let revoked = keys.loaded_keys_file().expect("a file").keys["w"].revoked.clone();
+        for (field, is_revoked) in [("allow", false), ("deny", true)] {
+            std::fs::write(file.path(), format!("{entry}{field} = ['reserved-topics']")).expect("written");
+            keys.reload_if_changed();
+            assert_eq!(revoked.is_cancelled(), is_revoked, "{field}");
+        }
+    }
+
+    #[test]
     fn a_subject_is_no_secret() {
         let subject = hash_of("s");
         let text = format!("node_secrets = ['{SECRET}']\n[[keys]]\nid = 'kim'\nsubject = '{subject}'\nrole = 'reader'");
@@ -492,6 +524,8 @@ mod tests {
             (one("a", &hash, "service") + "shop = \"s\"", "keys[0].shop: expected only with the role shop"),
             (one("a", &hash, "service") + "deny = [\"full-data\"]", "keys[0].deny: expected only with the role"),
             (one("a", &hash, "support") + "deny = [\"refunds\"]", "refunds-beyond-terms"),
+            (one("a", &hash, "support") + "allow = ['reserved-topics']", "keys[0].allow: expected only with the role"),
+            (one("a", &hash, "support") + "allow = ['full-data']\ndeny = ['full-data']", "keys[0].allow: expected no"),
             (one("a", &hash, "shop") + "shop = \" \"", "keys[0].shop: expected 1 to 64"),
             (
                 format!("{}[[keys]]\nid = \"a\"\nsha256 = \"{hash}\"\nrole = \"shop\"\n", one("a", &hash, "shop")),

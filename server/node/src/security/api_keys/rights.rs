@@ -31,8 +31,9 @@ impl ApiKeys {
 
 fn describe(key: &ApiKey) -> String {
     // Every field is named, so that a new right cannot be left out of the audit log.
-    let ApiKey { id: _, credential, role, scope, denied_rights, shop, revoked: _ } = key;
+    let ApiKey { id: _, credential, role, scope, denied_rights, allowed_rights, shop, revoked: _ } = key;
     let denied_rights: Vec<_> = denied_rights.iter().map(|right| right.name()).collect();
+    let allowed_rights: Vec<_> = allowed_rights.iter().map(|right| right.name()).collect();
     let fields = [
         match credential {
             Credential::SecretHash(hash) => ("sha256", hash_prefix(hash)),
@@ -41,6 +42,7 @@ fn describe(key: &ApiKey) -> String {
         ("namespaces", scope.namespaces.join(",")),
         ("topics", scope.topics.join(",")),
         ("deny", denied_rights.join(",")),
+        ("allow", allowed_rights.join(",")),
         ("shop", shop.clone()),
     ];
     let set_fields = fields.iter().filter(|(_, value)| !value.is_empty());

@@ -47,6 +47,10 @@ impl KeyScope {
         self.topics.is_empty() || self.topics.iter().any(matches)
     }
 
+    pub(super) fn allows_every_topic(&self) -> bool {
+        self.topics.is_empty() || self.topics.iter().any(|listed| listed == "*")
+    }
+
     /// Returns whether this scope allows everything that `other` allows.
     pub(super) fn covers(&self, other: &KeyScope) -> bool {
         (self.namespaces.is_empty() || !other.namespaces.is_empty())
