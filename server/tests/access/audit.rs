@@ -88,6 +88,26 @@ async fn each_call_of_an_operator_has_one_entry_with_its_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_person_needs_a_reason_to_export_orders_and_every_reason_is_recorded() {
+    let nodes = Guarded::start(1, &[]).await;
+    for key in ["root.s", "campaigns.s", "desk.s"] {
+        for line in ["GET orders?saleId=spring", "GET orders?saleId=spring&reason=%20"] {
+            assert_eq!(nodes.call(0, key, line, Null).await.fields(), ["reason"], "{key} {line}");
+        }
+        nodes.ok(key, "GET orders?saleId=spring&userId=kim", Null).await;
+    }
+    nodes.ok("app.s", "GET orders?saleId=spring", Null).await;
+    nodes.ok("root.s", "GET orders?saleId=spring&reason=recall", Null).await;
+    nodes.ok("app.s", "GET orders?saleId=spring&reason=settlement", Null).await;
+    let line = |entry: &Value| ["keyId", "reason"].map(|field| entry[field].as_str().expect("text")).join("|");
+    assert_eq!(
+        entries(&nodes).await.iter().filter(|entry| entry["method"] == "ExportOrders").map(line).collect::<Vec<_>>(),
+        ["root|recall", "app|settlement"]
+    );
+    nodes.cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_log_names_each_gift_and_order_that_a_list_showed_to_a_person() {
     let nodes = Guarded::start(3, &[]).await;
     reserve(&nodes, "app.s", "gift-1", "kim", Paid::Captured).await;
@@ -98,7 +118,7 @@ async fn the_log_names_each_gift_and_order_that_a_list_showed_to_a_person() {
     for (node, key, line, body) in [
         (0, "agent.s", "POST gift-search", json!({ "phone": "010-3333-4444" })),
         (1, "desk.s", "GET gift-search?senderId=lee", Null),
-        (2, "campaigns.s", "GET orders?saleId=spring", Null),
+        (2, "campaigns.s", "GET orders?saleId=spring&reason=settlement", Null),
         (0, "desk.s", "GET vouchers?userId=kim", Null),
         (1, "root.s", "GET payments", Null),
         // The first finds nothing, and the second is a program's.
@@ -114,7 +134,7 @@ async fn the_log_names_each_gift_and_order_that_a_list_showed_to_a_person() {
         [
             "agent|call=FindGifts namespace=shop ids=gift-1,gift-2",
             "desk|call=SearchGifts namespace=shop sender_id=lee ids=gift-2",
-            "campaigns|call=ListOrders namespace=shop sale_id=spring ids=spring=order-1,spring=order-2",
+            "campaigns|call=ExportOrders namespace=shop sale_id=spring ids=spring=order-1,spring=order-2",
             "desk|call=ListVouchers namespace=shop user_id=kim ids=spring=order-1",
             "root|call=ListPayments namespace=shop ids=gift-1,gift-2",
         ]

@@ -69,7 +69,7 @@ async fn denied_rights_are_enforced(nodes: &Guarded, gift: &str) {
     // The status is that of a key without denials. The gift is not sent yet, and the last order does not exist.
     for (line, body, right, status) in [
         ("GET gift-search", Null, "full-data", 200),
-        ("GET orders?saleId=spring", Null, "full-data", 200),
+        ("GET orders?saleId=spring&reason=recall", Null, "full-data", 200),
         ("GET orders?attention=true", Null, "full-data", 200),
         ("POST gifts/none/resend", json!({ "phone": "010-5555-6666" }), "full-data", 404),
         (&refund, json!({}), "refunds-beyond-terms", 409),

@@ -181,14 +181,14 @@ async fn the_export_form_needs_a_reason_and_the_audit_log_keeps_it() {
     for _ in 0..2 {
         assert!(lee.submit(&form("3월 정산")).await.html.contains("order-77"));
     }
-    // A GET works for a key, but a link cannot give a reason in the person's name.
-    assert!(lee.open("orders.csv?id=spring&reason=link").await.html.contains("order-77"));
+    // A link cannot give a reason in the person's name.
+    let linked = lee.open("orders.csv?id=spring&reason=link").await;
+    linked.assert_shows(&["Download the orders of spring"], &["order-77"]);
     let entries = shop.audit_entries("ExportOrders").await;
-    assert_eq!(entries.len(), 3, "{entries:?}");
-    assert_eq!(entries[2]["reason"], "");
+    assert_eq!(entries.len(), 2, "{entries:?}");
     let shown = shop.audit_entries("ShowRecords").await;
     let subjects: Vec<_> = shown.iter().map(|entry| &entry["subject"]).collect();
-    assert_eq!(subjects, ["call=ExportOrders namespace=default ids=spring=order-77"; 3]);
+    assert_eq!(subjects, ["call=ExportOrders namespace=default ids=spring=order-77"; 2]);
     assert_eq!(
         ["keyId", "subject", "reason", "outcome"].map(|field| &entries[1][field]),
         ["marketer", "namespace=default sale_id=spring", "3월 정산", "OK"]

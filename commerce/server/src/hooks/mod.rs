@@ -2,10 +2,12 @@
 //!
 //! - `user_rates` limits the calls of signed-in users, and `sale_topics` the topics that a marketer sets in a sale.
 //! - `id_lookups`, `listed_records` and `replaced_record` complete audit entries, and `shop_returns` limits their number.
+//! - `order_exports` requires a reason for listing all orders of a sale.
 //! - `personal_data` masks responses.
 
 mod id_lookups;
 mod listed_records;
+mod order_exports;
 mod personal_data;
 mod replaced_record;
 mod sale_topics;
@@ -26,6 +28,7 @@ use prost::Message;
 use proto::admin::v1::AuditEntry;
 use proto::calls::{Call, Request};
 use proto::gift::v1::BatchBeginSendRequest;
+use proto::sale::v1::ListOrdersRequest;
 use protojson::prost_reflect::DynamicMessage;
 use rpc::audit::{AuditClass, subject};
 use rpc::auth::session_token::SessionToken;
@@ -86,7 +89,11 @@ impl CallHooks for CommerceHooks {
     }
 
     fn intercept<'a>(&'a self, checked: CheckedCall<'a>, request: &Bytes) -> Option<ResponseFuture<'a>> {
-        checked.caller.is_end_user().then(|| self.answer_end_user(checked, request.clone()).boxed())
+        if checked.caller.is_end_user() {
+            return Some(self.answer_end_user(checked, request.clone()).boxed());
+        }
+        let reason = order_exports::reason_if_export(checked.handler.declaration.name, request)?;
+        Some(order_exports::answer(checked, reason, request.clone()).boxed())
     }
 
     fn audit_class(&self, declaration: &Call) -> AuditClass {
@@ -118,9 +125,12 @@ impl CallHooks for CommerceHooks {
     fn run_audited<'a>(
         &'a self,
         checked: CheckedCall<'a>,
-        entry: AuditEntry,
+        mut entry: AuditEntry,
         answer: ResponseFuture<'a>,
     ) -> ResponseFuture<'a> {
+        if entry.method == ListOrdersRequest::METHOD && !entry.reason.is_empty() {
+            entry.method = order_exports::AUDIT_METHOD.to_owned();
+        }
         let log = &checked.gateway.audit;
         match checked.caller.role() {
             // `ReturnVoucher` is the only audited call of this role.

@@ -56,8 +56,7 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         "settle" => manual_review::show(cx).boxed(),
         "sales" => sales::list(cx).boxed(),
         "sale" => sales::show(cx).boxed(),
-        "export" => sales::export_form(cx).boxed(),
-        "orders.csv" => sales::export_for_script(cx).boxed(),
+        "export" | "orders.csv" => sales::export_form(cx).boxed(),
         // A sale of coupons, unlike "campaigns", which shows the progress of campaigns of triggers.
         "campaign" => ready(Ok(sale_forms::coupon_campaign_form(cx))),
         "sale-edit" => sale_edit::show(cx).boxed(),

@@ -233,7 +233,7 @@ mod tests {
         "GetVoucher code",
         "ListGifts sender_id page_size page_token",
         "ListNotifications gift_id sender_id",
-        "ListOrders sale_id user_id page_size page_token attention order_id",
+        "ListOrders sale_id user_id page_size page_token attention order_id reason",
         "ListVouchers user_id page_size page_token",
         "QuoteCancel sale_id order_id units seats vouchers in_full",
         "RefundGift gift_id request_id expected_version reason",

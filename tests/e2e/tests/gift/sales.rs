@@ -130,7 +130,10 @@ async fn a_concert_is_sold_and_cancelled_while_leaders_die() {
         bosingak(&world, &["order", "place", SALE, "order-late", "--item", "show", "--seat", "A-1-1", "--user", "kim"])
             .await;
     assert!(late.error.contains("off sale"), "{}", late.error);
-    assert_eq!(run(&world, &format!("order export {SALE}")).await.matches(",50000,50000,").count(), BUYERS);
+    assert_eq!(
+        run(&world, &format!("order export {SALE} --reason settlement")).await.matches(",50000,50000,").count(),
+        BUYERS
+    );
     one_payment_pays_for_one_thing(&world).await;
     world.end().await.unwrap();
 }

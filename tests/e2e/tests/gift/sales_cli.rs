@@ -88,7 +88,7 @@ async fn a_gift_card_is_refunded_once_and_only_its_balance() {
     t.prints(0, &format!("{code} | voucher return --number 2"), &["5,000 won of 50,000 won"]).await;
     t.prints(0, &format!("{code} | voucher uses"), &["jongno", "45,000 won", "3,000 won"]).await;
     t.prints(0, "sale get s", &["45,000 won"]).await;
-    t.prints(0, "order export s", &[",1,45000,"]).await;
+    t.prints(0, "order export s --reason settlement", &[",1,45000,"]).await;
 
     let until = jiff::Timestamp::now() + jiff::SignedDuration::from_hours(1_000 * 24);
     t.exits(0, &format!("voucher extend s order-1 --until {until:.0} --reason ill --operator lee --yes")).await;

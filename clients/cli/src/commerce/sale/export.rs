@@ -8,12 +8,12 @@ use crate::common::Context;
 use crate::common::failure::Failure;
 
 /// Writes the CSV, and returns the exit code.
-pub(super) async fn run(context: &mut Context, sale: &str) -> Result<u8, Failure> {
+pub(super) async fn run(context: &mut Context, sale: &str, reason: &str) -> Result<u8, Failure> {
     // A mistyped sale id must be an error, not an empty file.
     super::get_sale(&context.client, sale).await?;
     context.out.write_bytes(csv_file::BYTE_ORDER_MARK)?;
     context.out.write_bytes(&encode_rows([HEADER.map(str::to_owned)])?)?;
-    let mut pages = std::pin::pin!(super::order_pages(&context.client, sale));
+    let mut pages = std::pin::pin!(super::order_pages(&context.client, sale, reason));
     while let Some(page) = pages.try_next().await? {
         context.out.write_bytes(&encode_rows(page.iter().map(to_csv_row))?)?;
     }

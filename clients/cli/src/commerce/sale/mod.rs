@@ -120,12 +120,22 @@ async fn get_sale(client: &client::Client, id: &str) -> Result<Sale, client::Err
     Ok(client.send(GetSaleRequest { sale_id: id.to_owned(), ..Default::default() }).await?.sale.unwrap_or_default())
 }
 
-/// Streams the orders of a sale, page by page.
-fn order_pages(client: &client::Client, sale_id: &str) -> impl Stream<Item = Result<Vec<Order>, client::Error>> {
+/// Streams the orders of a sale, page by page. `reason` is for the audit log.
+fn order_pages(
+    client: &client::Client,
+    sale_id: &str,
+    reason: &str,
+) -> impl Stream<Item = Result<Vec<Order>, client::Error>> {
     futures::stream::try_unfold(Some(String::new()), move |token| async move {
         let Some(page_token) = token else { return Ok(None) };
         let page = client
-            .send(ListOrdersRequest { sale_id: sale_id.to_owned(), page_size: 1_000, page_token, ..Default::default() })
+            .send(ListOrdersRequest {
+                sale_id: sale_id.to_owned(),
+                reason: reason.to_owned(),
+                page_size: 1_000,
+                page_token,
+                ..Default::default()
+            })
             .await?;
         Ok(Some((page.orders, Some(page.next_page_token).filter(|token| !token.is_empty()))))
     })

@@ -1,6 +1,7 @@
 //! `bosingak order`: places, pays, cancels and shows the orders of a sale.
 
 use clap::Subcommand;
+use clap::builder::NonEmptyStringValueParser;
 use proto::sale::v1::{
     GetOrderRequest, ListOrdersRequest, Order, OrderEvent, OrderState, PayOrderRequest, PlaceOrderRequest, Voucher,
     WatchOrderRequest,
@@ -77,6 +78,9 @@ pub enum OrderSubcommand {
     Export {
         /// The id of the sale.
         sale: String,
+        /// The purpose of the export, for the audit log. Do not put a name or an address into it.
+        #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+        reason: String,
     },
     /// Shows an order with the codes of its vouchers.
     Get {
@@ -102,6 +106,10 @@ pub enum OrderSubcommand {
         /// Only orders that need manual review, from all sales.
         #[arg(long, conflicts_with_all = ["user", "sale"])]
         attention: bool,
+        /// The purpose of listing all orders of a sale, for the audit log. An operator, marketer or support key needs
+        /// it.
+        #[arg(long, value_name = "TEXT", conflicts_with_all = ["user", "attention"])]
+        reason: Option<String>,
         #[command(flatten)]
         limit: paging::LimitOption,
     },
@@ -169,14 +177,16 @@ pub async fn run(context: &mut Context, subcommand: OrderSubcommand) -> Result<u
             print(context, &order)?;
         }
         OrderSubcommand::Watch { sale, id } => watch(context, sale, id).await?,
-        OrderSubcommand::Export { sale } if context.out.is_json() => {
-            // All orders of the sale: of any user, not only those that need manual review, and without a limit.
-            return list(context, String::new(), sale, false, paging::UNLIMITED).await;
+        OrderSubcommand::Export { sale, reason } if context.out.is_json() => {
+            let filter = ListOrdersRequest { sale_id: sale, reason, ..Default::default() };
+            return list(context, filter, paging::UNLIMITED).await;
         }
-        OrderSubcommand::Export { sale } => return export::run(context, &sale).await,
-        OrderSubcommand::List { user, sale, attention, limit } => {
+        OrderSubcommand::Export { sale, reason } => return export::run(context, &sale, &reason).await,
+        OrderSubcommand::List { user, sale, attention, reason, limit } => {
+            let reason = reason.unwrap_or_default();
+            let filter = ListOrdersRequest { user_id: user, sale_id: sale, attention, reason, ..Default::default() };
             let limit = limit.for_output(&context.out);
-            return list(context, user, sale, attention, limit).await;
+            return list(context, filter, limit).await;
         }
     }
     Ok(0)
@@ -319,26 +329,10 @@ pub(super) fn voucher_state_name(voucher: &Voucher) -> String {
     voucher.state().as_str_name().trim_start_matches("VOUCHER_STATE_").to_lowercase()
 }
 
-async fn list(
-    context: &mut Context,
-    user: String,
-    sale: String,
-    only_needing_review: bool,
-    limit: usize,
-) -> Result<u8, Failure> {
+async fn list(context: &mut Context, filter: ListOrdersRequest, limit: usize) -> Result<u8, Failure> {
     let client = context.client.clone();
     let listing = collect_pages(limit, async |page_size, page_token| {
-        let user_id = user.clone();
-        let sale_id = sale.clone();
-        let request = ListOrdersRequest {
-            user_id,
-            sale_id,
-            page_size,
-            page_token,
-            attention: only_needing_review,
-            ..Default::default()
-        };
-        let page = client.send(request).await?;
+        let page = client.send(ListOrdersRequest { page_size, page_token, ..filter.clone() }).await?;
         Ok((page.orders, page.next_page_token))
     });
     let (orders, has_more) = listing.await?;

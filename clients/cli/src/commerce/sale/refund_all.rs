@@ -19,6 +19,8 @@ use crate::common::{ConfirmOption, Context, money, plural};
 const CONCURRENT_CANCELLATIONS: usize = 16;
 /// The pause before orders are listed again.
 const RELIST_DELAY: Duration = Duration::from_millis(500);
+/// The reason with which the orders are listed, for the audit log.
+const LISTING_REASON: &str = "sale refund-all";
 
 #[derive(clap::Args)]
 pub struct RefundAllOptions {
@@ -107,7 +109,7 @@ fn partly_covered_show<'a>(sale: &'a Sale, items: &[String]) -> Option<&'a str> 
 
 async fn preview(client: &Client, sale: &str, items: &[String]) -> Result<RefundPreview, client::Error> {
     let mut preview = RefundPreview::default();
-    let mut pages = std::pin::pin!(super::order_pages(client, sale));
+    let mut pages = std::pin::pin!(super::order_pages(client, sale, LISTING_REASON));
     while let Some(page) = pages.try_next().await? {
         for order in page.iter().filter(|order| must_cancel(order, items)) {
             preview.total.orders += 1;
@@ -132,7 +134,7 @@ async fn cancel_all(context: &Context, sale: &str, items: &[String], reason: &st
                 format!("{cancelled} orders were cancelled; {left} are left, whose payments have no result yet");
             return Err(Failure::error(message).with_hint_if_missing("the same command again later"));
         }
-        let mut pages = std::pin::pin!(super::order_pages(client, sale));
+        let mut pages = std::pin::pin!(super::order_pages(client, sale, LISTING_REASON));
         while let Some(mut page) = pages.try_next().await? {
             page.retain(|order| must_cancel(order, items));
             let cancelled_before_page = total.orders;

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use input::number::format_with_commas;
 use node::error::Error;
 use proto::sale::v1::{Availability, Item, ListOrdersRequest, ListSalesRequest, Sale, SaleState};
-use rpc::auth::caller::Caller;
 use tables::{csv_file, orders};
 
 use super::sale_edit;
@@ -252,17 +251,7 @@ pub async fn export_form(cx: &Cx) -> ScreenResult {
 }
 
 pub async fn submit_export(cx: &Cx) -> ScreenResult {
-    export_orders(cx, cx.read_required_reason()?).await
-}
-
-/// Answers a script's GET, which has no reason. An API key could list the same orders through the API. A company
-/// sign-in cannot, so it gets the form, as does a POST that was rejected.
-pub async fn export_for_script(cx: &Cx) -> ScreenResult {
-    let is_company_sign_in = matches!(cx.caller()?, Caller::ApiKey(key) if key.subject().is_some());
-    if is_company_sign_in || cx.is_post { export_form(cx).await } else { export_orders(cx, String::new()).await }
-}
-
-async fn export_orders(cx: &Cx, reason: String) -> ScreenResult {
+    let reason = cx.read_required_reason()?;
     // A mistyped id must be an error, not an empty file.
     let sale_id = get_sale(cx).await?.id;
     cx.with_audit_reason("ExportOrders", &format!("sale_id={sale_id}"), reason, orders_file(cx, &sale_id)).await
