@@ -160,5 +160,7 @@ scheduler::define_apply_rules! {
     LEVEL_0_8 {
         /// The choice to keep gifts forever is stored, because a namespace without a retention now has the default.
         StoreUnlimitedGiftRetention,
+        /// A ticket cannot be used before the day of its show, unless the command names the show.
+        TicketsWaitForShowDay,
     }
 }

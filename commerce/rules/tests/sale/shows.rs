@@ -3,10 +3,10 @@
 use commerce_rules::sale::{self, CancelOrder, CommandKind, Item, ItemWithCounts, PlaceOrder, PutSale, UseVoucher};
 use domain::Reason;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_7};
 
 use crate::paid::{self, capture, product};
-use crate::refunds::{HOUR, bought, cancel, ticket};
+use crate::refunds::{HOUR, bought, cancel, march, ticket};
 use crate::seats::{block, hall, wish};
 use crate::world::*;
 
@@ -174,6 +174,30 @@ fn a_gate_admits_only_the_expected_vouchers() {
     world
         .ask(CommandKind::UseVoucher(UseVoucher { expected_show: "coupon".into(), ..command }))
         .expect("a single item is its show");
+}
+
+#[test]
+fn a_ticket_waits_for_the_day_of_its_show_unless_the_gate_names_the_show() {
+    let midnight = march(31, 0, 0);
+    for (level, now, show, is_admitted) in [
+        (FEATURE_LEVEL, midnight - 1, "", false),
+        (FEATURE_LEVEL, midnight, "", true),
+        (FEATURE_LEVEL, midnight - 1, "coupon", true),
+        (LEVEL_0_7, midnight - 1, "", true),
+    ] {
+        let mut world = World::at_level(level);
+        world.put(vec![ticket(1_000, &[])]).expect("put");
+        world.now = OPENS;
+        world.place(order("order-1", "kim")).expect("placed");
+        capture(&mut world, "order-1");
+        world.now = now;
+        let CommandKind::UseVoucher(command) = using(&world.order("order-1"), 0) else { panic!("a use") };
+        let result = world.ask(CommandKind::UseVoucher(UseVoucher { expected_show: show.into(), ..command }));
+        assert_eq!(result.is_ok(), is_admitted, "{level} {now} {show:?}");
+        if let Err(refusal) = result {
+            assert_eq!(reason(&refusal, "opensAt"), ("NOT_OPEN", midnight.to_string()));
+        }
+    }
 }
 
 #[test]

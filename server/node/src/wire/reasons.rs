@@ -90,7 +90,7 @@ reasons! {
     NoSuchCall = "NO_SUCH_CALL", Unimplemented;
     /// The call needs a feature that is available only after all nodes are upgraded.
     UpgradeUnfinished = "UPGRADE_UNFINISHED", Unavailable;
-    /// The sale has not opened yet; opensAt has the opening time.
+    /// The sale has not opened yet, or the day of a ticket's show has not begun; opensAt has that time.
     NotOpen = "NOT_OPEN", FailedPrecondition;
     /// The sale has closed, or the item is no longer on sale.
     Closed = "CLOSED", FailedPrecondition;

@@ -8,17 +8,20 @@ use domain::{CommandOutcome, Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
 
 use super::uses::{self, KnownRequest};
 use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::base::secret::HashedAndEncryptedSecret;
+use crate::ledger::KoreanDay;
 use crate::redemption::{ShopApiKey, ShopCallAllowance, other_shops_use_error, redemption_already_undone_error};
 use crate::sale::command::{Answer, ReturnVoucher, UseVoucher};
 use crate::sale::ordering::order_record::{Order, Voucher, VoucherLocation, VoucherState, VoucherUse};
 use crate::sale::ordering::seller_events::{self, OrderChange};
 use crate::sale::ordering::transition;
 use crate::sale::read;
+use crate::sale::record::Item;
 
 /// The most characters that are stored of the name of the shop where a voucher is used.
 const SHOP_CHARS_MAX: usize = 64;
@@ -121,7 +124,7 @@ pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<CommandOut
     check_request_id(&command.request_id)?;
     let mut found = find(cx, &command.code_hash, &command.request_id)?;
     check_expected_item(&found, &command)?;
-    let UseVoucher { request_id: request, shop, amount_won, api_key_id: key_id, shop_key, .. } = command;
+    let UseVoucher { request_id: request, shop, amount_won, api_key_id: key_id, shop_key, expected_show, .. } = command;
     let now = cx.now();
     let key_id = if cx.has(ApplyRule::StrictDuplicateUses) { key_id } else { String::new() };
     let shop = cx.truncate_text(shop, SHOP_CHARS_MAX);
@@ -149,6 +152,9 @@ pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<CommandOut
     }
     let voucher = found.voucher();
     check_usable(cx, &found.order, voucher)?;
+    if expected_show.is_empty() && cx.has(ApplyRule::TicketsWaitForShowDay) {
+        check_show_day_has_begun(&found.item, now)?;
+    }
     check_amount(voucher, amount_won)?;
     // The text is the advice in the rejection.
     load_shop_allowance(cx, &found, shop_key.as_ref())?
@@ -175,6 +181,17 @@ fn check_usable(cx: &Context, order: &Order, voucher: &Voucher) -> Result<(), Re
             Err(Refusal::from_public_reason("TOO_LATE", "the voucher has expired", details))
         }
     }
+}
+
+/// Rejects a ticket for a later day. Otherwise Saturday's gate would admit a ticket for Sunday, and use it up.
+fn check_show_day_has_begun(item: &Item, now: Timestamp) -> Result<(), Refusal> {
+    let show_day = KoreanDay::containing(Timestamp::from_millis(item.starts_at));
+    if item.starts_at == 0 || now >= show_day.start() {
+        return Ok(());
+    }
+    let text = "the ticket is for a show on a later day; to accept it earlier, name its show";
+    let opens_at = Detail::timestamp("opensAt", show_day.start().as_millis());
+    Err(Refusal::from_public_reason("NOT_OPEN", text, [opens_at, Detail::timestamp("startsAt", item.starts_at)]))
 }
 
 /// Rejects a voucher that is not for the sale, item or show that the caller, such as an entrance gate, expects.

@@ -1,7 +1,9 @@
 //! The steps of shops and of support. The model predicts whether each takes effect.
 
 use bytes::Bytes;
+use commerce_rules::ledger::KoreanDay;
 use commerce_rules::sale::{CommandKind, ExtendVoucher, ReissueVoucher, ReturnVoucher, ShopApiKey, UseVoucher};
+use scheduler::time::Timestamp;
 
 use super::commands::of_sales;
 use super::model::{Bought, Held, USERS};
@@ -31,13 +33,20 @@ pub fn spend(run: &mut Run) {
     let is_new = !held.uses.contains_key(&request) && !held.returned.contains(&request);
     let is_covered = held.value_won == 0 || (1..=balance_won).contains(&amount_won);
     let is_postponed = run.model.orders[&id].had_start && run.model.items[2].starts_at == 0;
-    let expected = is_new && is_covered && if is_postponed { held.is_open() } else { held.is_usable(run.now()) };
+    let is_valid = if is_postponed { held.is_open() } else { held.is_usable(run.now()) };
+    let order = run.world.order(&id);
+    let starts_at = run.model.items.iter().find(|item| item.id == order.item).expect("its item").starts_at;
+    let is_early = KoreanDay::containing(run.now()).0 < KoreanDay::containing(Timestamp::from_millis(starts_at)).0;
+    let names_show = request < 4;
+    let show = if order.show.is_empty() { order.item } else { order.show };
+    let expected = is_new && is_covered && is_valid && (names_show || !is_early);
     let command = UseVoucher {
         code_hash: held.code.clone(),
         request_id: Bytes::from(vec![request; 16]),
         amount_won,
         api_key_id: key.into(),
         shop_key: shop_key(key),
+        expected_show: if names_show { show } else { String::new() },
         ..UseVoucher::default()
     };
     assert_eq!(run.send_once(of_sales(CommandKind::UseVoucher(command))), expected, "{id}: {held:?}");
