@@ -29,6 +29,7 @@ async fn keys_keep_to_their_namespaces_and_topics() {
     super::topics::every_field_that_names_a_topic_is_checked(&nodes).await;
     super::topics::a_marketer_changes_a_sale_but_not_the_topics_of_others(&nodes).await;
     super::overviews::keys_see_only_their_own_work(&nodes).await;
+    super::topics::a_marketer_drops_a_price_only_with_the_version(&nodes).await;
     tokio::join!(super::work::a_poll_ends_with_its_key(&nodes), streams_end_with_their_key(&nodes));
     nodes.cluster.shutdown().await;
 }

@@ -87,3 +87,12 @@ pub async fn a_marketer_changes_a_sale_but_not_the_topics_of_others(nodes: &Guar
     let stored = nodes.ok("campaigns.s", "GET sales/vip", Null).await;
     assert_eq!((&stored["version"], &stored["items"][0]["approvalTopic"]), (&json!("5"), &json!("check")));
 }
+
+/// The version that the comparison of topics adds to the request must not count as the marketer's own.
+pub async fn a_marketer_drops_a_price_only_with_the_version(nodes: &Guarded) {
+    nodes.ok("campaigns.s", "PUT sales/mugs", sale(1_000, "", "")).await;
+    nodes.ok("app.s", "POST sales/mugs/orders", json!({ "id": "order-1", "itemId": "coupon", "userId": "kim" })).await;
+    for (line, status) in [("PUT sales/mugs", 400), ("PUT sales/mugs?expectedVersion=1", 200)] {
+        assert_eq!(nodes.call(0, "campaigns.s", line, sale(0, "", "")).await.status, status, "{line}");
+    }
+}

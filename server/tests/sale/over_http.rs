@@ -138,3 +138,30 @@ async fn a_put_clears_the_settings_that_it_leaves_out() {
     assert_eq!(http.put(&format!("{spring}?expectedVersion=1"), update).await.json["rejectionTopic"], "");
     one.stop().await;
 }
+
+/// Fails if a program that raises the stock can give it away, or open the sale to everyone, by mistake.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sale_with_orders_loses_its_price_or_line_only_with_its_version() {
+    let (one, http) = start(Clock::real()).await.with_http().await;
+    let spring = format!("{SALES}/spring");
+    let mut priced = open(2);
+    priced["items"][0]["priceWon"] = 12_000.into();
+    for sale in [priced.clone(), open(2), priced.clone()] {
+        assert_eq!(http.put(&spring, sale).await.status, 200, "there is no order yet");
+    }
+    let order = json!({ "id": "order-1", "itemId": "coupon", "userId": "kim" });
+    assert_eq!(http.post(&format!("{spring}/orders"), order).await.json["order"]["priceWon"], 12_000);
+    let mut with_line = priced.clone();
+    with_line["line"] = json!({});
+    assert_eq!(http.put(&spring, with_line).await.json["version"], "4");
+
+    for (sale, field) in [(open(50), "priceWon"), (priced, "line")] {
+        let rejected = http.put(&spring, sale).await;
+        assert!(rejected.status == 400 && rejected.fields()[0].ends_with(field), "{rejected:?}");
+    }
+    // The second request is a retry.
+    for path in [format!("{spring}?expectedVersion=4"), spring] {
+        assert_eq!(http.put(&path, open(50)).await.json["version"], "5");
+    }
+    one.stop().await;
+}

@@ -13,6 +13,8 @@ use proto::sale::v1::{GetSaleRequest, GetSaleResponse, PutSaleRequest, Sale};
 use rpc::auth::caller::Caller;
 use rpc::calls::{CallHandler, decode_request};
 
+use crate::sale::omissions::check_omissions;
+
 /// A version that no sale has. A request that expects it succeeds only if it changes nothing.
 const IMPOSSIBLE_VERSION: u64 = u64::MAX;
 
@@ -47,6 +49,8 @@ pub(crate) async fn put_sale_as_marketer(
         };
         let (conditional_request, topic_changes) = pin_version_and_diff_topics(&request, stored.as_ref());
         topic_changes.into_iter().try_for_each(|change| check_change(caller, change))?;
+        // The leader would take the pinned version for the caller's own.
+        check_omissions(&request, stored.as_ref())?;
         let was_changed_meanwhile = |error: &Error| {
             Reason::VersionMismatch.matches(error) && request.expected_version == 0
                 || Reason::AlreadyExists.matches(error) && !request.create_only

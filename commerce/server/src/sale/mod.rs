@@ -12,6 +12,7 @@ mod convert;
 pub(crate) mod http;
 pub(crate) mod line;
 pub mod metrics;
+pub(crate) mod omissions;
 mod order;
 pub mod readiness;
 mod recent_cache;
@@ -138,9 +139,13 @@ impl LeaderHandler<v1::PutSaleRequest> for SaleHandler {
         message: v1::PutSaleRequest,
     ) -> Result<v1::PutSaleResponse, Error> {
         let (sale, items) = Violations::run_checks(|v| {
-            settings::sale_from_proto(v, message.sale.unwrap_or_default(), self.node.time_zones())
+            settings::sale_from_proto(v, message.sale.clone().unwrap_or_default(), self.node.time_zones())
         })?;
         sale::check_sale(&sale, &items).map_err(invalid_field_from_refusal)?;
+        let stored =
+            leader.replica.read_linearizable(|rows| sale::get_with_items(rows, leader.namespace, &sale.id)).await?;
+        let stored = stored.and_then(|stored| settings::sale_to_proto(stored, leader.replica.current_time()));
+        omissions::check_omissions(&message, stored.as_ref())?;
         let v1::PutSaleRequest { expected_version, create_only, .. } = message;
         let command = PutSale { sale: Some(sale), items, expected_version, create_only };
         let outcome = self.commit_sale_command(leader, CommandKind::Put(command)).await?;

@@ -54,7 +54,7 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
     let dropped_settings =
         omissions::confirm_dropping_if_interactive(ConfirmOption::new(yes), context.out.format, &omitted, update_hint)?;
     // A confirmation holds only for the version that was shown, so the put must then expect that version.
-    let expected_version = dropped_settings.version_to_require(expected, before.version);
+    let mut expected_version = dropped_settings.version_to_require(expected, before.version);
     if !dropped_settings.is_confirmed_at_prompt
         && !yes
         && is_in_use(&before)
@@ -64,6 +64,10 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
         let message = format!("the sale is in use, and this put leaves out {lost}; nothing was changed");
         let hint = format!("{update_hint}, or the same with --yes to remove them");
         return Err(Failure::usage("--yes", message, hint));
+    }
+    if expected_version == 0 && is_in_use(&before) && (yes || removes_price_or_line(&before, &sale)) {
+        // The removal is explicit or confirmed, and the server accepts it only with the version.
+        expected_version = before.version;
     }
     if !create_only {
         super::postponement::ask_to_confirm_postponement(ConfirmOption::new(yes), context.out.format, &before, &sale)?;
@@ -80,6 +84,12 @@ fn is_in_use(sale: &Sale) -> bool {
     let mut results = sale.items.iter().filter_map(|item| item.results.as_ref());
     results.any(|results| results.completed + results.pending + results.failed + results.cancelled > 0)
         || sale.line.as_ref().is_some_and(|line| line.waiting + line.offered + line.active > 0)
+}
+
+fn removes_price_or_line(before: &Sale, after: &Sale) -> bool {
+    let had_price = |id: &str| before.items.iter().any(|old| old.id == id && old.price_won > 0);
+    let removes_price = after.items.iter().any(|new| new.price_won == 0 && had_price(&new.id));
+    removes_price || before.line.is_some() && after.line.is_none()
 }
 
 /// Returns the sale that the options describe, and the settings that they name.
