@@ -20,9 +20,8 @@ pub enum WalletSubcommand {
         /// The amount in won.
         #[arg(long, value_name = "WON", value_parser = money::parse)]
         amount: u64,
-        /// Your id for this charge. A retry with the same id adds nothing; without an id, every run adds the amount.
-        #[arg(long)]
-        id: Option<String>,
+        #[command(flatten)]
+        id: RequestIdOption,
     },
     /// Shows the balance and the latest movements of a wallet.
     Get {
@@ -66,20 +65,16 @@ pub struct DebitOptions {
 pub async fn run(context: &mut Context, subcommand: WalletSubcommand) -> Result<u8, Failure> {
     let wallet = match subcommand {
         WalletSubcommand::Charge { user, amount, id } => {
-            let charge_id = id.unwrap_or_else(client::new_id);
-            let charge_label = format!("charge {charge_id}");
             let request = ChargeWalletRequest {
                 user_id: user,
-                charge_id: charge_id.clone(),
+                charge_id: id.request_id.clone(),
                 amount_won: amount,
                 ..Default::default()
             };
-            // The caller needs the id to retry safely.
-            let response =
-                context.client.send(request).await.map_err(|error| Failure::from(error).with_prefix(&charge_label))?;
+            let response = context.client.send(request).await?;
             if response.replayed {
                 // "added" is what the first request with this id did.
-                warn_of_reused_id(context.out.format, &charge_id, "added");
+                warn_of_reused_id(context.out.format, &id.request_id, "added");
             }
             response.wallet
         }

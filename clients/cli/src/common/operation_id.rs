@@ -1,4 +1,4 @@
-//! The idempotency key of an operator's refund, debit or payout.
+//! The idempotency key of an operator's charge, refund, debit or payout.
 
 use clap::builder::NonEmptyStringValueParser;
 

@@ -104,3 +104,19 @@ fn a_product_is_read_as_it_is_typed() {
     let sent: Value = serde_json::from_slice(&put("--valid-days", "0").stdout).expect("it is JSON");
     assert_eq!(sent["validDays"], 0);
 }
+
+/// Fails if the CLI invents an id, with which a second run would move the money again.
+#[test]
+fn a_command_that_could_move_money_twice_needs_an_id() {
+    for (line, option) in [
+        ("wallet charge kim --amount 30000", "--id"),
+        ("voucher use --amount 3000", "--id"),
+        ("order cancel noon order-1 --units 1", "--request-id"),
+    ] {
+        for line in [line.to_owned(), format!("{line} {option}=")] {
+            let output = crate::run(&line.split(' ').collect::<Vec<_>>());
+            let names_option = crate::text(&output.stderr).contains(option);
+            assert!(output.status.code() == Some(2) && names_option, "{line}: {output:?}");
+        }
+    }
+}

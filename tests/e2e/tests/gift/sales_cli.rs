@@ -37,7 +37,7 @@ impl Terminal {
 
     /// Orders for kim, and pays from the wallet. Returns the code of the first voucher.
     async fn buy(&self, order: &str, options: &str) -> String {
-        self.exits(0, "wallet charge kim --amount 200000").await;
+        self.exits(0, &format!("wallet charge kim --amount 200000 --id {order}")).await;
         self.exits(0, &format!("order place s {order} --user kim {options}")).await;
         let paid = self.json(&format!("order pay s {order} --wallet")).await;
         paid["order"]["vouchers"][0]["code"].as_str().unwrap_or_else(|| panic!("{paid}")).to_owned()
@@ -74,6 +74,8 @@ async fn a_sale_keeps_the_settings_that_a_command_leaves_out() {
     let warnings = [r#"{"warning":"left out"#, r#"{"warning":"the sale was closed"#];
     t.prints(0, &format!("{bare} --yes -o json"), &warnings).await;
     assert_eq!(t.json("sale get s").await["items"][0]["priceWon"], "0");
+    t.exits(0, "sale update s --price 1000").await;
+    assert_eq!(t.json(&format!("{bare} --price 0")).await["items"][0]["priceWon"], "0");
     t.0.end().await.expect("ends");
 }
 
@@ -83,8 +85,8 @@ async fn a_gift_card_is_refunded_once_and_only_its_balance() {
     let t = Terminal::start().await;
     t.exits(0, &format!("sale put s --item card --gift-card --price 50000 --stock 2 {TIMES}")).await;
     let code = t.buy("order-1", "--item card").await;
-    t.exits(0, &format!("{code} | voucher use --amount 45000 --shop jongno")).await;
-    t.exits(0, &format!("{code} | voucher use --amount 3000")).await;
+    t.exits(0, &format!("{code} | voucher use --amount 45000 --shop jongno --id receipt-1")).await;
+    t.exits(0, &format!("{code} | voucher use --amount 3000 --id receipt-2")).await;
     t.prints(0, &format!("{code} | voucher return --number 2"), &["5,000 won of 50,000 won"]).await;
     t.prints(0, &format!("{code} | voucher uses"), &["jongno", "45,000 won", "3,000 won"]).await;
     t.prints(0, "sale get s", &["45,000 won"]).await;
@@ -147,7 +149,7 @@ async fn a_show_is_sold_checked_and_cancelled_across_its_price_classes() {
     t.prints(4, &format!("{code} | voucher use --sale s --item child"), &["WRONG_ITEM"]).await;
     t.exits(0, &format!("{code} | voucher use --sale s --show sat")).await;
     t.prints(0, "order quote s order-1 --units 1", &["voucher 2", "48,000 won", "2,000 won"]).await;
-    t.prints(4, "order cancel s order-1 --units 1 --expect 50000", &["REFUND_CHANGED"]).await;
+    t.prints(4, "order cancel s order-1 --units 1 --expect 50000 --request-id a", &["REFUND_CHANGED"]).await;
     for _ in 0..2 {
         t.prints(0, "order cancel s order-1 --units 1 --expect 48000 --request-id a", &["Refunds: 48,000 won"]).await;
     }

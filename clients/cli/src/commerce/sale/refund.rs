@@ -3,6 +3,7 @@
 use std::time::SystemTime;
 
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use proto::payment::v1::{GetPaymentRequest, RefundObstacle};
 use proto::sale::v1::{CancelOrderRequest, Order, QuoteCancelRequest, RefundOrderRequest};
 
@@ -36,14 +37,15 @@ pub struct CancellationArgs {
 }
 
 #[derive(Args)]
+#[command(mut_arg("units", |arg| arg.requires("request_id")))]
 pub struct CancelOptions {
     #[command(flatten)]
     cancellation: CancellationArgs,
     /// Cancels only if the refund is this sum in won, as `order quote` printed it.
     #[arg(long, value_name = "WON", value_parser = money::parse)]
     expect: Option<u64>,
-    /// Your id for this request. If you retry --units with the same id, nothing more is cancelled.
-    #[arg(long, value_name = "ID")]
+    /// Your id for this request. Required with --units. A retry with the same id cancels nothing more.
+    #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     request_id: Option<String>,
     /// The reason, for the audit log. Do not put a name or an address into it.
     #[arg(long, value_name = "TEXT")]

@@ -66,10 +66,11 @@ pub struct UseOptions {
     #[arg(long, default_value = "", hide_default_value = true)]
     shop: String,
     /// The amount to spend, in won. Required for a gift card, and rejected for other vouchers.
-    #[arg(long, value_name = "WON", value_parser = money::parse)]
+    #[arg(long, value_name = "WON", value_parser = money::parse, requires = "id")]
     amount: Option<u64>,
-    /// Your id for this use (default: a new one). A retry with the same id spends nothing more.
-    #[arg(long)]
+    /// Your id for this use, such as a receipt number. Required with --amount. A retry with the same id spends nothing
+    /// more.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     id: Option<String>,
     /// Accepts only a voucher of this sale.
     #[arg(long, value_name = "ID")]
@@ -164,24 +165,18 @@ pub async fn run(context: &mut Context, subcommand: VoucherSubcommand) -> Result
 
 async fn use_voucher(context: &mut Context, code: String, options: UseOptions) -> Result<(), Failure> {
     let UseOptions { shop, amount, id, sale, item, show } = options;
+    // Only a use without an amount can lack an id. A second run of it is rejected, because the voucher is then used.
     let id = id.unwrap_or_else(client::new_id);
-    let use_label = format!("use {id}");
     let [sale_id, item_id, show] = [sale, item, show].map(Option::unwrap_or_default);
     let amount_won = amount.unwrap_or_default();
     let request_id = id.clone();
     let request =
         UseVoucherRequest { code, shop, request_id, amount_won, sale_id, item_id, show, ..Default::default() };
-    let response = context.client.send(request).await.map_err(Failure::from);
-    // The caller needs the id to retry or undo the use of a gift card.
-    let response =
-        response.map_err(|failure| if amount.is_some() { failure.with_prefix(&use_label) } else { failure })?;
+    let response = context.client.send(request).await?;
     // `replayed` means that the id was used before, and nothing changed. JSON output has that field, so it needs no
     // warning.
     if response.replayed && !context.out.is_json() {
         warn_of_reused_id(context.out.format, &id, "used");
-    }
-    if amount.is_some() && !context.out.is_json() {
-        context.out.write_line(&use_label)?;
     }
     print_voucher_response(
         context,
