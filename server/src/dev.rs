@@ -55,18 +55,15 @@ impl Cluster {
         let mut configs = Vec::new();
         let mut listeners = Vec::new();
         let mut members = Vec::new();
-        let default_gift_url_prefix = OptionValues::defaults().text("gift.link_base")?;
         let mut first_node_gift_url_prefix = None;
         for node in 1..=options.nodes {
             let mut config = node_config(options, values, node, folder.as_mut())?;
             let node_listeners = Listeners::bind(&config).await?;
             let addresses = node_listeners.addresses()?;
             // By default, the URLs for gift recipients point to the first node's actual port.
-            if config.gift_link_base == default_gift_url_prefix {
-                config.gift_link_base = first_node_gift_url_prefix
-                    .get_or_insert_with(|| format!("{scheme}://{}/g/", addresses.client))
-                    .clone();
-            }
+            let default_prefix =
+                first_node_gift_url_prefix.get_or_insert_with(|| format!("{scheme}://{}/g/", addresses.client));
+            config.gift_link_base.get_or_insert_with(|| default_prefix.clone());
             members.push(raft::Member {
                 node: config.node_id,
                 client_endpoint: addresses.client.to_string(),

@@ -95,7 +95,6 @@ impl World {
         let clock = Clock::virtual_starting_at(Timestamp::from_millis(now));
         let one = One::open(dir, clock, |config| {
             config.gift_key_file = Some(key);
-            config.gift_link_base = "https://gift.test/g/".into();
             change(config);
         })
         .await;

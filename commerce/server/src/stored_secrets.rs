@@ -45,7 +45,8 @@ fn check_rows(rows: &dyn Read, vault: &GiftVault) -> Result<KeyFit, StoreError> 
     Ok(if has_rows(rows, &[keys::USER_OF_LOGIN, keys::TERMINAL])? { KeyFit::Unknown } else { KeyFit::NoSecrets })
 }
 
-fn has_rows(rows: &dyn Read, tables: &[u8]) -> Result<bool, StoreError> {
+/// Returns whether any of the tables has a row.
+pub(crate) fn has_rows(rows: &dyn Read, tables: &[u8]) -> Result<bool, StoreError> {
     let mut has_rows = false;
     for table in tables {
         rows.scan(&[*table], &[table + 1], &mut |_, _| {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::Error;
+use client::{Error, Reason};
 use prost::Message;
 use prost_types::Any;
 use tonic::Code;
@@ -63,13 +63,24 @@ pub(super) fn decode_payload<M: Message + Default>(delivery: &Delivery) -> Resul
 
 /// Returns the outcome for a failed call to the cluster.
 pub(super) fn outcome_of_cluster_error(delivery: &Delivery, error: &Error) -> Outcome {
+    if error.reason() == Some(&Reason::NotConfigured) {
+        // Only an operator can set the node's option. A retry would use up the attempts, and the gift would fail.
+        let overdue = delivery.due().elapsed().unwrap_or_default();
+        return delivery.throttled(Some(wait_for_operator(overdue)), error);
+    }
     match error.refusal().map(|refusal| refusal.code) {
         // A retry would get the same error. An operator can fix any other error while the trigger waits, including a
-        // node of another version or one without the gift settings.
+        // node of another version.
         Some(Code::InvalidArgument | Code::NotFound) => Outcome::fail(error),
         Some(Code::ResourceExhausted) => retry_or_throttle(delivery, error.retry_after(), with_throttled_prefix(error)),
         _ => retry_or_throttle(delivery, error.retry_after(), error.to_string()),
     }
+}
+
+/// Returns the pause of work that waits for an operator. It grows with the wait, so that a quick fix takes effect soon,
+/// and the trigger's 1,000 snoozes still last for more than a month.
+fn wait_for_operator(overdue: Duration) -> Duration {
+    (overdue / 10).clamp(Duration::from_secs(10), Duration::from_secs(3_600))
 }
 
 /// Returns the outcome for a temporary failure: a retry, or a *throttle* if the error's text marks it as the other
@@ -119,10 +130,30 @@ mod tests {
     use prost::bytes::Bytes;
     use prost_reflect::DescriptorPool;
     use proto::gift::v1::{Channel, SendWork, Sent};
+    use tonic::Status;
+    use tonic_types::{ErrorDetails, StatusExt};
 
     fn delivery(payload: &'static [u8]) -> Delivery {
         let (id, payload) = ("bosingak.gift.{g}.send.7".into(), Bytes::from_static(payload));
         Delivery::from_proto(proto::v1::Delivery { id, payload, ..Default::default() })
+    }
+
+    #[test]
+    fn work_that_a_node_is_not_configured_for_uses_no_attempt() {
+        for (reason, is_snoozed) in [("NOT_CONFIGURED", true), ("WRONG_STATE", false)] {
+            let details = ErrorDetails::with_error_info(reason, "bosingak", []);
+            let status = Status::with_error_details(Code::FailedPrecondition, "no", details);
+            let delivery = delivery(b"");
+            let outcome = outcome_of_cluster_error(&delivery, &Error::from_status(&status, "node", Duration::ZERO));
+            assert!(matches!(outcome, Outcome::Retry { .. }), "{outcome:?}");
+            assert_eq!(delivery.is_snoozed(), is_snoozed, "{reason}");
+        }
+    }
+
+    #[test]
+    fn the_snoozes_of_a_wait_for_an_operator_last_a_month() {
+        let waited = (0..1_000).fold(Duration::ZERO, |waited, _| waited + wait_for_operator(waited));
+        assert!(waited > Duration::from_secs(31 * 86_400), "{waited:?}");
     }
 
     /// Fails if a name is misspelled: the server could not decode the report.

@@ -1,6 +1,7 @@
 //! Gifts from reservation to redemption or refund, mostly over gRPC, with scripted executors.
 
 mod events;
+mod link_base;
 mod notifications;
 mod over_http;
 mod payments;

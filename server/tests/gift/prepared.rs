@@ -34,7 +34,6 @@ async fn open(dir: tempfile::TempDir, clock: &Clock, key: &str) -> World {
     let key = dir.path().join(key);
     let one = One::open(dir, clock.clone(), |config| {
         (config.gift_key_file, config.gift_prepare_threshold_per_minute) = (Some(key), 1);
-        config.gift_link_base = "https://gift.test/g/".into();
     });
     World { one: one.await, script: Default::default() }
 }

@@ -28,6 +28,19 @@ fn setup_reads_addresses_as_they_are_typed() {
 }
 
 #[test]
+fn setup_writes_only_a_link_base_that_it_was_given() {
+    let base = "https://gift.example/g/";
+    for (options, expected) in [(&[][..], None), (&["--link-base", base][..], Some(base))] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let setup = ["setup", dir.path().to_str().expect("text"), "--node", "1=10.0.0.1"];
+        assert!(run(&[&setup[..], options].concat()).status.success());
+        let config = std::fs::read_to_string(dir.path().join("node-1/bosingakd.toml")).expect("written");
+        let config = config.parse::<toml::Table>().expect("TOML");
+        assert_eq!(config["gift"].get("link_base").and_then(toml::Value::as_str), expected);
+    }
+}
+
+#[test]
 fn setup_writes_zones_replicas_and_partitions() {
     let dir = tempfile::tempdir().expect("a directory");
     let folder = dir.path().to_str().expect("text");

@@ -59,8 +59,10 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
             "payment.provider",
             || format!("expected {TOSS_PROVIDER}, or none"),
         );
-        if let Err(error) = v.into_result(()) {
-            // This may be a retry of a request that was accepted, and paid, before a validation rule was added.
+        // Without a link base, the gift could not be sent either.
+        if let Err(error) = v.into_result(()).and_then(|()| self.require_link_base()) {
+            // This may be a retry of a request that was accepted, and paid, before a validation rule was added or by a
+            // node that has a link base.
             let stored = partition.read_few_rows_local(|rows| gift::get(rows, namespace, &message.gift_id))?;
             stored.filter(|gift| gift.reservation_fingerprint == request_fingerprint(&message)).ok_or(error)?;
         }

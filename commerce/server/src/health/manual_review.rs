@@ -11,7 +11,7 @@ use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
 use node::time::clock::sleep_until_process_wide_tick;
 
-use super::provider_errors;
+use super::{link_base, provider_errors};
 
 const COUNT_EVERY: Duration = Duration::from_secs(1);
 /// The most records of a list that are counted in one partition.
@@ -51,6 +51,7 @@ pub(crate) async fn keep_counts_current(node: Node) {
         sleep_until_process_wide_tick(COUNT_EVERY).await;
         let led_replicas = node.led_replicas();
         provider_errors::refresh(&node, &led_replicas);
+        link_base::refresh_alarm(&node);
         let gifts = count_by_namespace(ReviewList::Gifts, &led_replicas);
         let orders = count_by_namespace(ReviewList::Orders, &led_replicas);
         let mut reports = node.cluster().warning_reports.lock();

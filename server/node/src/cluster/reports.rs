@@ -24,6 +24,8 @@ pub struct ReportTable {
     pub tzdb_mismatch_count: u64,
     /// Whether the last reload of `gift.kakao_directory` failed.
     pub is_kakao_directory_rejected: bool,
+    /// Whether this node stores gifts, and `gift.link_base` is not set.
+    pub has_gifts_without_link_base: bool,
     /// The alarm about each member whose client port has failed this node's latest probe.
     pub forwarding_alarms: BTreeMap<u64, String>,
     /// The number of gifts that need manual review, by namespace, for this node's health report.

@@ -137,6 +137,7 @@ impl Config {
         values.set("storage.free_space_min", "0B".into(), ValueOrigin::Flag);
         values.set("storage.cache", "128MiB".into(), ValueOrigin::Flag);
         values.set("storage.log_segment", "8MiB".into(), ValueOrigin::Flag);
+        values.set("gift.link_base", "https://gift.test/g/".into(), ValueOrigin::Flag);
         Config { data_dir: data, ..Config::from_options(&values).expect("defaults are allowed") }
     }
 }
@@ -239,22 +240,18 @@ fn alerts_namespace(values: &OptionValues) -> Result<Option<String>, Error> {
     Ok(Some(name).filter(|name| !name.is_empty()))
 }
 
-fn gift_link_base(values: &OptionValues) -> Result<String, Error> {
+fn gift_link_base(values: &OptionValues) -> Result<Option<String>, Error> {
     let base = values.text("gift.link_base")?;
+    if base.is_empty() {
+        return Ok(None);
+    }
     let is_http = base.starts_with("https://") || base.starts_with("http://");
     if !is_http || !base.ends_with('/') {
         return Err(
             values.invalid_value_error("gift.link_base", "an http:// or https:// address that ends with /".into())
         );
     }
-    let has_gifts = !values.text("gift.key_file")?.is_empty();
-    let is_default = base == OptionValues::defaults().text("gift.link_base")?;
-    if has_gifts && is_default && !values.address("listen.client")?.ip().is_loopback() {
-        let expected =
-            "the public URL of /g/ on the client ports; the default would send recipients to their own phones";
-        return Err(values.invalid_value_error("gift.link_base", expected.into()));
-    }
-    Ok(base)
+    Ok(Some(base))
 }
 
 fn parse_namespace(text: &str) -> Option<String> {

@@ -174,7 +174,8 @@ pub struct Config {
     pub payload_key_directory: Option<PathBuf>,
     /// `gift.key_file`; `None` disables gifts on this node.
     pub gift_key_file: Option<PathBuf>,
-    pub gift_link_base: String,
+    /// `gift.link_base`; with `None`, this node neither reserves nor sends gifts.
+    pub gift_link_base: Option<String>,
     /// `gift.kakao_directory`: the file that maps Kakao messenger ids to addresses.
     pub kakao_address_book_file: Option<PathBuf>,
     pub gift_id_length_min: usize,

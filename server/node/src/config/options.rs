@@ -506,9 +506,10 @@ pub const OPTIONS: &[OptionDefinition] = &[
     OptionDefinition {
         key: "gift.link_base",
         meaning: "Prefix of the links that recipients get, such as \"https://gift.example.com/g/\". It must lead to \
-                  the path /g/ of the client ports.",
+                  the path /g/ of the client ports. If empty, reservations fail, and reserved gifts wait. \
+                  `bosingakd dev` uses the address of its first node.",
         kind: ValueKind::Text,
-        default: "http://127.0.0.1:7300/g/",
+        default: "",
     },
     OptionDefinition {
         key: "gift.kakao_directory",

@@ -60,15 +60,14 @@ fn an_empty_variable_counts_as_unset() {
     assert_eq!(Config::from_options(&values).expect("allowed").node_id, 2);
 }
 
-/// Fails if recipients can be sent loopback links, which lead to their own phones.
+/// Fails if recipients can be sent a link that the operator has not chosen.
 #[test]
-fn gifts_need_a_link_base_unless_the_client_port_is_on_loopback() {
-    let sends = "[gift]\nkey_file = \"key\"\n";
-    let elsewhere = "[listen]\nclient = \"10.0.0.1:7300\"\n";
-    assert!(config(sends).is_ok() && config(elsewhere).is_ok());
-    assert_rejected(&format!("{sends}{elsewhere}"), &["gift.link_base", "their own phones"]);
-    let with_base = format!("{sends}link_base = \"https://gift.example/g/\"\n{elsewhere}");
-    assert!(config(&with_base).is_ok());
+fn the_link_base_has_no_default() {
+    let link_base =
+        |line: &str| config(&format!("[gift]\nkey_file = \"key\"\n{line}")).expect("allowed").gift_link_base;
+    assert_eq!(link_base(""), None);
+    assert_eq!(link_base("link_base = \"https://gift.example/g/\"").as_deref(), Some("https://gift.example/g/"));
+    assert_rejected("[gift]\nlink_base = \"gift.example/g/\"\n", &["gift.link_base", "https://"]);
 }
 
 #[test]

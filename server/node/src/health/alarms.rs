@@ -121,6 +121,9 @@ pub fn local_alarms(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u6
         alarms.push(format!("writes are refused: {error}"));
     }
     alarms.extend(super::missing_keys::alarm(node));
+    if node.cluster().warning_reports.lock().has_gifts_without_link_base {
+        alarms.push("gift.link_base is not set, so gifts and their links wait; set it, and restart the node".into());
+    }
     if node.has_hung_disk() && node.fitness().own_unfit_cause() != Some(UnfitCause::Disk) {
         alarms.push(UnfitCause::Disk.to_string());
     }

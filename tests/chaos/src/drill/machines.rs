@@ -52,6 +52,7 @@ impl Machines {
             addresses.push([ports.take()?, ports.take()?, ports.take()?]);
             setup.arg(format!("--node={node}={}", addresses[node - 1][0]));
         }
+        setup.arg(format!("--link-base=https://{}/g/", addresses[0][0]));
         let output = setup.output().await?;
         ensure!(output.status.success(), "setup: {}", String::from_utf8_lossy(&output.stderr));
         let (running, lost, server) = (BTreeMap::new(), BTreeSet::new(), binary::find(server)?);

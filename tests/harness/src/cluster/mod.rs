@@ -195,6 +195,9 @@ impl Cluster {
                 set("api", "anonymous = true".into());
             }
         }
+        if has("gift.key_file") && !has("gift.link_base") {
+            set("gift", "link_base = \"https://gift.example/g/\"".into());
+        }
         for (key, value) in &self.options.settings {
             let (section, key) = key.split_once('.').unwrap_or(("node", key));
             sections.entry(section).or_default().push(format!("{key} = {value}"));

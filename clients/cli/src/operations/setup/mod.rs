@@ -52,7 +52,7 @@ pub struct SetupOptions {
     /// The name of the cluster (default: the name of the folder).
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
-    /// The URL prefix of gift links (default: /g/ on the first node).
+    /// The public URL prefix of gift links, such as `https://gift.example.com/g/`. Gifts need it.
     #[arg(long, value_name = "URL")]
     link_base: Option<String>,
     /// Issues new certificates for all nodes and access files. The CA and the API keys do not change.

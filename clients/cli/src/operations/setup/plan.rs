@@ -22,8 +22,9 @@ const DEFAULT_PARTITIONS: u32 = 16;
 #[serde(deny_unknown_fields)]
 pub struct SetupPlan {
     cluster: String,
-    /// The prefix of the URLs at which recipients open their gifts.
-    link_base: String,
+    /// The prefix of the URLs at which recipients open their gifts. Absent unless the operator has named it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    link_base: Option<String>,
     /// Absent in a folder of release 0.2.0, whose nodes all have every partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     replicas: Option<u32>,
@@ -73,11 +74,12 @@ impl SetupPlan {
             None => SetupPlan::for_first_run(options, cluster.clone(), link_base.clone())?,
         };
         for (argument, given, stored) in
-            [("--cluster", cluster, &plan.cluster), ("--link-base", link_base, &plan.link_base)]
+            [("--cluster", cluster, Some(&plan.cluster)), ("--link-base", link_base, plan.link_base.as_ref())]
         {
-            if given.is_some_and(|given| given != *stored) {
+            if given.is_some() && given.as_ref() != stored {
+                let stored = stored.map_or("none".to_owned(), |stored| format!("{stored:?}"));
                 let hint = format!("change it in {PLAN_FILE} and in the bosingakd.toml of each node");
-                return Err(Failure::usage(argument, format!("expected {stored:?}, as in the first run"), hint));
+                return Err(Failure::usage(argument, format!("expected {stored}, as in the first run"), hint));
             }
         }
         if options.replicas.is_some_and(|given| Some(given) != plan.replicas) {
@@ -119,13 +121,14 @@ impl SetupPlan {
         if options.renew {
             return Err(not_set_up_failure("--renew", &options.folder));
         }
-        let first =
-            options.nodes.first().ok_or_else(|| Failure::usage("--node", "expected at least one", EXAMPLE_COMMAND))?;
+        if options.nodes.is_empty() {
+            return Err(Failure::usage("--node", "expected at least one", EXAMPLE_COMMAND));
+        }
         let folder = std::path::absolute(&options.folder)?;
         Ok(SetupPlan {
             cluster: cluster
                 .map_or_else(|| parse_cluster_name(&folder.file_name().unwrap_or_default().to_string_lossy()), Ok)?,
-            link_base: link_base.unwrap_or_else(|| format!("https://{}/g/", first.client_address())),
+            link_base,
             replicas: Some(options.replicas.unwrap_or(DEFAULT_REPLICAS)),
             partitions: Some(options.partitions.unwrap_or(DEFAULT_PARTITIONS)),
             kubernetes: None,
@@ -215,7 +218,10 @@ impl SetupPlan {
         let advertise_client = node.client_address();
         let advertise_peers = node.peer_address();
         let cluster = Value::from(self.cluster.as_str());
-        let link_base = Value::from(self.link_base.as_str());
+        let link_base = match &self.link_base {
+            Some(base) => format!("link_base = {}", Value::from(base.as_str())),
+            None => "# Gifts need the public URL of /g/.\n# link_base = \"https://gift.example.com/g/\"".into(),
+        };
         let zone = if node.zone.is_empty() { String::new() } else { format!("zone = {}\n", Value::from(&*node.zone)) };
         let replicas = self.replicas.map(|replicas| format!("replicas = {replicas}\n")).unwrap_or_default();
         let partitions = self.partitions.map(|count| format!("partitions = {count}\n")).unwrap_or_default();
@@ -249,7 +255,7 @@ keys_file = "{API_KEYS_FILE}"
 
 [gift]
 key_file = "{GIFT_KEY_FILE}"
-link_base = {link_base}
+{link_base}
 "#
         )
     }

@@ -36,6 +36,8 @@ impl GiftHandler {
         local_gift: Option<Gift>,
     ) -> Result<v1::BeginSendResponse, Error> {
         let vault = self.node.require_commerce_vault()?;
+        // Fail before the turn is recorded. Otherwise the next turn would assume that a message may have been sent.
+        self.require_link_base()?;
         require_valid_gift_id(&message.gift_id)?;
         turn_request::check_list_lengths(&message)?;
         // A stale read is enough. A gift's product never changes, its recipient cannot change in the last hour before
@@ -119,6 +121,11 @@ impl GiftHandler {
         expiry::expiry_times(self.node.time_zones(), &gift.recipient().time_zone, gift.product(), sent)
     }
 
+    /// Returns the prefix of the recipients' URLs. Fails if `gift.link_base` is not set.
+    pub(crate) fn require_link_base(&self) -> Result<&str, Error> {
+        self.node.config().gift_link_base.as_deref().ok_or(Error::NotConfigured { what: "gift.link_base" })
+    }
+
     pub(crate) fn decrypt_link_url(
         &self,
         namespace: &str,
@@ -128,7 +135,7 @@ impl GiftHandler {
         let vault = self.node.require_commerce_vault()?;
         let secret = secrets.and_then(|secrets| secrets.link.as_ref());
         let token = link::decrypt_secret(vault, "link", namespace, gift_id, secret)?;
-        Ok(format!("{}{}", self.node.config().gift_link_base, link::path_segment(namespace, &token)))
+        Ok(format!("{}{}", self.require_link_base()?, link::path_segment(namespace, &token)))
     }
 }
 

@@ -1,0 +1,40 @@
+//! A node without `gift.link_base` takes no money for gifts, and begins to send none.
+
+use proto::admin::v1::StatusRequest;
+use proto::gift::v1::gift_delivery_service_client::GiftDeliveryServiceClient;
+use proto::gift::v1::{BeginSendRequest, GetGiftRequest, GiftState};
+use tonic::Code;
+
+use crate::support::{reason, until};
+use crate::world::{NOON_BEFORE, World, reservation};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_a_link_base_reservations_fail_and_reserved_gifts_wait_with_an_alarm() {
+    let not_configured = (Code::FailedPrecondition, "NOT_CONFIGURED".to_owned());
+    let world = World::without_executors(|_| {}).await;
+    world.work_on("payment.confirm").await;
+    world.put_product("coffee", 4_500).await;
+    world.gifts().reserve(reservation("paid")).await.expect("reserved");
+
+    let world = World::open(world.one.stop().await, NOON_BEFORE + 1_000, |config| config.gift_link_base = None).await;
+    assert_eq!(reason(world.gifts().reserve(reservation("new")).await), not_configured);
+    let get = GetGiftRequest { gift_id: "new".into(), ..Default::default() };
+    assert_eq!(reason(world.gifts().get_gift(get).await).0, Code::NotFound);
+    assert!(world.gifts().reserve(reservation("paid")).await.expect("a retry").into_inner().replayed);
+
+    let turn = BeginSendRequest { gift_id: "paid".into(), round: 1, ..Default::default() };
+    let response = GiftDeliveryServiceClient::new(world.one.channel.clone()).begin_send(turn).await;
+    assert_eq!(reason(response), not_configured);
+    assert_eq!(world.get("paid").await.state(), GiftState::Reserved);
+    until(async || {
+        let alarms = world.one.admin().status(StatusRequest {}).await.ok()?.into_inner().alarms;
+        alarms.into_iter().find(|alarm| alarm.contains("gift.link_base is not set"))
+    })
+    .await;
+
+    let world = World::open(world.one.stop().await, NOON_BEFORE + 2_000, |_| {}).await;
+    world.work().await;
+    world.until_midnight_less(0).await;
+    world.until_state("paid", GiftState::Sent).await;
+    world.one.stop().await;
+}
