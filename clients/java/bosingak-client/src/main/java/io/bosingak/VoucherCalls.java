@@ -30,6 +30,12 @@ public final class VoucherCalls {
         return this;
     }
 
+    /** Rejects a ticket of another sale or show with WRONG_ITEM, and accepts this show's tickets before its day. */
+    public VoucherCalls onlyForShow(String saleId, String show) {
+        use.putAll(Map.of("saleId", saleId, "show", show));
+        return this;
+    }
+
     /** Sets the id of the use, by which it is retried and returned. It is random by default. */
     public VoucherCalls requestId(String requestId) {
         use.put("requestId", requestId);

@@ -141,6 +141,9 @@ class CommerceTest {
                 "WRONG_ITEM",
                 assertThrows(BosingakException.class, client.voucher(code).onlyFor("s", "other")::use)
                         .reason());
+        var otherShow = client.voucher(code).onlyForShow("s", "other");
+        var rejection = assertThrows(BosingakException.class, otherShow::use);
+        assertEquals("WRONG_ITEM", rejection.reason());
         assertEquals(
                 "Jongno",
                 client.voucher(code)
