@@ -165,10 +165,11 @@ def solapi_replacement(arguments: argparse.Namespace) -> str:
     solapi.send(message)
 
     def is_replaced() -> bool:
-        delivered = {found["type"] for found in solapi.search(message) if found.get("statusCode") == "4000"}
-        if "ATA" in delivered:
-            fail("KakaoTalk delivered the message. Block your channel on that phone, and repeat the check")
-        return bool(delivered & {"SMS", "LMS"})
+        # The SMS may be a second message, or the same one: with a new type, or still as ATA with `replacement`.
+        delivered = [found for found in solapi.search(message) if found.get("statusCode") == "4000"]
+        if any(found["type"] == "ATA" and found.get("replacement") is not True for found in delivered):
+            fail("the message is listed as delivered by KakaoTalk. Block your channel on that phone, and try again")
+        return bool(delivered)
 
     seconds = wait_for(is_replaced, REPLACEMENT_WAIT_S, "no delivered text message was listed with the tag")
     return f"the replacement was listed with its tag after {seconds:.1f} s. The phone must have one SMS: {TEXT}"

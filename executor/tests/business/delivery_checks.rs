@@ -2,7 +2,7 @@
 
 use executor::Outcome;
 use executor::business::{FindGift, Services};
-use fakes::solapi;
+use fakes::solapi::{self, ReplacementForm};
 use fakes::switches::{Failure, Mode, Reach, Switch};
 use proto::gift::v1::{Channel, Party, SendFound, SendWork, Sent, send_found::Kind};
 
@@ -75,6 +75,22 @@ async fn an_unreplaced_message_is_sent_again_only_after_a_second_search() {
     assert_eq!(checks.run().await, Ok(Wait::AtLeast(HOUR_S)));
     assert_eq!(checks.run().await, Ok(Wait::Throttled(HOUR_S)));
     assert_eq!(checks.run().await, Err((Kind::NotSent, true)));
+}
+
+#[tokio::test]
+async fn the_replacement_decides_in_every_form() {
+    for form in [ReplacementForm::SecondMessage, ReplacementForm::NewType, ReplacementForm::SameType] {
+        for (text_code, expected) in [
+            ("4000", Err((Kind::Sent, false))),
+            ("3000", Ok(Wait::Throttled(300))),
+            ("3058", Err((Kind::NotSent, false))),
+        ] {
+            let world = world_with("3104", text_code).await;
+            world.fakes.solapi().list_replacements_as(form);
+            let mut checks = Checks::after_sending(&world).await;
+            assert_eq!(checks.run().await, expected, "{form:?} {text_code}");
+        }
+    }
 }
 
 #[tokio::test]

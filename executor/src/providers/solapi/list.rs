@@ -2,6 +2,12 @@
 //!
 //! An *AlimTalk* (type `ATA`) is a KakaoTalk notification. If it fails, SOLAPI *replaces* it with a text message that
 //! has the same tag. A *group* consists of the messages of one send call, and can fail as a whole.
+//!
+//! SOLAPI does not document how it lists a replacement, so three forms are accepted:
+//!
+//! 1. It is a second message, of type `SMS` or `LMS`. The AlimTalk keeps its error.
+//! 2. The AlimTalk itself gets the type and the status of the text message.
+//! 3. The AlimTalk keeps its type, and gets `replacement: true` and the status of the text message.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
@@ -11,7 +17,8 @@ use serde_json::Value;
 
 use super::TAG_FIELD;
 use super::status::{
-    DeliveryState, QUEUED_STATUS_CODE, delivery_state_of, is_account_or_server_error, was_accepted_for_sending,
+    DeliveryState, QUEUED_STATUS_CODE, delivery_state_of, is_account_or_server_error, is_kakao_failure,
+    was_accepted_for_sending,
 };
 use crate::providers::address::Address;
 use crate::providers::endpoint::HttpResponse;
@@ -36,6 +43,8 @@ pub(super) struct MessageJson {
     pub(super) status_code: Option<String>,
     pub(super) custom_fields: Option<BTreeMap<String, Value>>,
     kakao_options: Option<Value>,
+    /// `true` if a text message has replaced an AlimTalk.
+    replacement: Value,
     /// A phone number, or an array of them.
     to: Value,
     date_created: Option<String>,
@@ -72,8 +81,17 @@ impl MessageJson {
         self.group_id.as_deref().filter(|_| self.status_code.as_deref() == Some(QUEUED_STATUS_CODE))
     }
 
-    /// Returns whether this is a failed AlimTalk, for which SOLAPI sends a text message.
+    /// Returns whether the status is that of a replacement. SOLAPI may set the flag before it has that status, so an
+    /// error that only KakaoTalk returns is still the AlimTalk's.
+    fn has_status_of_replacement(&self) -> bool {
+        self.replacement == true && !self.status_code.as_deref().is_some_and(is_kakao_failure)
+    }
+
+    /// Returns whether this is a failed AlimTalk, and does not show the text message that SOLAPI sends for it.
     pub(super) fn falls_back_to_text(&self) -> bool {
+        if self.has_status_of_replacement() {
+            return false;
+        }
         let options = self.kakao_options.as_ref();
         let is_fallback_disabled = options.and_then(|options| options.get("disableSms")).and_then(Value::as_bool);
         let has_failed_after_acceptance = self.delivery_state() == DeliveryState::Failed
@@ -270,6 +288,21 @@ mod tests {
         let alone = r#"{"type":"ATA","statusCode":"3104","customFields":{"bosingakTag":"a"},
                         "kakaoOptions":{"disableSms":true}}"#;
         assert_eq!(search_list(&[alone.to_owned()], 0xa), Some(("M0".into(), Some(false))));
+    }
+
+    /// Fails if a dead number stays pending, or if a second text message is sent while the first is on its way.
+    #[test]
+    fn a_replacement_in_the_same_message_gives_it_its_status() {
+        for (kind, code, expected) in [
+            ("LMS", "3058", Some(false)),
+            ("ATA", "3058", Some(false)),
+            ("ATA", "3000", None),
+            ("ATA", "4000", Some(true)),
+            ("ATA", "3104", None),
+        ] {
+            let replaced = message(kind, code, "a").replacen('{', r#"{"replacement":true,"#, 1);
+            assert_eq!(search_list(&[replaced], 0xa).expect("found").1, expected, "{kind} {code}");
+        }
     }
 
     /// Other programs may use the account, and one unreadable message would fail every search.

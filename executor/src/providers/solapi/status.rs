@@ -45,6 +45,11 @@ pub(super) fn was_accepted_for_sending(status_code: &str) -> bool {
     !status_code.starts_with('1')
 }
 
+/// Returns whether a code is one of the failures 31xx, which a text message cannot have.
+pub(super) fn is_kakao_failure(status_code: &str) -> bool {
+    status_code.starts_with("31")
+}
+
 /// Returns whether a code is an internal error of SOLAPI, which is not caused by the message.
 pub(super) fn is_server_error(status_code: &str) -> bool {
     matches!(status_code, "1024" | "2024")

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::check::{Button, Template};
 use super::store::Ending;
-use super::{Limits, Solapi};
+use super::{Limits, ReplacementForm, Solapi};
 use crate::control::{Parsed, refusal};
 use crate::inbox;
 
@@ -43,7 +43,12 @@ impl Solapi {
         .map_err(|(field, message)| format!("{field}: {message}"))
     }
 
-    /// While `is_late` is true, new replacements of AlimTalks are sent, but not listed.
+    /// Sets how further replacements of AlimTalks are listed.
+    pub fn list_replacements_as(&self, form: ReplacementForm) {
+        self.store().replacement_form = form;
+    }
+
+    /// While `is_late` is true, new replacements that are second messages are sent, but not listed.
     pub fn list_replacements_late(&self, is_late: bool) {
         self.store().unlisted_replacements = is_late.then(Default::default);
     }
@@ -96,6 +101,7 @@ pub(super) fn router(solapi: Solapi) -> Router {
     Router::new()
         .route("/fake/solapi/templates", post(template))
         .route("/fake/solapi/results", post(result))
+        .route("/fake/solapi/replacements", post(replacements))
         .route("/fake/solapi/reports", post(reports))
         .route("/fake/solapi/limits", post(set_limits))
         .with_state(solapi)
@@ -103,6 +109,17 @@ pub(super) fn router(solapi: Solapi) -> Router {
 
 async fn set_limits(State(solapi): State<Solapi>, Parsed(limits): Parsed<Limits>) -> StatusCode {
     solapi.limit(limits);
+    StatusCode::NO_CONTENT
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ReplacementSetting {
+    form: ReplacementForm,
+}
+
+async fn replacements(State(solapi): State<Solapi>, Parsed(setting): Parsed<ReplacementSetting>) -> StatusCode {
+    solapi.list_replacements_as(setting.form);
     StatusCode::NO_CONTENT
 }
 

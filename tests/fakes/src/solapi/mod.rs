@@ -10,6 +10,7 @@
 //! | `POST /fake/solapi/limits` | `{quota?, failsLater?, sendCalls?, readCalls?}`: see [`Limits`] |
 //! | `POST /fake/solapi/templates` | `{templateId, content, title?, buttons?: [{buttonName, linkMo}]}` |
 //! | `POST /fake/solapi/results` | `{to, type?, statusCode, atOnce?}`: see [`Solapi::end_with`] |
+//! | `POST /fake/solapi/replacements` | `{form}`: `secondMessage`, `newType` or `sameType`; see [`ReplacementForm`] |
 //! | `POST /fake/solapi/reports` | `{url, copies}`: posts each report 1 to 10 times; `{url: null}` stops that |
 //!
 //! Switches can select the calls `send` (single or batch) and `list` (every read). A message is delivered at once with
@@ -20,8 +21,8 @@
 //! of the buttons, or the finished `text` with `buttons`.
 //!
 //! If an accepted AlimTalk fails, a text message replaces it at once, unless `disableSms` is set. The text is the first
-//! of `replacements`, or else the AlimTalk's own. The replacement is a separate message with its own result, in the
-//! list (`replacement: true`) and in the inbox.
+//! of `replacements`, or else the AlimTalk's own. The replacement has its own result. The list shows it with
+//! `replacement: true`, by default as a second message.
 //!
 //! Where SOLAPI's documentation is silent, the fake behaves as follows:
 //!
@@ -62,6 +63,7 @@ use report::Reporter;
 use store::Store;
 
 pub use limits::Limits;
+pub use store::ReplacementForm;
 
 /// The provider's name in switches and on the command line.
 pub const NAME: &str = "solapi";

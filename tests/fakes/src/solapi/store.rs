@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::check::{Accepted, Template};
@@ -30,6 +31,20 @@ pub(super) struct Store {
     pub(super) results: BTreeMap<(String, String), Ending>,
     /// While this is set, it collects the replacements, which the list then omits.
     pub(super) unlisted_replacements: Option<BTreeSet<String>>,
+    pub(super) replacement_form: ReplacementForm,
+}
+
+/// The way in which the list shows the text message that replaces a failed AlimTalk. SOLAPI does not document it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ReplacementForm {
+    /// A message of its own, beside the failed AlimTalk.
+    #[default]
+    SecondMessage,
+    /// The AlimTalk gets the type and the status of the text message.
+    NewType,
+    /// The AlimTalk keeps the type `ATA`, and gets the status of the text message.
+    SameType,
 }
 
 /// The final status of a message.
@@ -63,7 +78,8 @@ pub(super) struct Stored {
     pub(super) group: Group,
     pub(super) message: Accepted,
     pub(super) status_code: String,
-    is_replacement: bool,
+    /// `None` unless it is a replacement.
+    replacement_form: Option<ReplacementForm>,
     pub(super) created: Timestamp,
 }
 
@@ -108,19 +124,31 @@ impl Store {
         let replacement =
             accepted.replacement.take().filter(|_| !group.has_failed && self.ending(&accepted).is_failure());
         let replacement = replacement.filter(|replacement| self.ending(replacement).status_code != NO_BALANCE);
-        let mut taken = vec![self.take_one(accepted, group, false, now)];
-        taken.extend(replacement.map(|replacement| self.take_one(*replacement, group, true, now)));
-        taken
+        let Some(replacement) = replacement else { return vec![self.take_one(accepted, group, None, now)] };
+
+        let form = self.replacement_form;
+        if form != ReplacementForm::SecondMessage {
+            return vec![self.take_one(*replacement, group, Some(form), now)];
+        }
+        let original = self.take_one(accepted, group, None, now);
+        let replacement = self.take_one(*replacement, group, Some(form), now);
+        if let Some(ids) = &mut self.unlisted_replacements {
+            ids.insert(replacement.id.clone());
+        }
+        vec![original, replacement]
     }
 
-    fn take_one(&mut self, message: Accepted, group: &Group, is_replacement: bool, created: Timestamp) -> Arc<Stored> {
+    fn take_one(
+        &mut self,
+        message: Accepted,
+        group: &Group,
+        replacement_form: Option<ReplacementForm>,
+        created: Timestamp,
+    ) -> Arc<Stored> {
         self.count += 1;
         let id = format!("M4V{:029}", self.count);
-        if is_replacement && let Some(ids) = &mut self.unlisted_replacements {
-            ids.insert(id.clone());
-        }
         let status_code = if group.has_failed { "2000".to_owned() } else { self.ending(&message).status_code };
-        let stored = Arc::new(Stored { id, group: group.clone(), message, status_code, is_replacement, created });
+        let stored = Arc::new(Stored { id, group: group.clone(), message, status_code, replacement_form, created });
         if self.messages.len() == LISTED_MAX {
             self.messages.pop_back();
         }
@@ -138,12 +166,13 @@ impl Stored {
     /// Builds the list entry. This is done on demand, because most messages are never looked up.
     pub(super) fn json(&self) -> Value {
         let (message, date) = (&self.message, format!("{:.3}", self.created));
+        let kind = if self.replacement_form == Some(ReplacementForm::SameType) { "ATA" } else { message.kind };
         json!({
             "_id": self.id,
             "messageId": self.id,
             "groupId": self.group.id,
             "accountId": "12925149",
-            "type": message.kind,
+            "type": kind,
             "country": message.country,
             "subject": message.subject,
             "text": message.text,
@@ -155,7 +184,7 @@ impl Stored {
             "dateCreated": date,
             "dateUpdated": date,
             "dateReported": date,
-            "replacement": self.is_replacement,
+            "replacement": self.replacement_form.is_some(),
         })
     }
 
