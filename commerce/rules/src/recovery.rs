@@ -15,6 +15,7 @@ use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
 use crate::gift::prepared::{self, PreparedGift};
 use crate::gift::{self, Gift, GiftSecrets, State};
+use crate::notification::LostPeriod;
 
 /// The business of backups and restores.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +31,8 @@ pub struct Command {
     /// A gift that the lost cluster may have sent; empty: none.
     #[prost(string, tag = "2")]
     pub gift_id: String,
-    /// With a gift: the time of the restore.
+    /// The time of the restore; 0: none. Without a gift, it ends the partition's [`LostPeriod`], from feature level 8
+    /// on.
     #[prost(uint64, tag = "3")]
     pub restored_at: u64,
     /// With a gift: its first link and code as feature level 3 derived them, if the lost cluster may have sent those.
@@ -82,6 +84,8 @@ impl Business for BackupRestoreBusiness {
             gift::mark_gift_key_lost(cx, &command.gift_id, command.restored_at)?;
         } else if !command.gift_id.is_empty() {
             gift::mark_possibly_sent(cx, &command.gift_id, command.restored_at, command.pre_restore_secrets)?;
+        } else if command.restored_at != 0 && cx.has(ApplyRule::KeyNotifications) {
+            LostPeriod::record(cx, command.restored_at)?;
         }
         Ok(CommandOutcome::applied(()))
     }

@@ -82,7 +82,7 @@ fn rule_for_table(tag: u8) -> Option<SplitRule> {
         USER_OF_LOGIN => SplitRule::BySlot(IdLocation::UserInValue),
         PENDING_ERASURE => SplitRule::BySlot(IdLocation::ErasedUser),
         UNSETTLED_GIFT => SplitRule::BySlot(IdLocation::UnsettledGift),
-        GIFT_INDEXING_AND_ERASURE_CURSORS | PROVIDER_ERRORS => SplitRule::Copied,
+        GIFT_INDEXING_AND_ERASURE_CURSORS | PROVIDER_ERRORS | LOST_PERIOD => SplitRule::Copied,
         // These are only read as sums over all partitions. The journal could not be divided anyway: its entry for a
         // wallet does not name the user.
         LEDGER_JOURNAL | LEDGER_DAY_TOTAL | SEND_OUTCOME_COUNTER | PAYMENT_OUTCOME_COUNTER => SplitRule::LeftWithParent,
@@ -298,6 +298,7 @@ mod tests {
             (domain::keys::calendar_change_count(NS), vec![2]),
             (vec![keys::GIFT_INDEXING_AND_ERASURE_CURSORS], vec![3]),
             (vec![keys::PROVIDER_ERRORS], vec![4]),
+            (vec![keys::LOST_PERIOD], vec![5]),
         ];
         let parent = store(own_rows().concat().into_iter().chain(copied.clone()));
         let examples: BTreeSet<u8> = parent.rows().keys().map(|key| key[0]).collect();

@@ -152,6 +152,8 @@ pub struct Search<'a> {
     pub to: &'a Address,
     /// A time before the message was first sent.
     pub not_before: SystemTime,
+    /// A time after which the message was certainly not sent, if there is one. It shortens a search of the past.
+    pub not_after: Option<SystemTime>,
     /// The time by which the provider lists the message, if it has it. If that is in the past, the provider may answer
     /// from any listing that began since.
     pub as_of: Instant,
@@ -162,7 +164,7 @@ pub struct Search<'a> {
 impl<'a> Search<'a> {
     /// Creates a search of what the provider lists now.
     pub fn new(keys: &'a [String], to: &'a Address, not_before: SystemTime) -> Self {
-        Search { keys, to, not_before, as_of: Instant::now(), listing_delay: Duration::ZERO }
+        Search { keys, to, not_before, not_after: None, as_of: Instant::now(), listing_delay: Duration::ZERO }
     }
 }
 

@@ -1,11 +1,13 @@
 //! `notify.*`: the choice of channel, and the prevention of duplicates.
 
+use std::time::SystemTime;
+
 use executor::business::{Notify, Services};
 use executor::{Delivery, Handler, Outcome};
 use fakes::switches::{Failure, Mode, Reach, Switch};
 use fakes::{fcm, inbox::OPERATORS, slack, smtp, solapi};
 use proto::gift::v1::{Channel, Party};
-use proto::notification::v1::{News, Notice, Told};
+use proto::notification::v1::{LostPeriod, News, Notice, Told};
 
 use crate::waits::{Wait, wait_of};
 use crate::world::*;
@@ -260,6 +262,55 @@ async fn a_delivery_that_a_new_leader_repeats_sends_no_second_text_message() {
     let first = notified(&world.send_notice(&news, 1).await);
     let repeated = notify(&world.services).handle(delivery_by("notify.push", &news, 1, false)).await;
     assert_eq!((notified(&repeated), world.inbox(PHONE).len()), (first, 1));
+}
+
+/// Returns the first delivery of a trigger with which a restored cluster repeats a notice of the last minute.
+fn after_restore(notice: &Notice) -> Delivery {
+    let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time");
+    let until_ms = u64::try_from(now.as_millis()).expect("a time");
+    let notice = Notice { lost_period: Some(LostPeriod { from_ms: until_ms - 60_000, until_ms }), ..notice.clone() };
+    let facts = delivery("notify.kakao", &notice, 1).as_proto().clone();
+    Delivery::from_proto(proto::v1::Delivery { idempotency_key: "default/restored/9".into(), ..facts })
+}
+
+#[tokio::test]
+async fn a_restored_cluster_sends_only_what_the_lost_one_has_not() {
+    // Only the reminder has a template for KakaoTalk.
+    for (news, channel) in [(News::ExpiresSoon, Channel::Kakao), (News::Received, Channel::Sms)] {
+        let world = World::with_gift_for(person()).await;
+        let handler = notify(&world.services);
+        let sent = Notice { message_key: "7.1".into(), ..notice(news, &[Channel::Kakao, Channel::Sms]) };
+        let first = notified(&world.send_notice(&sent, 1).await);
+        assert_eq!(first.0, channel);
+
+        world.switch(Switch::new(solapi::NAME, Mode::Fail(Failure::new(503, "Unavailable"))).call("list")).await;
+        retry(handler.handle(after_restore(&sent)).await);
+        world.restore(solapi::NAME).await;
+        assert_eq!(notified(&handler.handle(after_restore(&sent)).await), first);
+        assert_eq!(world.inbox(PHONE).len(), 1);
+
+        let unsent = Notice { message_key: "7.2".into(), ..sent };
+        assert_ne!(notified(&handler.handle(after_restore(&unsent)).await), first);
+        assert_eq!(world.inbox(PHONE).len(), 2);
+    }
+}
+
+/// Fails if each notification reads the list: SOLAPI allows four reads a second.
+#[tokio::test]
+async fn the_notifications_after_a_restore_share_a_listing() {
+    let world = World::open().await;
+    let notices: Vec<_> = (0..300)
+        .map(|number| {
+            let to = Some(Party { phone: format!("+82105555{number:04}"), ..person() });
+            Notice { message_key: format!("{number}.2"), to, ..notice(News::Sent, &[Channel::Sms]) }
+        })
+        .collect();
+    futures::future::join_all(notices.iter().step_by(2).map(|notice| world.send_notice(notice, 1))).await;
+    let handler = notify(&world.services);
+    for wave in notices.chunks(30) {
+        futures::future::join_all(wave.iter().map(|notice| handler.handle(after_restore(notice)))).await;
+    }
+    assert_eq!((world.fakes.inbox().all().len(), world.fakes.solapi().searches()), (300, 1));
 }
 
 #[tokio::test]

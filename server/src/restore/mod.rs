@@ -153,6 +153,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     for (replica, level) in replicas.iter_mut().zip(old_feature_levels) {
         if !planned {
             report.closed_sales.extend(records::close_sales(replica)?);
+            records::record_lost_period(replica, level, now)?;
         }
         if is_key_lost {
             records::mark_gifts_with_lost_key(replica, now, report.lost_key.get_or_insert_default())?;

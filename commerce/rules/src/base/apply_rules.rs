@@ -162,5 +162,7 @@ scheduler::define_apply_rules! {
         StoreUnlimitedGiftRetention,
         /// A ticket cannot be used before the day of its show, unless the command names the show.
         TicketsWaitForShowDay,
+        /// A notification has a key that survives a restore, and names the period that a restore has lost.
+        KeyNotifications,
     }
 }

@@ -115,6 +115,8 @@ pub const UNSETTLED_GIFT: u8 = 0xbd;
 pub const GIFT_OF_PHONE: u8 = 0xc2;
 /// () → the latest errors of providers, for all namespaces. From feature level 7 on.
 pub const PROVIDER_ERRORS: u8 = 0xd8;
+/// () → the period whose writes the latest restore has lost. From feature level 8 on.
+pub const LOST_PERIOD: u8 = 0xdc;
 
 pub fn product(namespace: &str, id: &str) -> Vec<u8> {
     one_field_key(PRODUCT, namespace, id.as_bytes())

@@ -38,6 +38,7 @@ mod dead_letters;
 mod lifetime;
 mod lists;
 mod manage;
+mod message_key;
 mod notify;
 mod payments;
 mod personal_data;

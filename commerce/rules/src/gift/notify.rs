@@ -3,30 +3,39 @@
 use domain::Context;
 use scheduler::domain::DomainError;
 
+use super::message_key::{self, Occasion};
 use super::record::Gift;
 use crate::notification::{self, Channel, Notice, NotificationKind, Party};
 
-/// Schedules a notification for now. Returns false if none will be sent, for example because no channel reaches the
-/// addressee.
+/// Schedules the notification of a step in the gift's life, for now. Returns false if none will be sent, for example
+/// because no channel reaches the addressee.
 pub(super) fn schedule(cx: &mut Context, gift: &Gift, kind: NotificationKind) -> Result<bool, DomainError> {
-    schedule_excluding_channels(cx, gift, kind, &[])
+    schedule_excluding_channels(cx, gift, kind, Occasion::Step, &[])
 }
 
-/// Works like [`schedule`], but skips the channels in `excluded`.
+/// Works like [`schedule`], for a link that a caller has asked to be sent.
+pub(super) fn schedule_on_request(cx: &mut Context, gift: &Gift, kind: NotificationKind) -> Result<bool, DomainError> {
+    schedule_excluding_channels(cx, gift, kind, Occasion::Request, &[])
+}
+
+/// Works like [`schedule`] for any occasion, but skips the channels in `excluded`.
 pub(super) fn schedule_excluding_channels(
     cx: &mut Context,
     gift: &Gift,
     kind: NotificationKind,
+    occasion: Occasion,
     excluded: &[Channel],
 ) -> Result<bool, DomainError> {
-    schedule_with_adjusted_channels(cx, gift, kind, |channels| channels.retain(|channel| !excluded.contains(channel)))
+    let exclude = |channels: &mut Vec<Channel>| channels.retain(|channel| !excluded.contains(channel));
+    schedule_with_adjusted_channels(cx, gift, kind, occasion, exclude)
 }
 
-/// Works like [`schedule`], after `adjust_channels` has changed the addressee's channels or their order.
+/// Works like [`schedule`] for any occasion, after `adjust_channels` has changed the channels or their order.
 pub(super) fn schedule_with_adjusted_channels(
     cx: &mut Context,
     gift: &Gift,
     kind: NotificationKind,
+    occasion: Occasion,
     adjust_channels: impl FnOnce(&mut Vec<Channel>),
 ) -> Result<bool, DomainError> {
     // Saving an ended gift removes the personal data of an erased person. The notification must not keep a copy of it.
@@ -38,7 +47,9 @@ pub(super) fn schedule_with_adjusted_channels(
         copy.erase_recipient();
         copy
     });
-    notification::schedule(cx, &build_notice(erased_copy.as_deref().unwrap_or(gift), kind, adjust_channels))
+    let mut notice = build_notice(erased_copy.as_deref().unwrap_or(gift), kind, adjust_channels);
+    message_key::add_to(cx, &mut notice, gift, occasion)?;
+    notification::schedule(cx, &notice)
 }
 
 pub(super) fn build_notice(

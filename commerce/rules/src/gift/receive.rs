@@ -61,7 +61,7 @@ pub(crate) fn transfer(cx: &mut Context, command: Transfer) -> Result<CommandOut
     request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
     add_history_event(cx, &mut gift, arrival::TRANSFERRED_EVENT);
     // `Arrived` is the notification that brings a recipient the link.
-    notify::schedule(cx, &gift, NotificationKind::Arrived)?;
+    notify::schedule_on_request(cx, &gift, NotificationKind::Arrived)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
 }

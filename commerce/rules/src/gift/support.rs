@@ -15,6 +15,7 @@ use super::{
 use crate::base::apply_rules::ApplyRule;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::triggers;
+use crate::gift::message_key::Occasion;
 use crate::ledger::Account;
 use crate::notification::{Channel, NotificationKind};
 
@@ -118,9 +119,9 @@ fn resend(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     // The link takes the same route as the first time. If the recipient has no address for gifts, the sender gets it to
     // forward (`PassOn`). Otherwise the recipient gets it (`Arrived`), but not as a push notification.
     let is_scheduled = if gift.recipient().gift_delivery_channels().is_empty() {
-        notify::schedule(cx, gift, NotificationKind::PassOn)?
+        notify::schedule_on_request(cx, gift, NotificationKind::PassOn)?
     } else {
-        notify::schedule_excluding_channels(cx, gift, NotificationKind::Arrived, &[Channel::Push])?
+        notify::schedule_excluding_channels(cx, gift, NotificationKind::Arrived, Occasion::Request, &[Channel::Push])?
     };
     if !is_scheduled {
         return Err(wrong_state_error(gift, State::Sent, "neither its recipient nor its sender has an address").into());

@@ -19,6 +19,7 @@
 
 mod channel;
 mod kind;
+mod lost_period;
 pub mod mask;
 mod party;
 mod record;
@@ -26,6 +27,7 @@ mod redact;
 
 pub use channel::Channel;
 pub use kind::NotificationKind;
+pub use lost_period::LostPeriod;
 pub use party::Party;
 pub use record::{
     MaskedAddress, NOTIFICATIONS_PER_GIFT_MAX, Notification, NotificationReport, NotificationStatus, list,
@@ -98,6 +100,12 @@ pub struct Notice {
     /// True in the payload of [`NotificationKind::Withdrawn`], whose `news` is [`NotificationKind::ExpiresSoon`].
     #[prost(bool, tag = "20")]
     pub withdrawn: bool,
+    /// The name of this notification among those of its gift id, which is the same after a restore; or empty.
+    #[prost(string, tag = "24")]
+    pub message_key: String,
+    /// The period in which a cluster that a restore has replaced may have sent this notification.
+    #[prost(message, optional, tag = "25")]
+    pub lost_period: Option<LostPeriod>,
 }
 
 impl Notice {

@@ -116,7 +116,7 @@ fn redact_notice(mut notice: Notice, current: &CurrentPersonalData<'_>) -> Notic
         to: _,
         // No personal data.
         gift: _, news: _, channels: _, product: _, brand: _, price_won: _, send_at: _, expires_at: _, shop: _,
-        terminal: _, until: _, holder: _, withdrawn: _,
+        terminal: _, until: _, holder: _, withdrawn: _, message_key: _, lost_period: _,
     } = &mut notice;
     sender_name.clone_from(&current.sender.name);
     // The text would be untrue with the name of another recipient.

@@ -75,7 +75,7 @@ fn a_gift_keeps_to_its_budget_of_rows_and_bytes() {
     let tables = written(&world, first);
     let all = tables.values().fold((0, 0), |sum, table| (sum.0 + table.0, sum.1 + table.1));
     let gift = tables[&keys::gift(SHOP, "gift-2")[0]];
-    let budget = [(47, 5_328), (4, 1_998), (4, 227)];
+    let budget = [(47, 5_348), (4, 1_998), (4, 227)];
     let found = [all, gift, tables[&INDIVIDUALLY_ENDED_INDEX]];
     assert!(
         found.iter().zip(budget).all(|(found, most)| found.0 <= most.0 && found.1 <= most.1),
@@ -163,6 +163,7 @@ impl Read for RecordingStore {
 }
 
 /// In every other table, the due gifts are scattered among those of other days, so each read may need the disk.
+/// The lost period is one row for all gifts.
 #[test]
 fn a_burst_looks_up_only_prepared_rows() {
     let mut world = at_midnight();
@@ -176,5 +177,5 @@ fn a_burst_looks_up_only_prepared_rows() {
         let writes = overlay.into_writes();
         store.rows.write(writes);
     }
-    assert_eq!(store.tables.into_inner(), [keys::PREPARED_GIFT, keys::UNSETTLED_GIFT].into());
+    assert_eq!(store.tables.into_inner(), [keys::PREPARED_GIFT, keys::UNSETTLED_GIFT, keys::LOST_PERIOD].into());
 }

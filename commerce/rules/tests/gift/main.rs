@@ -15,6 +15,7 @@ mod golden;
 mod invariants;
 mod lifetime;
 mod manage;
+mod message_keys;
 mod notification;
 mod payment;
 mod phone_index;

@@ -11,8 +11,9 @@ use domain::stored;
 use node::partition::commands::wrap_business_command;
 use node::replica::restored::{Error, RestoredReplica};
 use node::time::format_rfc3339;
+use node::validate::DEFAULT_NAMESPACE;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_0_4;
+use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_8};
 use serde::Serialize;
 
 pub use crate::gift::RestoreKeys;
@@ -55,6 +56,17 @@ pub fn close_sales(replica: &mut RestoredReplica) -> Result<Vec<ClosedSale>, Err
         replica.apply_command(wrap_business_command::<SaleBusiness>(&closed.namespace, &sale::Command { kind }))?;
     }
     Ok(sales)
+}
+
+/// Records the period in which the lost cluster may have sent notifications, so that executors search for them.
+pub fn record_lost_period(replica: &mut RestoredReplica, feature_level: u32, now: Timestamp) -> Result<(), Error> {
+    // Below this level, the lost cluster gave its notifications no keys by which they could be found.
+    if feature_level < LEVEL_0_8 {
+        return Ok(());
+    }
+    let command = recovery::Command { restored_at: now.as_millis(), ..Default::default() };
+    replica
+        .apply_command_at_level(LEVEL_0_8, wrap_business_command::<BackupRestoreBusiness>(DEFAULT_NAMESPACE, &command))
 }
 
 /// Marks the gifts that the lost cluster may have sent, and returns their number. `feature_level` is the last level

@@ -5,6 +5,7 @@
 //! delay* after the call.
 
 mod failures;
+mod searches;
 mod term_starts;
 
 use std::collections::BTreeMap;
@@ -12,15 +13,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::Client;
-use futures::future::join_all;
 use proto::gift::v1::{Channel, GetLinkRequest};
-use proto::notification::v1::{Notice, Told};
-use tokio::time::Instant;
+use proto::notification::v1::{LostPeriod, Notice, Told};
 
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
-use crate::providers::message::{FindOutcome, Language, Link, Message, Search, SendOutcome};
-use crate::providers::throttling::is_throttling_error;
+use crate::providers::message::{FindOutcome, Language, Link, Message, SendOutcome};
 
 use super::bulkhead::Bulkhead;
 use super::interruption::InterruptGuard;
@@ -53,6 +51,9 @@ const FALLBACKS_MAX: usize = 64;
 /// KakaoTalk, SMS and e-mail together send **at most once**, because a duplicate costs money and disturbs the
 /// recipient. So before it uses any of them, a redelivery searches all of them, unless the earlier deliveries certainly
 /// sent nothing. An executor that stops between sending an e-mail and reporting it still causes a duplicate.
+///
+/// A restored cluster schedules a notification anew that the lost cluster may have sent. Its notice then has the same
+/// `message_key` and a `lost_period`, and KakaoTalk and SMS are searched in that period.
 #[derive(Clone)]
 pub struct Notify {
     alarm: ProviderAlarm,
@@ -156,7 +157,8 @@ impl Notify {
             }
             return Ok(Outcome::retry("this executor has no provider for its channels"));
         }
-        Ok(match self.try_in_order(delivery, interrupt_guard, &candidates, &mut failures).await {
+        let result = self.try_in_order(delivery, interrupt_guard, &candidates, notice.lost_period, &mut failures).await;
+        Ok(match result {
             // A notification about a locked terminal has no gift on which to record it.
             ChannelResult::Sent(..) if notice.gift.is_empty() => Outcome::Success,
             ChannelResult::Sent(channel, provider_id) => {
@@ -229,8 +231,7 @@ impl Notify {
             body: text.body,
             link: has_link.then(|| Link { label: text.link_label.to_owned(), url: link.to_owned() }),
             template,
-            // The key is the same for every attempt at this notification.
-            idempotency_key: format!("{}/{}", delivery.idempotency_key(), channel.as_str_name()),
+            idempotency_key: idempotency_key(delivery, notice, channel),
             language,
         };
         Ok(ChannelMessage { channel, provider, message })
@@ -241,6 +242,7 @@ impl Notify {
         delivery: &Delivery,
         interrupt_guard: &InterruptGuard,
         candidates: &[ChannelMessage<'_>],
+        mut period_to_search: Option<LostPeriod>,
         failures: &mut ChannelFailures,
     ) -> ChannelResult {
         // The time by which the providers have listed any message that an earlier delivery sent.
@@ -269,6 +271,12 @@ impl Notify {
                 }
                 None => None,
             };
+            if let Some(period) = period_to_search.take_if(|_| candidate.is_at_most_once()) {
+                match self.search_lost_sends(delivery, candidates, period, failures).await {
+                    ChannelResult::TryNext => {}
+                    result => return result,
+                }
+            }
             if candidate.is_at_most_once() && std::mem::take(&mut must_search) {
                 match self.search_earlier_sends(delivery, candidates, listed_by, failures).await {
                     ChannelResult::TryNext => {}
@@ -284,52 +292,6 @@ impl Notify {
             }
         }
         ChannelResult::TryNext
-    }
-
-    /// Searches the at-most-once channels for a message that an earlier delivery has sent. `listed_by` is the time by
-    /// which the providers must have listed such a message.
-    async fn search_earlier_sends(
-        &self,
-        delivery: &Delivery,
-        candidates: &[ChannelMessage<'_>],
-        listed_by: Instant,
-        failures: &mut ChannelFailures,
-    ) -> ChannelResult {
-        let searched: Vec<&ChannelMessage<'_>> = candidates
-            .iter()
-            .filter(|candidate| {
-                candidate.is_at_most_once() && !candidate.provider.deduplicates_key_first_used_at(delivery.fired())
-            })
-            .collect();
-        let mut searches = Vec::new();
-        for ChannelMessage { provider, message, .. } in &searched {
-            // The search goes back to the trigger's due time, before which nothing was sent.
-            let search = Search::new(std::slice::from_ref(&message.idempotency_key), &message.to, delivery.due());
-            searches.push(provider.search(Search { as_of: listed_by, listing_delay: self.listing_delay, ..search }));
-        }
-        let results = join_all(searches).await;
-        if results.len() == candidates.len() && results.iter().all(|found| *found == FindOutcome::NotFound) {
-            failures.record_nothing_sent_earlier();
-        }
-        let mut result = ChannelResult::TryNext;
-        for (candidate, found) in searched.into_iter().zip(results) {
-            match found {
-                FindOutcome::Found { delivered: Some(false), .. } => failures.record_not_delivered(candidate.channel),
-                FindOutcome::Found { provider_id, .. } => return ChannelResult::Sent(candidate.channel, provider_id),
-                FindOutcome::CannotTell { reason } if candidate.provider.supports_lookup() => {
-                    // `None`: no particular retry delay is requested.
-                    match is_throttling_error(&reason) {
-                        true => failures.record_throttle(candidate.channel, None, &reason),
-                        false => failures.record_unknown_outcome(candidate.channel, None, &reason),
-                    }
-                    result = ChannelResult::Stop;
-                }
-                // An e-mail cannot be looked up. It counts as not sent, because most redeliveries follow a temporary
-                // failure, and it would otherwise never arrive.
-                FindOutcome::NotFound | FindOutcome::CannotTell { .. } => {}
-            }
-        }
-        result
     }
 
     async fn send(
@@ -411,6 +373,15 @@ impl Notify {
 }
 
 report::impl_handler!(Notify::notify);
+
+/// Returns a key that is the same for every attempt at a notification on this channel.
+fn idempotency_key(delivery: &Delivery, notice: &Notice, channel: Channel) -> String {
+    let channel = channel.as_str_name();
+    if notice.message_key.is_empty() {
+        return format!("{}/{channel}", delivery.idempotency_key());
+    }
+    format!("{}/{}/notify/{}/{channel}", delivery.namespace(), notice.gift, notice.message_key)
+}
 
 impl ChannelMessage<'_> {
     fn is_at_most_once(&self) -> bool {

@@ -21,6 +21,12 @@ pub(super) struct TermStarts(Mutex<HashMap<u32, (FencingToken, Instant)>>);
 impl TermStarts {
     /// Records a delivery. Returns the time by which all earlier attempts to send its message had ended.
     pub(super) fn earlier_sends_ended_by(&self, delivery: &Delivery) -> Instant {
+        let term_start = self.first_delivery_of_term(delivery);
+        if delivery.as_proto().inherited { term_start } else { Instant::now() }
+    }
+
+    /// Records a delivery. Returns the time of the first delivery of its partition and term.
+    pub(super) fn first_delivery_of_term(&self, delivery: &Delivery) -> Instant {
         let token = delivery.fencing_token();
         let now = Instant::now();
         let mut terms = self.0.lock();
@@ -29,7 +35,7 @@ impl TermStarts {
             *first_token = token;
             *first_received_at = now;
         }
-        if delivery.as_proto().inherited { *first_received_at } else { now }
+        *first_received_at
     }
 }
 

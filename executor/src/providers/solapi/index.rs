@@ -33,7 +33,7 @@ use super::status::DeliveryState;
 
 /// The maximum number of messages in an index, which then takes about 100 MB.
 const MESSAGES_MAX: usize = 500_000;
-/// A period starts this much earlier, because the provider's clock may be behind ours.
+/// A period is this much longer at each end, because the provider's clock may differ from ours.
 const CLOCK_MARGIN: Duration = Duration::from_secs(600);
 /// A period ends this far in the future. The list requires an end date, and no message may lie after it.
 const PERIOD_END_AHEAD: Duration = Duration::from_secs(24 * 3_600);
@@ -68,6 +68,11 @@ impl TagSearch {
             listing_delay: Duration::ZERO,
             includes_kakao: true,
         }
+    }
+
+    /// Leaves out the messages that were sent after this time.
+    pub(super) fn end_period_at(&mut self, not_after: SystemTime) {
+        self.created_until = saturating_later(not_after, CLOCK_MARGIN).max(self.created_from);
     }
 }
 
@@ -176,11 +181,11 @@ impl TagIndex {
             _ => {
                 let delays = searches.iter().map(|search| search.listing_delay);
                 *self = TagIndex::new(delays.fold(self.listing_delay, Duration::max));
-                // Ending the period later than these searches need lets the index serve later searches too.
-                let until = saturating_later(
-                    searches.iter().map(|search| search.created_until).fold(wall_time, Ord::max),
-                    PERIOD_END_AHEAD,
-                );
+                let mut until = searches.iter().map(|search| search.created_until).max().unwrap_or(wall_time);
+                // Ending an open period later than these searches need lets the index serve later searches too.
+                if until >= wall_time {
+                    until = saturating_later(until, PERIOD_END_AHEAD);
+                }
                 let from = saturating_earlier(from, PERIOD_SLACK);
                 (from, until, Coverage { created_from: from, created_until: until, as_of: now, provider_time: None })
             }
@@ -199,7 +204,7 @@ impl TagIndex {
         let Some(provider_time) = coverage.provider_time else { return coverage.created_from };
         // A single wrong date in the future must not hide messages.
         let began = provider_time.min(saturating_earlier(wall_time, now - coverage.as_of));
-        saturating_earlier(began, self.listing_delay).max(coverage.created_from)
+        saturating_earlier(began, self.listing_delay).min(coverage.created_until).max(coverage.created_from)
     }
 
     /// Adds the next page of the pass, which arrived at `now` or earlier. If the index is full, it keeps only the tags
@@ -352,6 +357,18 @@ mod tests {
         list.now_s = 200;
         let newest = list.wanted(31, 200);
         assert_eq!(list.search(&mut index, &newest), (true, 1));
+    }
+
+    #[test]
+    fn a_search_of_the_past_reads_no_later_messages() {
+        let mut list = List::new(0, (0..6).chain(1_000..1_030).map(|second| (second, 0)).collect());
+        let mut index = index();
+        list.now_s = 2_000;
+        let (mut sent, mut unsent) = (list.wanted(5, 0), list.wanted(77, 0));
+        sent.end_period_at(list.at(10).1);
+        unsent.end_period_at(list.at(10).1);
+        assert_eq!(list.search(&mut index, &sent), (true, 2));
+        assert_eq!(list.search(&mut index, &unsent), (false, 0));
     }
 
     #[test]

@@ -70,6 +70,8 @@ impl Limits {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum ReadPurpose {
     Search,
+    /// A search of a period that has ended, for a notification that a restore has lost.
+    SearchOfPast,
     DeliveryCheck,
 }
 
@@ -77,7 +79,7 @@ impl ReadPurpose {
     pub(super) async fn wait_for(self, read_limiter: &RateLimiter) {
         match self {
             ReadPurpose::Search => read_limiter.acquire().await,
-            ReadPurpose::DeliveryCheck => read_limiter.acquire_spare().await,
+            ReadPurpose::SearchOfPast | ReadPurpose::DeliveryCheck => read_limiter.acquire_spare().await,
         }
     }
 }

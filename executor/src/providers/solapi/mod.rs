@@ -32,7 +32,8 @@
 //!   ([example](https://github.com/solapi/solapi-asp/blob/master/examples/send_replacement.asp),
 //!   [type](https://github.com/solapi/solapi-kotlin/blob/main/src/main/java/com/solapi/sdk/message/model/Message.kt)),
 //!   or else from the template. The adapter leaves this on, because its caller has long since recorded the message as
-//!   accepted. [`Kakao`] explains how duplicates are avoided.
+//!   accepted. [`Kakao`] explains how duplicates are avoided. SOLAPI does not document how it lists that text message,
+//!   so `list` accepts three forms.
 //! - For a number outside Korea, `country` is the calling code and `to` is the rest. Such a number gets no long
 //!   text messages
 //!   ([example](https://github.com/solapi/solapi-nodejs/blob/master/examples/javascript/common/src/sms/send_overseas_sms.js)).
@@ -139,6 +140,8 @@ struct Account {
     status_lookups: StatusLookups,
     group_reads: GroupReads,
     searches_in_doubt: SearchQueue,
+    /// The searches of a period that has ended. It may be weeks ago, so they do not share the index of recent messages.
+    searches_of_past: SearchQueue,
     /// The searches for text messages that replace failed AlimTalks.
     searches_of_checks: SearchQueue,
     group_status_cache: GroupStatusCache,
@@ -171,6 +174,7 @@ impl Solapi {
             status_lookups: StatusLookups::new(IDS_PER_LOOKUP_MAX),
             group_reads: GroupReads::default(),
             searches_in_doubt: SearchQueue::new(config.endpoint.timeout + LISTING_DELAY),
+            searches_of_past: SearchQueue::new(config.endpoint.timeout + LISTING_DELAY),
             searches_of_checks: SearchQueue::new(config.endpoint.timeout + LISTING_DELAY),
             group_status_cache: GroupStatusCache::default(),
             send_limiter,

@@ -40,28 +40,37 @@ impl Solapi {
         let Some(number) = PhoneNumber::from_address(search.to) else { return FindOutcome::NotFound };
         // `keys` are the idempotency keys that the message may have had. It was not sent before `not_before`.
         let tags = search.keys.iter().filter_map(|key| list::parse_tag(&tag(key))).collect();
-        let tag_search = TagSearch {
+        let mut tag_search = TagSearch {
             listing_delay: search.listing_delay,
             includes_kakao: channel == Channel::Kakao,
             ..TagSearch::new(tags, search.not_before, search.as_of)
         };
+        let mut purpose = ReadPurpose::Search;
+        if let Some(not_after) = search.not_after {
+            tag_search.end_period_at(not_after);
+            purpose = ReadPurpose::SearchOfPast;
+        }
         // `as_of` is the time by which SOLAPI must have listed the message. Most messages with an unknown outcome were
         // sent, and an early search finds them without that wait. With many searches, it would cost an extra read of
         // the whole list, so it is skipped then.
-        if search.as_of > Instant::now() && self.0.searches_in_doubt.would_read_by_phone_number() {
-            match self
-                .run_tag_search(TagSearch { listed_by: Instant::now(), ..tag_search.clone() }, &number, search.to)
-                .await
-            {
+        if search.as_of > Instant::now() && self.search_queue(purpose).would_read_by_phone_number() {
+            let early_search = TagSearch { listed_by: Instant::now(), ..tag_search.clone() };
+            match self.run_tag_search(purpose, early_search, &number, search.to).await {
                 FindOutcome::NotFound => {}
                 outcome => return outcome,
             }
         }
-        self.run_tag_search(tag_search, &number, search.to).await
+        self.run_tag_search(purpose, tag_search, &number, search.to).await
     }
 
-    async fn run_tag_search(&self, tag_search: TagSearch, number: &PhoneNumber, to: &Address) -> FindOutcome {
-        let listed = match self.search_list(ReadPurpose::Search, tag_search, &number.national_number, to).await {
+    async fn run_tag_search(
+        &self,
+        purpose: ReadPurpose,
+        tag_search: TagSearch,
+        number: &PhoneNumber,
+        to: &Address,
+    ) -> FindOutcome {
+        let listed = match self.search_list(purpose, tag_search, &number.national_number, to).await {
             Ok(listed) => listed,
             Err(reason) => return FindOutcome::CannotTell { reason },
         };

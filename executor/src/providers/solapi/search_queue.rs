@@ -191,9 +191,10 @@ impl QueueState {
 }
 
 impl Solapi {
-    fn search_queue(&self, purpose: ReadPurpose) -> &SearchQueue {
+    pub(super) fn search_queue(&self, purpose: ReadPurpose) -> &SearchQueue {
         match purpose {
             ReadPurpose::Search => &self.0.searches_in_doubt,
+            ReadPurpose::SearchOfPast => &self.0.searches_of_past,
             ReadPurpose::DeliveryCheck => &self.0.searches_of_checks,
         }
     }

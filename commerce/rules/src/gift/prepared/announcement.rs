@@ -8,6 +8,7 @@ use scheduler::time::{Delay, Timestamp};
 use super::{PreparedGift, UnsettledGift};
 use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
+use crate::gift::message_key::{self, Occasion};
 use crate::gift::store::seller_events;
 use crate::gift::{Gift, notify};
 use crate::notification::{self, Notification, NotificationKind};
@@ -39,7 +40,8 @@ pub(super) fn announce(
     row: &PreparedGift,
 ) -> Result<Option<Notification>, DomainError> {
     row.clone().merge_into(&mut gift);
-    let notice = notify::build_notice(&gift, NotificationKind::Sent, |_| {});
+    let mut notice = notify::build_notice(&gift, NotificationKind::Sent, |_| {});
+    message_key::add_to(cx, &mut notice, &gift, Occasion::Step)?;
     // This trigger comes first, so that its number is the row's version.
     let notification = notification::schedule_and_return_record(cx, &notice, notification_due(cx, row))?;
     seller_events::schedule_event(cx, &gift, seller_events::SENT_EVENT)?;

@@ -14,6 +14,7 @@ use scheduler::domain::DomainError;
 use super::send::PROVIDER_OUTAGE_WAIT_MAX;
 use super::{arrival, undelivered};
 use crate::base::apply_rules::ApplyRule;
+use crate::gift::message_key::Occasion;
 use crate::gift::timers::schedule_delivery_check;
 use crate::gift::{
     Gift, ResolveSend, SendCheckResult, State, add_history_event, load_for_update, notify, prepared, save,
@@ -119,15 +120,16 @@ fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Res
     }
     let try_failed_last =
         |channels: &mut Vec<Channel>| channels.sort_by_key(|channel| failed_channels.contains(channel));
+    let occasion = Occasion::Undelivered(&command.provider_id);
     // Both `notify` functions return whether they have scheduled a notification.
     if record_account_outage(cx, &mut gift, command)
-        && notify::schedule_with_adjusted_channels(cx, &gift, kind, try_failed_last)?
+        && notify::schedule_with_adjusted_channels(cx, &gift, kind, occasion, try_failed_last)?
     {
         save(cx, &mut gift)?;
         return Ok(CommandOutcome::applied(gift));
     }
-    let has_next_channel =
-        gift.is_unexpired_at(cx.now()) && notify::schedule_excluding_channels(cx, &gift, kind, &failed_channels)?;
+    let has_next_channel = gift.is_unexpired_at(cx.now())
+        && notify::schedule_excluding_channels(cx, &gift, kind, occasion, &failed_channels)?;
     let description = if has_next_channel {
         "its message reached nobody, the next channel is tried"
     } else {

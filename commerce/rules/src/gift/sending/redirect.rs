@@ -8,6 +8,7 @@ use scheduler::domain::DomainError;
 
 use super::arrival;
 use crate::base::keys;
+use crate::gift::message_key::Occasion;
 use crate::gift::personal_data::redaction;
 use crate::gift::{Edit, Gift, GiftSecrets, Party, State, add_history_event, notify, receive, validate};
 use crate::notification::{Channel, NotificationKind};
@@ -101,14 +102,14 @@ fn send_new_link(
     }
     add_history_event(cx, gift, event);
     // This notification delivers the new link.
-    notify::schedule(cx, gift, NotificationKind::Arrived).map(drop)
+    notify::schedule_on_request(cx, gift, NotificationKind::Arrived).map(drop)
 }
 
 /// Notifies the current holder that the link is about to stop working, unless the holder was erased or never reached.
 pub(crate) fn notify_link_revoked(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
     if !gift.recipient_erased && arrival::link_may_reach_holder(cx, gift)? {
         // KakaoTalk needs an approved template, and this notification has none.
-        notify::schedule_excluding_channels(cx, gift, NotificationKind::Withdrawn, &[Channel::Kakao])?;
+        notify::schedule_excluding_channels(cx, gift, NotificationKind::Withdrawn, Occasion::Step, &[Channel::Kakao])?;
     }
     Ok(())
 }
