@@ -32,6 +32,28 @@ pub async fn all_checked(world: &World) -> anyhow::Result<()> {
     until_every_sent_gift(world, |checks| checks.completed_total).await
 }
 
+/// Waits until no notification is left to send. Fails if progress stops.
+pub async fn no_notification_waits(world: &World) -> anyhow::Result<()> {
+    let mut fewest = u64::MAX;
+    let mut progressed_at = Instant::now();
+    while progressed_at.elapsed() < PATIENCE {
+        let mut waiting = 0;
+        for topic in list(world).await?.into_iter().filter(|topic| topic.name.starts_with("notify.")) {
+            let counts = topic.counts.unwrap_or_default();
+            waiting += counts.scheduled + counts.fired + counts.retrying;
+        }
+        if waiting == 0 {
+            return Ok(());
+        }
+        if waiting < fewest {
+            fewest = waiting;
+            progressed_at = Instant::now();
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    anyhow::bail!("at least {fewest} notifications are waiting, and there was no progress for a minute")
+}
+
 async fn until_every_sent_gift(world: &World, count_checks: impl Fn(TopicCounts) -> u64) -> anyhow::Result<()> {
     let sent = world.gifts.lock().progress.arrived;
     let mut highest = 0;

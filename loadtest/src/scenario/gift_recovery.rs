@@ -1,5 +1,6 @@
 //! Interrupts a midnight of gifts: by killing a leader, or by losing all nodes and restoring a backup. Measures the
 //! time until the last gift is sent, and checks against the provider's messages that each was sent once.
+//! After a restore, that also holds for every notification.
 
 use std::sync::Arc;
 
@@ -7,7 +8,7 @@ use anyhow::Context;
 use harness::clock;
 
 use super::{Run, gifts};
-use crate::gifts::{Backup, World, rotation};
+use crate::gifts::{Backup, World, rotation, topics};
 use crate::report::{Report, format_with_commas};
 
 /// The default number of gifts. The time limits apply up to this number.
@@ -62,6 +63,11 @@ pub async fn restore(run: &Run) -> anyhow::Result<Report> {
     run.progress.say(&format!("restored and resumed after {resumed_s:.1} s"));
     report.add("resumed_after_the_loss_s", resumed_s);
     report.add("gifts_in_doubt", restored.gifts_in_doubt);
+    let notified_by_lost_cluster = world.gifts.lock().progress.notified_sent;
+    report.add("notifications_before_the_restore", notified_by_lost_cluster);
+    if notified_by_lost_cluster == 0 {
+        report.findings.push("no sender was notified before the loss; raise --count".into());
+    }
     let ended_s = finish(run, &world, &mut report).await?;
     if run.arguments.rotate_key {
         rotation::judge_codes(&world, &codes, &mut report).await;
@@ -71,10 +77,27 @@ pub async fn restore(run: &Run) -> anyhow::Result<Report> {
             report.findings.push("the codes from before the loss do not cover both keys; raise --count".into());
         }
     }
+    judge_notifications(&world, &mut report).await;
     // That target is for a midnight without a restore.
     report.more.remove(gifts::SENT_WITHIN_A_MINUTE);
     limit(&mut report, "all_sent_after_the_loss_s", ended_s - lost_s, RESTORE_WITHIN_S);
     Ok(report)
+}
+
+/// Makes the verdict bad unless every sender was notified, and no notification has arrived twice.
+async fn judge_notifications(world: &World, report: &mut Report) {
+    // A sender whom the lost cluster has notified counts as done, although a repeat may still be waiting.
+    if let Err(error) = topics::no_notification_waits(world).await {
+        report.findings.push(error.to_string());
+    }
+    let progress = world.gifts.lock().progress;
+    report.add("news_told_twice", progress.notified_twice);
+    if progress.notified_twice > 0 {
+        report.findings.push(format!("{} notifications were sent twice", progress.notified_twice));
+    }
+    if let missing @ 1.. = progress.arrived.saturating_sub(progress.notified_sent) {
+        report.findings.push(format!("{missing} senders were not notified"));
+    }
 }
 
 /// Reserves the gifts, and lets the nodes prepare them.

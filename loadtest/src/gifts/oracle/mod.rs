@@ -46,6 +46,8 @@ struct Fate {
     /// Whether each notification is on the sender's phone.
     notified_reserved: bool,
     notified_sent: bool,
+    /// The templates of the other messages on the sender's phone. A text message has its title instead.
+    other_notifications: Vec<String>,
 }
 
 /// The counts of a run so far.
@@ -160,8 +162,7 @@ impl Gifts {
         let number = match template {
             GIFT => fixtures::number_of_recipient(to),
             RESERVED | SENT => fixtures::number_of_sender(to),
-            // Other notifications are not measured.
-            _ => return,
+            _ => return self.record_other_notification(to, template),
         };
         let Some((number, fate)) = number.and_then(|number| Some((number, self.fates.get_mut(number as usize)?)))
         else {
@@ -192,6 +193,17 @@ impl Gifts {
             if number.is_multiple_of(self.sample) {
                 self.links.insert(number, link.to_owned());
             }
+        }
+    }
+
+    /// Records a notification that is not measured, and counts it only if it is a repeat.
+    fn record_other_notification(&mut self, to: &str, template: &str) {
+        let Some(number) = fixtures::number_of_sender(to) else { return };
+        let Some(fate) = self.fates.get_mut(number as usize) else { return };
+        if fate.other_notifications.iter().any(|earlier| earlier == template) {
+            self.progress.notified_twice += 1;
+        } else {
+            fate.other_notifications.push(template.to_owned());
         }
     }
 

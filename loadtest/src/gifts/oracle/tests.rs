@@ -217,4 +217,6 @@ fn duplicate_notifications_are_counted_separately() {
     gifts.record(MOMENT_US, &phone("0103", 3), SENT, "");
     gifts.record(MOMENT_US, &phone("0103", 3), "received", "");
     assert_eq!(gifts.progress, Progress { notified_twice: 1, ..ALL_TEN });
+    gifts.record(MOMENT_US, &phone("0103", 3), "received", "");
+    assert_eq!(gifts.progress, Progress { notified_twice: 2, ..ALL_TEN });
 }
