@@ -1,5 +1,8 @@
 //! Dates and times of day in the formats that people and spreadsheets use. Ambiguous input is rejected.
 
+use std::borrow::Cow;
+use std::ops::RangeInclusive;
+
 use jiff::SignedDuration;
 use jiff::civil::{Date, date};
 
@@ -31,6 +34,10 @@ const WEEKDAYS: [(&str, &str); 7] = [
 ];
 /// The spreadsheet serial numbers of the dates from 2000 to 2099.
 const SPREADSHEET_SERIALS: std::ops::Range<f64> = 36_526.0..73_051.0;
+/// The Korean words for dawn, morning, daytime, evening and night, with their hours. "12 at night" is left out, because
+/// it may mean the start or the end of the day.
+const PARTS_OF_DAY: [(&str, RangeInclusive<i64>); 5] =
+    [("새벽", 0..=6), ("아침", 5..=11), ("낮", 10..=17), ("저녁", 16..=23), ("밤", 18..=23)];
 const DAY_SECONDS: f64 = 86_400.0;
 
 /// The order of year, month and day, for dates in which it is ambiguous.
@@ -45,10 +52,12 @@ pub enum DateOrder {
 }
 
 /// The reason why a text is not a valid date.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Error {
-    /// The format is unknown, or the date or time does not exist.
+    /// The format is unknown, or the date does not exist.
     Unreadable,
+    /// The date is valid, but this text after it is not a time of day.
+    UnreadableTime(String),
     /// The meaning depends on the [`DateOrder`].
     Ambiguous,
     /// The weekday does not match the date.
@@ -60,7 +69,7 @@ pub enum Error {
 /// Examples: `2027-02-14 9:30`, `2027. 2. 14. (일) 오후 3시`, `14 Feb 2027 3:30 PM`, `20270214`, and a spreadsheet
 /// serial number such as `46432.5`.
 pub fn parse_date_and_time(input: &str, order: Option<DateOrder>) -> Result<(Date, Option<SignedDuration>), Error> {
-    let text = normalize_lowercase(input);
+    let text = normalize_lowercase(&move_year_before_time(input));
     if let Some(serial) = parse_decimal(&text).filter(|serial| SPREADSHEET_SERIALS.contains(serial)) {
         // A serial number counts the days since 1899-12-30.
         let day = date(1899, 12, 30) + SignedDuration::from_hours(24 * serial as i64);
@@ -78,12 +87,30 @@ pub fn parse_date_and_time(input: &str, order: Option<DateOrder>) -> Result<(Dat
     // The text is in lower case, so `t` is the `T` between an ISO date and its time.
     match rest.trim_start_matches([' ', '.', ',', 't']) {
         "" => Ok((day, None)),
-        rest => Ok((day, Some(parse_clock_time(rest).ok_or(Error::Unreadable)?))),
+        rest => match parse_clock_time(rest) {
+            Some(time) => Ok((day, Some(time))),
+            None if text.contains(&day.year().to_string()) => Err(Error::UnreadableTime(rest.to_owned())),
+            // A year of two digits may have been the hour, as in "Feb 14 10 pm".
+            None => Err(Error::Unreadable),
+        },
     }
 }
 
-/// Parses a time of day into the time since midnight: `9:30`, `09:30:00`, `3 PM`, `오후 3시 30분`, `24:00`, or a
-/// spreadsheet's fraction of a day such as `0.375`.
+/// Converts `Sun Feb 14 09:30:00 KST 2027`, which Java's `Date` and the `date` command print, to `Sun Feb 14 2027
+/// 09:30:00 KST`. Returns any other text unchanged.
+pub fn move_year_before_time(text: &str) -> Cow<'_, str> {
+    let words: Vec<&str> = text.split_whitespace().take(7).collect();
+    let [weekday, month, day, time, ref zone @ .., year] = words[..] else { return text.into() };
+    let is_year = year.len() == 4 && year.bytes().all(|byte| byte.is_ascii_digit());
+    if is_year && zone.len() <= 1 && time.contains(':') && parse_month_name(&month.to_lowercase()).is_some() {
+        [&[weekday, month, day, year, time][..], zone].concat().join(" ").into()
+    } else {
+        text.into()
+    }
+}
+
+/// Parses a time of day into the time since midnight: `9:30`, `09:30:00`, `3 PM`, `오후 3시 30분`, `저녁 7시`, `24:00`,
+/// or a spreadsheet's fraction of a day such as `0.375`.
 pub fn parse_time_of_day(input: &str) -> Option<SignedDuration> {
     let text = normalize_lowercase(input);
     // A value with two decimals is ambiguous: 0.30 may mean half past midnight.
@@ -191,6 +218,18 @@ fn date_from_parts([year, month, day]: [&str; 3]) -> Result<Date, Error> {
 
 /// Parses a time of day from lower-case text.
 fn parse_clock_time(text: &str) -> Option<SignedDuration> {
+    for (word, hours) in PARTS_OF_DAY {
+        if let Some(rest) = text.strip_prefix(word) {
+            let time = parse_am_pm_or_24_hour_time(rest)?;
+            return [time, time + SignedDuration::from_hours(12)]
+                .into_iter()
+                .find(|time| hours.contains(&time.as_hours()));
+        }
+    }
+    parse_am_pm_or_24_hour_time(text)
+}
+
+fn parse_am_pm_or_24_hour_time(text: &str) -> Option<SignedDuration> {
     let am_pm_markers = [("오전", 0), ("오후", 12), ("am", 0), ("pm", 12), ("a.m.", 0), ("p.m.", 12)];
     let strip_marker =
         |(word, offset_hours)| Some((text.strip_prefix(word).or_else(|| text.strip_suffix(word))?, Some(offset_hours)));

@@ -4,9 +4,13 @@ use std::borrow::Cow;
 use std::io;
 use std::path::Path;
 
-use encoding_rs::{EUC_KR, Encoding, UTF_8};
+use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
+use encoding_rs::{EUC_KR, Encoding, UTF_8, WINDOWS_1252};
 
 use crate::text::{is_invisible_control, looks_like_white_space, normalize_line_endings};
+
+/// The number of bytes that the detector reads, from the first one that is not ASCII. It is slow on a large file.
+const DETECTION_BYTES_MAX: usize = 64 << 10;
 
 /// Reads a text file and decodes it with [`decode_text`].
 pub fn read_text(path: impl AsRef<Path>) -> io::Result<String> {
@@ -15,11 +19,33 @@ pub fn read_text(path: impl AsRef<Path>) -> io::Result<String> {
 
 /// Decodes the bytes of a text file, and converts its line endings to LF. Fails for other encodings and binary data.
 pub fn decode_text(bytes: &[u8]) -> io::Result<String> {
-    let text = decode_with_charset(bytes, "cp949").filter(|text| !text.contains('\0'));
-    let not_text = || {
-        io::Error::new(io::ErrorKind::InvalidData, "expected text in UTF-8, CP949, or UTF-16 with a byte order mark")
+    let (encoding, bom_length) = match Encoding::for_bom(bytes) {
+        Some(marked) => marked,
+        None => (detect_encoding(bytes)?, 0),
     };
-    text.map(|text| normalize_line_endings(&text)).ok_or_else(not_text)
+    match encoding.decode_without_bom_handling_and_without_replacement(&bytes[bom_length..]) {
+        Some(text) if !text.contains('\0') => Ok(normalize_line_endings(&text)),
+        _ => Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "expected text in UTF-8, CP949, or UTF-16 with a byte order mark",
+        )),
+    }
+}
+
+/// Returns UTF-8 or CP949 for a file without a byte order mark. Fails for Western text, which is often valid CP949 too:
+/// `It’s` would become `It뭩`.
+fn detect_encoding(bytes: &[u8]) -> io::Result<&'static Encoding> {
+    let sample = &bytes[..bytes.len().min(Encoding::ascii_valid_up_to(bytes) + DETECTION_BYTES_MAX)];
+    let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
+    detector.feed(sample, sample.len() == bytes.len());
+    let guess = detector.guess(None, Utf8Detection::Allow);
+    // The detector also answers windows-1252 for binary data, which has NUL bytes.
+    if guess == WINDOWS_1252 && !sample.contains(&0) {
+        let advice = "the text seems to be in the Western encoding windows-1252: save it as UTF-8";
+        return Err(io::Error::new(io::ErrorKind::InvalidData, advice));
+    }
+    // A few Korean words are often taken for Chinese or Cyrillic, so every other answer means CP949.
+    Ok(if guess == UTF_8 { UTF_8 } else { EUC_KR })
 }
 
 /// Decodes text by its byte order mark, or else as UTF-8, or else in `charset`. The named charset comes last because

@@ -22,13 +22,20 @@ pub fn parse_timestamp(input: &str) -> Option<Timestamp> {
     })
 }
 
-/// Like [`parse_timestamp`], for text that a person has typed.
+/// Like [`parse_timestamp`], for text that a person has typed or a database has printed. A space may precede the
+/// offset, as in `2027-02-14 09:00:00.000 +0900`.
 ///
 /// A range of times, such as `2027-02-14 09:00-10:00`, has the same syntax as a time with a negative offset. The text
 /// is rejected as a likely range if it would end later on the same day, or before 03:00 on the next. So `2027-02-14
 /// 18:00-05:00` is still a time with an offset.
 pub fn parse_human_timestamp(input: &str) -> Option<Timestamp> {
-    let text = fold_lookalikes_and_trim(input);
+    let mut text = fold_lookalikes_and_trim(input);
+    if let Some((time, offset)) = text.rsplit_once(' ')
+        && offset.starts_with(['+', '-'])
+        && offset.len() >= "+0900".len()
+    {
+        text = format!("{time}{offset}");
+    }
     let times = text.split_once(' ').and_then(|(_, times)| times.split_once('-'));
     let is_range = times.is_some_and(|(start, end)| start.len() == end.len() && (start < end || end < "03"));
     parse_timestamp(&text).filter(|_| !is_range)

@@ -52,6 +52,12 @@ fn common_date_formats_are_parsed() {
         ("2027-02-14 24:00", "2027-02-15T00:00:00"),
         ("2027-02-14 오전 12:00", "2027-02-14T00:00:00"),
         ("2027-02-14 12 pm", "2027-02-14T12:00:00"),
+        ("2027-02-14 새벽 5시", "2027-02-14T05:00:00"),
+        ("2027-02-14 낮 12시 반", "2027-02-14T12:30:00"),
+        ("2027-02-14 낮 2시", "2027-02-14T14:00:00"),
+        ("2027-02-14 저녁 7시", "2027-02-14T19:00:00"),
+        ("2027-02-14 밤 23:00", "2027-02-14T23:00:00"),
+        ("Sun Feb  7 09:30:00 2027", "2027-02-07T09:30:00"),
         ("3/3/2027", "2027-03-03"),
         ("June 3, 2027", "2027-06-03"),
     ] {
@@ -67,7 +73,7 @@ fn common_date_formats_are_parsed() {
 #[test]
 fn a_day_is_never_guessed() {
     use date_formats::DateOrder::{DayMonthYear, MonthDayYear, YearMonthDay};
-    use date_formats::Error::{Ambiguous, Unreadable, WeekdayMismatch};
+    use date_formats::Error::{Ambiguous, Unreadable, UnreadableTime, WeekdayMismatch};
     for (given, order, expected) in [
         ("03/04/2027", None, Err(Ambiguous)),
         ("03/04/2027", Some(DayMonthYear), Ok("2027-04-03")),
@@ -82,8 +88,11 @@ fn a_day_is_never_guessed() {
         ("Feb 14 10:30", None, Err(Unreadable)),
         ("Feb 14 10 pm", None, Err(Unreadable)),
         ("2027-02 10:30", None, Err(Unreadable)),
-        ("2027-02-14 9", None, Err(Unreadable)),
-        ("2027-02-14 09:00+09", None, Err(Unreadable)),
+        ("2027-02-14 9", None, Err(UnreadableTime("9".into()))),
+        ("2027-02-14 밤 12시", None, Err(UnreadableTime("밤 12시".into()))),
+        ("2027-02-14 저녁 1시", None, Err(UnreadableTime("저녁 1시".into()))),
+        ("Sun Feb 14 09:00:00 CST 2027", None, Err(UnreadableTime("09:00:00 cst".into()))),
+        ("2027-02-14 09:00+09", None, Err(UnreadableTime("09:00+09".into()))),
         ("4500", None, Err(Unreadable)),
     ] {
         assert_eq!(written_as(given, order), expected.map(str::to_owned), "{given}");
@@ -124,6 +133,29 @@ fn the_encoding_of_a_file_is_found() {
         assert!(file::decode_text(bytes).is_err(), "{bytes:?}");
     }
     assert_eq!(file::decode_with_charset(b"\xb0\xa1", "ISO-8859-1"), None);
+}
+
+#[test]
+fn western_text_is_not_read_as_korean() {
+    let late = [&b"1,plain\n".repeat(20_000)[..], b"2,It\x92s your day\n"].concat();
+    for bytes in [&b"id,message\n1,It\x92s your day\n"[..], b"id,name\n1,Ren\xe9e M\xfcller\n", &late] {
+        assert!(file::decode_text(bytes).unwrap_err().to_string().contains("windows-1252: save it as UTF-8"));
+    }
+    let long = "생일 축하합니다\n".repeat(10_000);
+    for text in ["id,name\n1,김보신\n", "[node]\n# 가\nid = 2", r#"{"in":"5m","payloadText":"가"}"#, &long] {
+        assert_eq!(file::decode_text(&encoding_rs::EUC_KR.encode(text).0).unwrap(), text);
+        assert_eq!(file::decode_text(text.as_bytes()).unwrap(), text);
+    }
+}
+
+#[test]
+fn a_space_may_precede_an_offset() {
+    for given in ["2027-02-14 19:00:00.000 +0900", "2027-02-14 19:00 +09:00", "2027-02-14 05:00:00 -0500"] {
+        assert_eq!(time::parse_human_timestamp(given), "2027-02-14T10:00:00Z".parse().ok(), "{given}");
+    }
+    for range in ["2027-02-14 09:00 -10:00", "2027-02-14 09:00 - 10:00", "2027-02-14 09:00 -10"] {
+        assert_eq!(time::parse_human_timestamp(range), None, "{range}");
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Computes the due time of a row from its date, time and zone.
 
-use input::date_formats::{DateOrder, Error};
+use input::date_formats::{self, DateOrder, Error};
 use input::text::fold_lookalikes_and_trim;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{AmbiguousOffset, TimeZone};
@@ -12,6 +12,7 @@ use super::row_cells::RowCells;
 use super::settings::ImportSettings;
 use crate::message::{LocalizedMessage, warning_with_list};
 use crate::spreadsheet::{LunarColumns, cell};
+use crate::text::truncate_to_width;
 
 /// The due time of a row.
 #[derive(Clone, Debug)]
@@ -63,11 +64,11 @@ impl DueTime {
             // In `22:00-06:00`, the offset looks like the end of a range, because it has the same form as the time.
             let range_ends = text.split_once(' ').and_then(|(_, time)| time.split_once('-'));
             let ambiguity =
-                range_ends.filter(|(start, end)| start.len() == end.len()).map(|_| Ambiguity::OffsetOrRange);
+                range_ends.filter(|(start, end)| start.trim_end().len() == end.len()).map(|_| Ambiguity::OffsetOrRange);
             return Some(DueTime { zoned_time: moment.to_zoned(zone?), local: None, ambiguity });
         }
-        let (text, zone) = split_zone(&text).map_or((text.as_str(), zone), |(rest, zone)| (rest, Some(zone)));
-        let (day, time) = read_date_and_time(cells, field, text, settings.date_order, settings.default_time_of_day)?;
+        let (text, zone) = split_zone(&text).map_or((text.clone(), zone), |(rest, zone)| (rest, Some(zone)));
+        let (day, time) = read_date_and_time(cells, field, &text, settings.date_order, settings.default_time_of_day)?;
         let zone = zone?;
         let local = DateTime::from(day).saturating_add(time.unwrap_or_default());
         let candidates = zone.to_ambiguous_zoned(local);
@@ -172,9 +173,11 @@ pub fn parse_zone(text: &str) -> Option<TimeZone> {
     }
 }
 
-/// Splits off the zone at the end of a date, as in "2027-02-14 09:00 Asia/Seoul".
-pub(super) fn split_zone(text: &str) -> Option<(&str, TimeZone)> {
-    text.rsplit_once([' ', '[']).and_then(|(rest, name)| Some((rest, parse_zone(name.trim_end_matches(']'))?)))
+/// Splits off the zone of a date, as in "2027-02-14 09:00 Asia/Seoul" or "2027-02-14 09:00 (KST)".
+pub(super) fn split_zone(text: &str) -> Option<(String, TimeZone)> {
+    let text = date_formats::move_year_before_time(text);
+    let (rest, name) = text.rsplit_once([' ', '[', '('])?;
+    Some((rest.to_owned(), parse_zone(name.trim_end_matches([']', ')']))?))
 }
 
 fn expected_single_time() -> LocalizedMessage {
@@ -191,9 +194,16 @@ fn read_date_and_time(
 ) -> Option<(Date, Option<SignedDuration>)> {
     let expected = |error| match error {
         Error::Unreadable => message!(
-            "a day with its year, such as 2027-02-14 or 2027-02-14 09:30",
+            "a day that exists, with its year, such as 2027-02-14 or 2027-02-14 09:30",
             "2027-02-14 09:30처럼 연도를 포함한 올바른 날짜를 입력하세요.",
         ),
+        Error::UnreadableTime(part) => {
+            let part = truncate_to_width(&part, 40);
+            message!(
+                "a time such as 09:30 or 09:30 Asia/Seoul in place of {part:?}",
+                "날짜 뒤의 {part:?} 부분을 읽을 수 없습니다. 09:30 또는 09:30 Asia/Seoul 형식으로 입력하세요.",
+            )
+        }
         Error::Ambiguous => message!(
             cli: "a day that has one meaning (or --date-order ymd, dmy or mdy)",
             "a day that has one meaning (or choose the ‘Order of dates’)",
@@ -220,4 +230,20 @@ fn read_date_and_time(
         }
     }
     Some((day, time.or(default_time)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_zone_is_found_in_brackets_and_before_the_year() {
+        for text in ["2027-02-14 19:00 (KST)", "2027-02-14 19:00(Asia/Seoul)", "Sun Feb 14 19:00:00 KST 2027"] {
+            let (rest, zone) = split_zone(text).expect(text);
+            assert_eq!(zone.iana_name(), Some("Asia/Seoul"), "{text}");
+            let expected = (jiff::civil::date(2027, 2, 14), Some(SignedDuration::from_hours(19)));
+            assert_eq!(cell::parse_date_and_time(&rest, None), Ok(expected), "{text}");
+        }
+        assert!(split_zone("2027-02-14 (Sun)").is_none());
+    }
 }

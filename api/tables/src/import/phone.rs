@@ -33,6 +33,7 @@ pub(super) fn is_intact(text: &str) -> bool {
     }
     // The 00 of an international call shows that the cell was text.
     let is_numeric = !text.starts_with("00") && text.replace(',', "").parse::<f64>().is_ok();
-    let is_date = date_formats::parse_date_and_time(&text, None) != Err(Error::Unreadable);
+    let is_date =
+        !matches!(date_formats::parse_date_and_time(&text, None), Err(Error::Unreadable | Error::UnreadableTime(_)));
     digits.len() >= DIGITS_MIN && !is_numeric && !is_date && !starts_with_any(&MOBILE_PREFIXES)
 }

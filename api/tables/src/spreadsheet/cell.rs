@@ -39,8 +39,8 @@ pub fn corrupted_value_error(text: &str) -> Option<LocalizedMessage> {
         || text.strip_prefix("Err:5").is_some_and(|code| code.len() == 2 && is_digits(code));
     if text == UNCALCULATED_FORMULA_TEXT {
         Some(message!(
-            "the formula has no result: open the file in Excel and save it",
-            "수식의 계산 결과가 저장되어 있지 않습니다. 파일을 Excel에서 열어 다시 저장하세요.",
+            "the formula has no result: open the file in Excel and save it as xlsx",
+            "수식의 계산 결과가 저장되어 있지 않습니다. 파일을 Excel에서 열어 xlsx로 다시 저장하세요.",
         ))
     } else if is_error {
         Some(message!(
@@ -105,7 +105,7 @@ pub fn parse_date_and_time(given: &str, order: Option<DateOrder>) -> Result<(Dat
         date_formats::parse_date_and_time(&text, order),
         compact.and_then(|(day, time)| Some((day, with_colons(time)?))),
     ) {
-        (Err(Error::Unreadable), Some((day, time))) => {
+        (Err(Error::Unreadable | Error::UnreadableTime(_)), Some((day, time))) => {
             date_formats::parse_date_and_time(&format!("{day} {time}"), order)
         }
         (result, _) => result,
@@ -161,7 +161,10 @@ mod tests {
             assert_eq!(parse_date_and_time(text, None), expected, "{text}");
         }
         for text in ["2027030109", "20270301250000", "2.02703E+13", "1803859200000", "1 Mar 0930 0930 0930"] {
-            assert_eq!(parse_date_and_time(text, None), Err(Error::Unreadable), "{text}");
+            assert!(
+                matches!(parse_date_and_time(text, None), Err(Error::Unreadable | Error::UnreadableTime(_))),
+                "{text}"
+            );
         }
         let minutes = ["0930", "093000", "930", "0960"].map(|text| parse_time_of_day(text).map(|time| time.as_mins()));
         assert_eq!(minutes, [Some(570), Some(570), None, None]);

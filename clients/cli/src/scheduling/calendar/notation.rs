@@ -133,7 +133,7 @@ fn parse_with_year(text: &str, order: Option<DateOrder>) -> Result<(Date, Option
         lunar_formats::Error::NoSuchDate(reason) => Error::InvalidLunarDate(reason),
     })?;
     date_formats::parse_date_and_time(solar.as_deref().unwrap_or(text), order).map_err(|error| match error {
-        date_formats::Error::Unreadable => Error::Unreadable,
+        date_formats::Error::Unreadable | date_formats::Error::UnreadableTime(_) => Error::Unreadable,
         date_formats::Error::Ambiguous => Error::Ambiguous,
         date_formats::Error::WeekdayMismatch => Error::WrongWeekday,
     })
