@@ -67,8 +67,8 @@ mod tests {
     #[test]
     fn a_spreadsheet_shows_what_was_ordered() {
         assert_eq!(
-            ["kim", "01012345678", "=A1&\"x\""].map(escape_for_excel),
-            ["kim", "=\"01012345678\"", "=\"=A1&\"\"x\"\"\""]
+            ["", "mar-1", "01012345678", "=A1&\"x\""].map(escape_for_excel),
+            ["", "=\"mar-1\"", "=\"01012345678\"", "=\"=A1&\"\"x\"\"\""]
         );
         let placed = Some(prost_types::Timestamp { seconds: 1_803_870_000, nanos: 5 });
         let order =
@@ -76,6 +76,7 @@ mod tests {
         let card = Voucher { spent_won: 700, used_at: placed, ..Voucher::default() };
         let order = Order { vouchers: vec![card, Voucher::default()], ..order };
         let line = String::from_utf8(encode_rows([to_csv_row(&order)]).expect("written")).expect("UTF-8");
-        assert_eq!(line, "order-1,,,0,completed,0,0,,0,0,2027-03-01 12:00:00,\"박, 매표소\",1,700,\r\n");
+        let expected = r#""=""order-1""",,,0,completed,0,0,,0,0,2027-03-01 12:00:00,"=""박, 매표소""",1,700,"#;
+        assert_eq!(line, format!("{expected}\r\n"));
     }
 }

@@ -200,7 +200,7 @@ async fn messages_are_in_the_persons_language_and_name_the_fields() {
     let page = person.submit(&form(&person, "spring", "id,due\na,2027-03-01 (화) 10:00").await).await;
     let file = result_file(&page);
     assert!(
-        file.contains("행,ID,결과,발송일시,설명") && file.contains("2,a,잘못됨,,\"due: 날짜와 요일이 맞지"),
+        file.contains("행,ID,결과,발송일시,설명") && file.contains(r#"2,"=""a""",잘못됨,,"=""due: 날짜와 요일이 맞지"#),
         "{file}"
     );
 }

@@ -48,6 +48,8 @@ pub const FILES: &[Costly] = &[
     file("csv with a long header", long_header, WORK),
     file("csv with an open quotation mark", open_quote, Some("8 MiB in a row")),
     file("html with a long cell that spans many rows", spans, CELLS),
+    file("html with a long text", long_html_text, Some("8 MiB in a text")),
+    file("html with many attributes", many_html_attributes, None),
     file("html with many tables", many_tables, Some("at most 1000 sheets")),
 ];
 
@@ -230,6 +232,15 @@ fn open_quote(_: usize) -> Vec<u8> {
 
 fn spans(mib: usize) -> Vec<u8> {
     format!("<table><tr><td>id<td>due<tr><td rowspan=65535>{}{}</table>", long(), "<tr><td>x".repeat(100 * mib)).into()
+}
+
+fn long_html_text(_: usize) -> Vec<u8> {
+    format!("<table><tr><td>id<td>due<tr><td>{}</table>", "x".repeat(HUGE)).into()
+}
+
+fn many_html_attributes(mib: usize) -> Vec<u8> {
+    let attributes: String = (0..40_000 * mib).map(|number| format!(" a{number}")).collect();
+    format!("<table><tr><td>id<td>due<tr><td{attributes}>a<td>{DUE}</table>").into()
 }
 
 fn many_tables(mib: usize) -> Vec<u8> {

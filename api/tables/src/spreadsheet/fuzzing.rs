@@ -36,8 +36,7 @@ fn build_file(input: &[u8]) -> Vec<u8> {
     let parts: [&[u8]; 4] = std::array::from_fn(|_| parts.next().unwrap_or_default());
     let [first, second, third, fourth] = &parts.map(String::from_utf8_lossy);
     match kind {
-        // `aliases` would add sheets that share the content of the last one.
-        b'X' => Xlsx { sheets: &[first], styles: second, texts: third, properties: fourth, aliases: 0 }.build(),
+        b'X' => Xlsx { sheets: &[first], styles: second, texts: third, properties: fourth, ..Xlsx::default() }.build(),
         b'O' => ods::build(&[first, second]),
         // The arguments are the styles, the shared texts and the sheet.
         b'B' => xlsb::build(parts[1], parts[2], parts[0]),

@@ -45,7 +45,7 @@ fn xlsx_with(properties: &str, sheets: &[&str]) -> Vec<u8> {
         <numFmt numFmtId="165" formatCode="000\-0000\-0000"/><numFmt numFmtId="166" formatCode="&quot;CP&quot;00"/>
         </numFmts><cellXfs><xf numFmtId="0"/><xf numFmtId="164"/><xf numFmtId="165"/><xf numFmtId="166"/></cellXfs>"#;
     let texts = &format!("<si><t>{}</t></si>", "x".repeat(1 << 20));
-    Xlsx { properties, sheets, styles, texts, aliases: 0 }.build()
+    Xlsx { properties, sheets, styles, texts, ..Xlsx::default() }.build()
 }
 
 /// Returns the content of a sheet with the header and these rows.
@@ -102,6 +102,52 @@ fn the_placeholder_of_a_formula_is_not_its_result() {
     }
     let rows = sheet("<row><c><v>0</v></c><c><f>1+1</f><v>2</v></c></row>");
     assert_eq!(read(xlsx_with(uncalculated, &[&rows])), ["0=2"]);
+}
+
+#[test]
+fn the_zero_of_apache_poi_is_not_a_result() {
+    let file = |application: &str, cell: &str| {
+        let rows = sheet(&format!("<row><c><v>1</v></c>{cell}</row>"));
+        Xlsx { sheets: &[&rows], application, ..Xlsx::default() }.build()
+    };
+    assert_rejected(file("Apache POI", "<c><f>A1</f><v>0.0</v></c>"), "the formula has no result");
+    assert_eq!(read(file("Other", "<c><f>A1</f><v>0.0</v></c>")), ["1=0"]);
+    assert_eq!(read(file("Apache POI", "<c><v>0.0</v></c>")), ["1=0"]);
+    assert_eq!(read(file("Apache POI", "<c><f>A1</f><v>1.0</v></c>")), ["1=1"]);
+}
+
+#[test]
+fn an_xls_column_whose_formulas_all_give_zero_is_rejected() {
+    let file = |last_result: f64| {
+        let formula = |position, result: f64| xls::cell(0x06, position, &result.to_le_bytes());
+        let cells =
+            [xls::row(0, &["id", "value"]), formula((1, 0), 1.0), formula((1, 1), 0.0), formula((2, 1), last_result)];
+        xls::build(&[], 1, &cells.concat())
+    };
+    assert_rejected(file(0.0), "row 2: value: the formula has no result");
+    assert_eq!(read(file(5.0))[..2], ["1=0", "=5"]);
+}
+
+#[test]
+fn xls_and_ods_keep_the_leading_zeros_of_a_format() {
+    let styles = [xls::record(0x41e, &[&[164, 0], &xls::text("00000")]), xls::record(0xe0, &[&[0, 0, 164, 0]])];
+    let cells = [xls::row(0, &["id", "value"]), xls::cell(0x203, (1, 0), &6_236_f64.to_le_bytes())];
+    assert_eq!(read(xls::build(&styles.concat(), 1, &cells.concat()))[0], "06236=");
+    let row = r#"<table-row><table-cell value-type="float" value="21234567"><p>(02) 123-4567</p></table-cell>
+        <table-cell value-type="float" value="0.054"><p>0.05</p></table-cell></table-row>"#;
+    assert_eq!(read(ods(row)), ["(02) 123-4567=0.054"]);
+}
+
+#[test]
+fn exported_texts_are_read_back_unchanged() {
+    use crate::csv_file::{BYTE_ORDER_MARK, encode_rows, escape_for_excel};
+
+    let long = ["\"".repeat(600), "\"&\"🎁".repeat(200)];
+    for text in ["mar-1", "TRUE", "007", "=\"a\"&\"b\"", "두 줄,\n축하", &long[0], &long[1]] {
+        let lines = encode_rows([["id", "value"].map(str::to_owned), ["1", text].map(escape_for_excel)]);
+        assert_eq!(read([BYTE_ORDER_MARK, &lines.expect("written")].concat()), [format!("1={text}")]);
+    }
+    assert_eq!(escape_for_excel(&"x".repeat(256)), format!("=\"{}\"&\"x\"", "x".repeat(255)));
 }
 
 #[test]
@@ -169,6 +215,17 @@ fn a_web_page_is_read_like_a_workbook() {
     assert_eq!(read(noted), ["1=Kim"]);
     assert_rejected("<table><tr><td>id<td>value<tr><td>1", "ends inside a table");
     assert_rejected("<table><tr><td>id<td>value<tr><td>1<td><VIP> Kim</table>", "row 2: a cell has the unknown tag");
+}
+
+#[test]
+fn no_text_of_a_web_page_is_changed_silently() {
+    let page = |cell: &str| format!("<table><tr><td>id<td>value<tr><td>1<td>{cell}</td></table>");
+    assert_eq!(read(page("Ren&eacute;&hearts; &rarr; &#x1F381; &amp;lt;")), ["1=René♥ → 🎁 &lt;"]);
+    assert_eq!(read(page(r#"<a href="?a&copy">a</a><!-- b --><![if c]>d<![endif]>"#)), ["1=ad"]);
+    assert_rejected(page("?a=1&currency=KRW"), "row 2: a cell has an entity without its semicolon");
+    for cell in ["I </3 Mondays", "what <?> is it", "a <?b c?>"] {
+        assert_rejected(page(cell), "row 2: a cell has the unknown tag");
+    }
 }
 
 #[test]

@@ -121,6 +121,7 @@ async fn mistakes_are_named(desk: &Desk) {
         (changed("\n2,", "\n1,"), "row 3, wrong: id: expected another id than that of row 2"),
         (changed("\n2,", "\n1.23457E+11,"), "the spreadsheet rounded them"),
         (changed("2033-03-20", "03/04/2033"), "--date-order"),
+        (changed("15:30", "15:30쯤"), "in place of \"15:30쯤\""),
         (changed("2033-03-20", "2023-03-20"), "the time has passed"),
         (changed("2033-03-20", "2303-03-20"), "more than ten years"),
         (changed("010-2222-3333", "1.02222E+09"), "the spreadsheet rounded them"),
@@ -175,7 +176,8 @@ async fn nothing_happens_twice(desk: &Desk) {
     }
     assert_eq!(
         std::fs::read_to_string(desk.file().with_extension("result.csv")).unwrap(),
-        "\u{feff}row,id,result,due,detail\r\n2,\"=\"\"1\"\"\",existing,2033-02-14 15:30 Asia/Seoul,SCHEDULED\r\n\
+        "\u{feff}row,id,result,due,detail\r\n\
+         2,\"=\"\"1\"\"\",existing,2033-02-14 15:30 Asia/Seoul,\"=\"\"SCHEDULED\"\"\"\r\n\
          3,\"=\"\"2\"\"\",scheduled,2033-03-20 09:00 Asia/Seoul,\r\n"
     );
     assert_eq!(bosingak(&desk.world, &["trigger", "cancel", "1"]).await.code, 0);

@@ -107,7 +107,19 @@ impl CsvRowReader<'_> {
 /// Removes the quotes that the parser leaves: after a space, and in `="0123"`, which exports use to keep leading zeros.
 fn strip_leftover_quotes(cell: &str) -> Cow<'_, str> {
     let inner = cell.strip_prefix("=\"").or_else(|| cell.strip_prefix(" \"")).and_then(|rest| rest.strip_suffix('"'));
-    inner.map_or(cell.into(), |inner| inner.replace("\"\"", "\"").into())
+    let Some(mut rest) = inner else { return cell.into() };
+    let mut text = String::new();
+    while let Some((before, after)) = rest.split_once('"') {
+        text.push_str(before);
+        // A long text is written in pieces, as in `="a"&"b"`.
+        if let Some(next_piece) = after.strip_prefix("&\"") {
+            rest = next_piece;
+        } else {
+            text.push('"');
+            rest = after.strip_prefix('"').unwrap_or(after);
+        }
+    }
+    (text + rest).into()
 }
 
 #[cfg(test)]

@@ -166,7 +166,8 @@ fn cell_text(cell: &BytesStart<'_>, displayed_text: &str) -> String {
             let number = number_text(attribute(cell, "value")?.parse().ok()?);
             // With a format such as 00000 or 000-0000-0000, the number is a postal code or a phone number. The
             // displayed text is then used, because it has the leading zeros.
-            let is_code = displayed_text.replace('-', "").trim_start_matches('0') == number;
+            let is_code =
+                displayed_text.replace('-', "").trim_start_matches('0') == number || has_leading_zero(displayed_text);
             (!is_code).then_some(number)
         }
         "date" => Some(attribute(cell, "date-value")?.trim_end_matches("T00:00:00").replace('T', " ")),
@@ -182,4 +183,10 @@ fn cell_text(cell: &BytesStart<'_>, displayed_text: &str) -> String {
         return displayed_text.to_owned();
     }
     typed_value().unwrap_or_else(|| displayed_text.to_owned())
+}
+
+/// Returns whether a displayed number begins with a zero that its value lacks, as in `(02) 123-4567` or `CP007`.
+fn has_leading_zero(displayed_text: &str) -> bool {
+    let number = displayed_text.trim_start_matches(|c| !matches!(c, '0'..='9' | '.' | ','));
+    matches!(number.as_bytes(), [b'0', b'0'..=b'9', ..])
 }

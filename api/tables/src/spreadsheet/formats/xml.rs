@@ -99,6 +99,6 @@ pub fn attribute<'a>(element: &'a BytesStart<'_>, name: &str) -> Option<Cow<'a, 
 }
 
 /// Resolves character references and the five entities of XML. A text with other entities stays as it is.
-pub fn unescaped(text: &str) -> String {
+fn unescaped(text: &str) -> String {
     quick_xml::escape::unescape(text).map_or_else(|_| text.to_owned(), |text| text.into_owned())
 }

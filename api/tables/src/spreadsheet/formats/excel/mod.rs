@@ -1,9 +1,10 @@
 //! Reads xlsx, xlsb and xls. An error or a warning is a [`LocalizedMessage`], a text in English and Korean.
 //!
 //! `binary` has the parts that xls and xlsb share. `relations` finds the sheets in a zip archive, and `styles` converts
-//! numbers to text.
+//! numbers to text, by the formats that `number_format` parses.
 
 mod binary;
+mod number_format;
 mod relations;
 mod styles;
 pub mod xls;
@@ -30,6 +31,8 @@ struct Workbook {
     /// Whether the program that opens it must calculate its formulas. A library that cannot calculate sets this, and
     /// saves 0 or an empty text in place of each result.
     has_uncalculated_formulas: bool,
+    /// Whether the Java library Apache POI wrote it. Its streaming writer saves `0.0` in place of each result.
+    is_from_apache_poi: bool,
 }
 
 /// A worksheet in the list of a workbook.
@@ -68,6 +71,15 @@ impl Workbook {
         Ok(())
     }
 
+    /// Returns whether the saved value of a formula in an xlsx file may stand for a result that was never calculated.
+    fn is_placeholder_for_result(&self, value: &str) -> bool {
+        match value {
+            "0.0" => self.has_uncalculated_formulas || self.is_from_apache_poi,
+            "0" | "" => self.has_uncalculated_formulas,
+            _ => false,
+        }
+    }
+
     fn put_shared_text(
         &self,
         sheet: &mut Sheet<'_>,
@@ -81,11 +93,10 @@ impl Workbook {
     }
 }
 
-fn ignored_formatting_warning(format: &str) -> LocalizedMessage {
+fn hidden_rows_warning(format: &str) -> LocalizedMessage {
     message!(
-        "in an {format} file, hidden rows are read like all others, and a number that is only formatted as 007 is read \
-         as 7: save it as xlsx if that matters",
-        "{format} 파일은 숨긴 행도 함께 가져오고, 서식으로만 007처럼 보이는 숫자는 7로 읽습니다. 문제가 된다면 xlsx로 저장하세요.",
+        "in an {format} file, hidden rows are read like all others: save it as xlsx to have them listed",
+        "{format} 파일은 숨긴 행도 함께 가져옵니다. 어느 행인지 확인하려면 xlsx로 저장하세요.",
     )
 }
 

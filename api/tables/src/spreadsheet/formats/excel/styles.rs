@@ -8,13 +8,10 @@ use std::collections::BTreeMap;
 use jiff::Span;
 use jiff::civil::date;
 
+use super::number_format::{Meaning, NumberFormat};
 use crate::message::LocalizedMessage;
 use crate::spreadsheet::budget::FileReadBudget;
-use crate::spreadsheet::cell::is_digits;
 
-const PATTERN_CHARS_MAX: usize = 64;
-/// The memory of a format with the longest pattern.
-const FORMAT_BYTES: usize = 128 + PATTERN_CHARS_MAX * size_of::<char>();
 /// The day after 9999-12-31. A larger number is a code in a cell that has a date format by mistake.
 const DAYS_END: f64 = 2_958_466.0;
 const DAY_MILLIS: i64 = 86_400_000;
@@ -32,13 +29,6 @@ pub struct Styles {
     format_and_style_count: usize,
 }
 
-enum NumberFormat {
-    Number,
-    Date,
-    Duration,
-    Code(DigitPattern),
-}
-
 impl Styles {
     pub fn add_number_format(
         &mut self,
@@ -46,8 +36,9 @@ impl Styles {
         format: &str,
         budget: &FileReadBudget,
     ) -> Result<(), LocalizedMessage> {
-        self.charge_entry(FORMAT_BYTES, budget)?;
-        self.formats.insert(id, NumberFormat::parse(format));
+        let format = NumberFormat::parse(format);
+        self.charge_entry(format.memory_bytes_max(), budget)?;
+        self.formats.insert(id, format);
         Ok(())
     }
 
@@ -57,20 +48,22 @@ impl Styles {
         Ok(())
     }
 
-    /// Returns the text of a number, which may be a date or a time.
+    /// Returns the text of a number, which may be a date, a time or a code.
     pub fn format_number_or_date(&self, number: f64, style: u32) -> String {
         let time_text = || format_hh_mm_ss((number * 86_400.0).round() as i64);
-        match self.number_format_of(style) {
-            NumberFormat::Duration => time_text(),
-            NumberFormat::Date if number <= 1.0 => time_text(),
-            NumberFormat::Date => self.date_text(number).unwrap_or_else(|| number_text(number)),
-            NumberFormat::Number | NumberFormat::Code(_) => number_text(number),
+        match self.meaning_of(number, style) {
+            Meaning::Duration => time_text(),
+            Meaning::Date if number <= 1.0 => time_text(),
+            Meaning::Date => self.date_text(number).unwrap_or_else(|| number_text(number)),
+            Meaning::Number | Meaning::Code(_) => {
+                self.format_with_digit_pattern(number, style).unwrap_or_else(|| number_text(number))
+            }
         }
     }
 
     /// Returns the displayed text of a number whose format is a pattern of digits.
     pub fn format_with_digit_pattern(&self, number: f64, style: u32) -> Option<String> {
-        let NumberFormat::Code(pattern) = self.number_format_of(style) else { return None };
+        let Meaning::Code(pattern) = self.meaning_of(number, style) else { return None };
         pattern.apply(&number_text(number))
     }
 
@@ -80,15 +73,18 @@ impl Styles {
         budget.charge_memory(bytes)
     }
 
-    fn number_format_of(&self, style: u32) -> &NumberFormat {
-        let Some(id) = self.format_id_by_style.get(style as usize) else { return &NumberFormat::Number };
+    fn meaning_of(&self, number: f64, style: u32) -> &Meaning {
+        let Some(id) = self.format_id_by_style.get(style as usize) else { return &Meaning::Number };
+        if let Some(format) = self.formats.get(id) {
+            return format.meaning_of(number);
+        }
         // Ids that the workbook does not define are Excel's built-in formats. Those from 27 to 36 and from 50 are East
         // Asian.
-        self.formats.get(id).unwrap_or(match id {
-            14..=22 | 27..=36 | 45 | 47 | 50..=58 => &NumberFormat::Date,
-            46 => &NumberFormat::Duration,
-            _ => &NumberFormat::Number,
-        })
+        match id {
+            14..=22 | 27..=36 | 45 | 47 | 50..=58 => &Meaning::Date,
+            46 => &Meaning::Duration,
+            _ => &Meaning::Number,
+        }
     }
 
     fn date_text(&self, days: f64) -> Option<String> {
@@ -106,85 +102,6 @@ impl Styles {
             (_, 0) => format!("{day} {}", time_text()),
             (_, milli) => format!("{day} {}.{milli:03}", time_text()),
         })
-    }
-}
-
-impl NumberFormat {
-    fn parse(format: &str) -> NumberFormat {
-        if let Some(pattern) = DigitPattern::parse(format) {
-            return NumberFormat::Code(pattern);
-        }
-        let lower = format.to_ascii_lowercase();
-        let mut chars = lower.chars();
-        // Only the first section applies to positive numbers.
-        while let Some(next) = chars.next().filter(|next| *next != ';') {
-            let rest = chars.as_str();
-            match next {
-                '\\' | '_' | '*' => _ = chars.next(),
-                '"' => _ = chars.find(|c| *c == '"'),
-                // Brackets hold a colour, a locale, a condition, or elapsed time as in [hh].
-                '[' => {
-                    let Some((inner, after)) = rest.split_once(']') else { break };
-                    if !inner.is_empty() && ['h', 'm', 's'].iter().any(|unit| inner.chars().all(|c| c == *unit)) {
-                        return NumberFormat::Duration;
-                    }
-                    chars = after.chars();
-                }
-                // The format `General` and an exponent, as in `0.0E+0`, have letters that would otherwise mean a date.
-                'g' if rest.starts_with("eneral") => chars = rest["eneral".len()..].chars(),
-                'e' if rest.starts_with(['+', '-']) => {}
-                // A weekday (`aaa`), or the short form of AM/PM (`A/P`).
-                'a' if rest.starts_with("aa") || rest.starts_with("/p") => return NumberFormat::Date,
-                // The last three are years and names of eras.
-                'y' | 'm' | 'd' | 'h' | 's' | 'b' | 'e' | 'g' => return NumberFormat::Date,
-                _ => {}
-            }
-        }
-        NumberFormat::Number
-    }
-}
-
-/// A number format that shows a code, such as `00000`, `000\-0000\-0000` or `"CP"0000`. `None` is a placeholder for a
-/// digit, and `Some` is a literal character.
-struct DigitPattern(Box<[Option<char>]>);
-
-impl DigitPattern {
-    fn parse(format: &str) -> Option<DigitPattern> {
-        let mut symbols = Vec::new();
-        let mut chars = format.chars();
-        while let Some(next) = chars.next() {
-            match next {
-                '0' => symbols.push(None),
-                '-' | ' ' | ':' => symbols.push(Some(next)),
-                '\\' => symbols.push(Some(chars.next()?)),
-                '"' => symbols.extend(chars.by_ref().take_while(|c| *c != '"').take(PATTERN_CHARS_MAX + 1).map(Some)),
-                // The width of a character as space, for alignment.
-                '_' => _ = chars.next(),
-                // Only the first section applies to positive numbers.
-                ';' => break,
-                _ => return None,
-            }
-            if symbols.len() > PATTERN_CHARS_MAX {
-                return None;
-            }
-        }
-        (symbols.iter().filter(|symbol| symbol.is_none()).count() > 1).then(|| DigitPattern(symbols.into()))
-    }
-
-    fn apply(&self, digits: &str) -> Option<String> {
-        let width = self.0.iter().filter(|symbol| symbol.is_none()).count();
-        let padded = is_digits(digits).then(|| format!("{digits:0>width$}"))?;
-        // The first placeholder also takes the digits that do not fit.
-        let (mut surplus, rest) = padded.split_at(padded.len() - width);
-        let mut rest = rest.chars();
-        let mut text = String::new();
-        for symbol in &self.0 {
-            if symbol.is_none() {
-                text.push_str(std::mem::take(&mut surplus));
-            }
-            text.extend(symbol.or_else(|| rest.next()));
-        }
-        Some(text)
     }
 }
 
@@ -225,6 +142,43 @@ mod tests {
             assert_eq!(text(format, 46_432.75, false), "46432.75", "{format}");
         }
         assert_eq!(text("[hh]:mm", 1.5, false), "36:00:00");
+    }
+
+    #[test]
+    fn letters_beside_an_amount_do_not_make_it_a_date() {
+        for format in ["#,##0 USD", "EUR 0.00", "Rs.0", "0.0 mm", "MMK #,##0", "G/표준", "Standard", "General days"] {
+            assert_eq!(text(format, 45_000.0, false), "45000", "{format}");
+        }
+        for format in ["yyyy-mm-dd hh:mm:ss.000", r"h:m:s\.0", "yyyy-mm-dd hh:00", "m/d", r#"ggge"年"m"月""#] {
+            assert_eq!(text(format, 46_432.75, false), "2027-02-14 18:00:00", "{format}");
+        }
+    }
+
+    #[test]
+    fn leading_zeros_are_kept() {
+        let phone = r"[<=9999999]###\-####;\(0##\)\ ###\-####";
+        for (format, number, expected) in [
+            (phone, 21_234_567.0, "(02) 123-4567"),
+            (phone, 311_234_567.0, "(031) 123-4567"),
+            (phone, 1_234_567.0, "1234567"),
+            ("0##-####-####", 1_012_345_678.0, "010-1234-5678"),
+            ("\"010-\"####-####", 12_345_678.0, "010-1234-5678"),
+            (r#""0"General"#, 6_236.0, "06236"),
+            (r"\00", 6_236.0, "06236"),
+            ("[Blue][$-412]00000", 6_236.0, "06236"),
+            ("(000)", 0.0, "(000)"),
+            ("00:00", 930.0, "09:30"),
+            ("000.00", 7.5, "007.50"),
+            ("000.00", 7.125, "007.125"),
+            ("0,000", 5.0, "0005"),
+            (r#"0,000"원""#, 4_500.0, "4500"),
+            (r#"#,##0"원""#, 5.0, "5"),
+            ("0.00", 7.0, "7"),
+            ("00%", 1.0, "1"),
+            ("00,", 5.0, "5"),
+        ] {
+            assert_eq!(text(format, number, false), expected, "{format}");
+        }
     }
 
     #[test]

@@ -1,15 +1,17 @@
 //! Reads xls: one stream of binary records (MS-XLS) in a compound file. Files of Excel 5 and 95 differ only in how
 //! their texts are encoded.
 
+use std::collections::BTreeSet;
 use std::io::{self, Cursor, Read};
 use std::sync::Arc;
 
 use encoding_rs::Encoding;
 
 use super::binary::{FieldReader, cell_error_text, record_too_short_error, utf16_text, utf16_units};
-use super::{Workbook, boolean_text, ignored_formatting_warning};
+use super::{Workbook, boolean_text, hidden_rows_warning};
 use crate::message::LocalizedMessage;
 use crate::spreadsheet::budget::FileReadBudget;
+use crate::spreadsheet::cell::UNCALCULATED_FORMULA_TEXT;
 use crate::spreadsheet::formats::chooser::BestSheetChooser;
 use crate::spreadsheet::formats::{damaged_file_error, password_error};
 use crate::spreadsheet::shared_texts::SharedTexts;
@@ -54,11 +56,17 @@ pub fn read(bytes: &[u8], chooser: &mut BestSheetChooser<'_>) -> Result<(), Loca
     let (workbook, text_encoding) = read_workbook(&stream, chooser.budget)?;
     // `offset` is the start of the sheet's records in the stream.
     workbook.read_sheets(chooser, |offset, sheet| {
-        sheet.warnings.push(ignored_formatting_warning("xls"));
+        sheet.warnings.push(hidden_rows_warning("xls"));
         let records = stream.get(offset..).ok_or_else(record_too_short_error)?;
-        for CellRecord { row, column, offset } in find_cells(records, sheet)? {
+        let cells = find_cells(records, sheet)?;
+        let calculated_columns = find_calculated_columns(records, &cells)?;
+        for CellRecord { row, column, offset } in cells {
             let record = Record::parse_first(&records[offset as usize..])?;
-            put_cells(record, (row.into(), column.into()), &workbook, text_encoding, sheet)?;
+            if record.kind == FORMULA && !calculated_columns.contains(&column) {
+                sheet.put_cell(row.into(), column.into(), UNCALCULATED_FORMULA_TEXT)?;
+            } else {
+                put_cells(record, (row.into(), column.into()), &workbook, text_encoding, sheet)?;
+            }
         }
         Ok(())
     })
@@ -208,6 +216,22 @@ fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<CellRecord>, 
     sheet.budget.charge_cpu_work(size_of_val(&cell_records[..]))?;
     cell_records.sort_unstable_by_key(|cell| (cell.row, cell.offset));
     Ok(cell_records)
+}
+
+/// Returns the columns in which a formula has another result than 0. Apache POI saves 0 for every formula that it has
+/// not calculated, and nothing else in the file shows that.
+fn find_calculated_columns(records: &[u8], cells: &[CellRecord]) -> Result<BTreeSet<u16>, LocalizedMessage> {
+    let mut columns = BTreeSet::new();
+    for cell in cells {
+        let mut record = Record::parse_first(&records[cell.offset as usize..])?;
+        if record.kind == FORMULA {
+            let _position_and_style = record.fields.bytes(6)?;
+            if record.fields.array::<8>()? != [0; 8] {
+                columns.insert(cell.column);
+            }
+        }
+    }
+    Ok(columns)
 }
 
 fn put_cells(

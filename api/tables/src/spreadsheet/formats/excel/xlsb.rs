@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::binary::{FieldReader, cell_error_text, utf16_text, utf16_units};
 use super::relations::Relations;
 use super::styles::Styles;
-use super::{Workbook, boolean_text, ignored_formatting_warning};
+use super::{Workbook, boolean_text, hidden_rows_warning};
 use crate::message::LocalizedMessage;
 use crate::spreadsheet::budget::check_buffered_item_size;
 use crate::spreadsheet::formats::archive::{Archive, read_error_message};
@@ -120,7 +120,7 @@ fn read_sheet(
     workbook: &Workbook,
     sheet: &mut Sheet<'_>,
 ) -> Result<(), LocalizedMessage> {
-    sheet.warnings.push(ignored_formatting_warning("xlsb"));
+    sheet.warnings.push(hidden_rows_warning("xlsb"));
     let mut row = 0;
     let mut next_column = 0;
     let mut is_in_cells = false;
