@@ -37,6 +37,17 @@ pub fn normalize_phone_in_cell(input: &str) -> Option<String> {
     })
 }
 
+/// Returns whether a normalized number is Korean and not a mobile number, such as a landline or a virtual number. It
+/// cannot be relied on to receive messages. Foreign numbers are not classified.
+pub fn is_korean_non_mobile(phone: &str) -> bool {
+    // 011 and 016 to 019 are the former prefixes of mobile numbers.
+    const MOBILE_PREFIXES: [&str; 6] = ["10", "11", "16", "17", "18", "19"];
+    let Some(national) = phone.strip_prefix("+82") else { return false };
+    let has_mobile_prefix = MOBILE_PREFIXES.iter().any(|prefix| national.starts_with(prefix));
+    // Business numbers such as 1688-1234 begin with the same digits, but are shorter.
+    !has_mobile_prefix || !(9..=10).contains(&national.len())
+}
+
 /// Normalizes an e-mail address, and removes `mailto:`. Returns `None` for a doubled, leading or trailing dot, which is
 /// a typing error. Empty input stays empty.
 pub fn normalize_email(input: &str) -> Option<String> {

@@ -100,6 +100,18 @@ fn a_day_is_never_guessed() {
 }
 
 #[test]
+fn korean_numbers_are_mobile_or_not() {
+    let is_non_mobile = |given| contact::is_korean_non_mobile(&contact::normalize_phone(given).expect(given));
+    for given in ["02-123-4567", "+82 31 123 4567", "070-1234-5678", "0507-1234-5678", "080-123-4567", "+82 1688 1234"]
+    {
+        assert!(is_non_mobile(given), "{given}");
+    }
+    for given in ["010-1234-5678", "+82 010 1234 5678", "011-123-4567", "+1 212 555 0100", "+81 3 1234 5678", ""] {
+        assert!(!is_non_mobile(given), "{given}");
+    }
+}
+
+#[test]
 fn the_leading_zero_of_a_mobile_number_is_restored() {
     for given in
         ["010-1234-5678", "1012345678", "1012345678.0", "1,012,345,678", "10-1234-5678", "821012345678", "'01012345678"]

@@ -18,8 +18,8 @@ pub struct GiftView {
     /// The current time, for texts such as "3 days left".
     pub now: i64,
     pub product: ProductView,
-    /// The name that the sender gave: up to [`crate::NAME_CHARS_MAX`] characters, possibly empty. Only the recipient
-    /// sees it.
+    /// The name of the sender, or of the holder who transferred the gift: up to [`crate::NAME_CHARS_MAX`] characters,
+    /// possibly empty. Only the recipient sees it.
     pub sender_name: String,
     /// The sender's first name for the link preview, which a whole chat room may see. With `None`, the preview has no
     /// name. It is not derived from `sender_name`, because a first name cannot be reliably extracted from a full name.

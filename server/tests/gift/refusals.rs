@@ -16,6 +16,10 @@ async fn invalid_reservations_are_rejected() {
         ("product_id", gift::ReserveRequest { product_id: String::new(), ..reservation("x") }),
         ("sender.id", gift::ReserveRequest { sender: Some(party("", "김", "010-1111-2222")), ..reservation("x") }),
         ("recipient.phone", gift::ReserveRequest { recipient: Some(party("", "이", "12")), ..reservation("x") }),
+        (
+            "recipient.phone",
+            gift::ReserveRequest { recipient: Some(party("", "이", "02-123-4567")), ..reservation("x") },
+        ),
         ("message", gift::ReserveRequest { message: long, ..reservation("x") }),
         ("send", gift::ReserveRequest { send: None, ..reservation("x") }),
         ("send.local.date_time", gift::ReserveRequest { send: Some(on("2027-02-30")), ..reservation("x") }),

@@ -167,6 +167,9 @@ async fn a_recipient_transfers_a_gift_once() {
         to: Some(party("", "박광화", "010-5555-6666")),
         ..Default::default()
     };
+    let landline = gift::TransferGiftRequest { to: Some(party("", "박광화", "02-123-4567")), ..transfer.clone() };
+    let rejection = within(world.gifts().transfer_gift(landline)).await.expect_err("a landline");
+    assert!(rejection.message().contains("to.phone"), "{rejection:?}");
     within(world.gifts().transfer_gift(transfer.clone())).await.expect("passed on");
     crate::support::until(async || world.news("g-5").contains(&News::Arrived).then_some(())).await;
     let new = world.token("g-5");
@@ -176,6 +179,13 @@ async fn a_recipient_transfers_a_gift_once() {
     assert_eq!(reason(world.gifts().transfer_gift(transfer.clone()).await).1, "STALE_LINK");
     let opened = within(world.gifts().open_gift(open(&new))).await.expect("opened").into_inner();
     assert!(!opened.code.is_empty() && opened.code != seen_code);
+    let accept = gift::AcceptGiftRequest { token: new.clone(), nonce: opened.nonce.clone(), ..Default::default() };
+    let accepted = within(world.gifts().accept_gift(accept)).await.expect("accepted").into_inner();
+    for view in [opened.gift.clone(), accepted.gift] {
+        let view = view.expect("a gift");
+        assert_eq!((view.message.as_str(), view.sender.expect("a giver").name.as_str()), ("", "이종각"));
+    }
+    assert_ne!(world.get("g-5").await.message, "", "the sender still reads it");
     let to = Some(party("", "최흥인", "010-7777-8888"));
     let second = gift::TransferGiftRequest { token: new, nonce: opened.nonce, to, ..transfer };
     assert_eq!(reason(world.gifts().transfer_gift(second).await).1, "TOO_LATE");

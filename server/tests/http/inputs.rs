@@ -31,7 +31,7 @@ async fn a_gift_is_stored_in_one_form() {
     let (_world, http) = World::start().await.with_http().await;
     let (phone, long) = ("+821012345678", format!("{}\n", "가".repeat(48)).repeat(10) + &"나".repeat(10));
     let rows = [
-        ("/recipient/phone", json!("0507-1234-5678"), "+8250712345678"),
+        ("/sender/phone", json!("0507-1234-5678"), "+8250712345678"),
         ("/recipient/phone", json!("\u{202d}010-1234-5678\u{202c}"), phone),
         ("/recipient/phone", json!("010\u{a0}1234\u{2011}5678\r\n"), phone),
         ("/sender/phone", json!("０１０－１２３４－５６７８"), phone),
@@ -333,7 +333,9 @@ async fn links_forms_and_codes_are_read_as_they_were_copied() {
     }
     for (name, contact, status) in [
         ("하나", "０１０－５５５５－６６６６", 200),
-        ("하나", "\u{202d}0507-1234-5678", 200),
+        ("하나", "\u{202d}010-1234-5678", 200),
+        ("하나", "0507-1234-5678", 422),
+        ("하나", "02-123-4567", 422),
         (&nfd(&"각".repeat(60)), "hana＠example.com", 200),
         ("하나", "hana..park@example.com", 422),
         ("하나", "010-1234-567", 422),

@@ -188,6 +188,7 @@ async fn a_gift_is_opened_accepted_transferred_and_used() {
         .expect("its end")
         .0;
     assert!(!shown.shows("/transfer"), "once: {shown:?}");
+    assert!(shown.shows("이종각") && !shown.shows("김보신") && !shown.shows("밸런타인데이"), "{shown:?}");
     let redeem =
         proto::gift::v1::RedeemGiftRequest { code: code.into(), shop: "종로점".into(), ..Default::default() };
     within(world.gifts().redeem_gift(redeem)).await.expect("used");

@@ -124,6 +124,15 @@ impl<'a> RowCells<'a> {
         phone.unwrap_or_default()
     }
 
+    /// Like [`read_phone`](Self::read_phone), for a number that must receive a gift.
+    pub fn read_mobile_phone(&mut self, field: Field) -> String {
+        let phone = self.read_phone(field);
+        let expected =
+            message!("a mobile number such as 010-1234-5678", "010-1234-5678 형식의 휴대전화 번호를 입력하세요.");
+        self.record_unexpected_value_unless(!input::contact::is_korean_non_mobile(&phone), field, expected);
+        phone
+    }
+
     /// Like [`read_phone`](Self::read_phone), for a number to which Bosingak sends nothing. One without a known E.164
     /// form, such as `1588-1234`, stays as it was typed.
     pub(super) fn read_phone_for_payload(&mut self, field: Field) -> String {

@@ -56,7 +56,7 @@ impl RowKind for GiftImport {
         };
         let recipient = Party {
             name: cells.read_person_name(Field::RecipientName),
-            phone: cells.read_phone(Field::RecipientPhone),
+            phone: cells.read_mobile_phone(Field::RecipientPhone),
             email: cells.read_email(Field::RecipientEmail),
             time_zone: due.and_then(|due| due.zoned_time.time_zone().iana_name()).unwrap_or_default().to_owned(),
             language: read_language(cells),

@@ -164,5 +164,10 @@ scheduler::define_apply_rules! {
         TicketsWaitForShowDay,
         /// A notification has a key that survives a restore, and names the period that a restore has lost.
         KeyNotifications,
+        /// A transferred gift keeps the name of its former holder while it can be used. Notifications to the new holder
+        /// have that name instead of the sender's.
+        NameFormerHolder,
+        /// A payment lists its completed partial refunds.
+        ListPartialRefunds,
     }
 }

@@ -5,6 +5,7 @@ use scheduler::domain::DomainError;
 
 use super::message_key::{self, Occasion};
 use super::record::Gift;
+use crate::base::apply_rules::ApplyRule;
 use crate::notification::{self, Channel, Notice, NotificationKind, Party};
 
 /// Schedules the notification of a step in the gift's life, for now. Returns false if none will be sent, for example
@@ -49,6 +50,9 @@ pub(super) fn schedule_with_adjusted_channels(
     });
     let mut notice = build_notice(erased_copy.as_deref().unwrap_or(gift), kind, adjust_channels);
     message_key::add_to(cx, &mut notice, gift, occasion)?;
+    if kind.is_for_recipient() && cx.has(ApplyRule::NameFormerHolder) {
+        gift.giver_name().clone_into(&mut notice.sender_name);
+    }
     notification::schedule(cx, &notice)
 }
 

@@ -10,6 +10,7 @@ use super::{
     Accept, Gift, GiftSecrets, Party, State, Transfer, add_history_event, change_state, notify,
     require_for_update_by_secret, save, validate,
 };
+use crate::base::apply_rules::ApplyRule;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::keys;
 use crate::notification::NotificationKind;
@@ -55,6 +56,9 @@ pub(crate) fn transfer(cx: &mut Context, command: Transfer) -> Result<CommandOut
     validate::check_party("to", &recipient)?;
     if recipient.gift_delivery_channels().is_empty() {
         return Err(Refusal::invalid("to", "a phone number, a Kakao id or an e-mail address").into());
+    }
+    if cx.has(ApplyRule::NameFormerHolder) && !gift.recipient_erased {
+        gift.transferred_by = gift.recipient().name.clone();
     }
     change_holder(cx, &mut gift, recipient, command.secrets)?;
     gift.transferred = true;

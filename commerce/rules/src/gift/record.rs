@@ -274,6 +274,10 @@ pub struct Gift {
     /// Present if the gift was redeemed or returned at feature level 5 or later.
     #[prost(message, optional, boxed, tag = "70")]
     pub redemption: Option<Box<Redemption>>,
+    /// The name of the holder who transferred the gift, while the gift can be used. Empty if that holder was erased.
+    /// Stored from feature level 8 on.
+    #[prost(string, tag = "80")]
+    pub transferred_by: String,
 }
 
 impl Gift {
@@ -285,6 +289,16 @@ impl Gift {
     /// Returns the recipient.
     pub fn recipient(&self) -> &Party {
         self.recipient.as_ref().unwrap_or(&EMPTY_PARTY)
+    }
+
+    /// Returns the name of the person from whom the current holder has the gift. It may be empty.
+    pub fn giver_name(&self) -> &str {
+        if self.transferred { &self.transferred_by } else { &self.sender().name }
+    }
+
+    /// Returns the message that the current holder may read. The sender wrote it only for the first recipient.
+    pub fn message_for_holder(&self) -> &str {
+        if self.transferred { "" } else { &self.message }
     }
 
     /// Returns the product as it was at the reservation.

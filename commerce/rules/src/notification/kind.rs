@@ -42,6 +42,11 @@ impl NotificationKind {
         matches!(self, NotificationKind::PassOn | NotificationKind::Arrived | NotificationKind::ExpiresSoon)
     }
 
+    /// Returns whether the notification goes to a gift's recipient.
+    pub(crate) fn is_for_recipient(self) -> bool {
+        matches!(self, NotificationKind::Arrived | NotificationKind::ExpiresSoon | NotificationKind::Withdrawn)
+    }
+
     /// Returns whether the notification delivers the link for the first time, so that the gift cannot be opened without
     /// it.
     pub(crate) fn is_first_link_delivery(self) -> bool {

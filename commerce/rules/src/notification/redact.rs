@@ -18,6 +18,8 @@ pub(crate) struct CurrentPersonalData<'a> {
     pub gift_id: &'a str,
     pub sender: &'a Party,
     pub recipient: &'a Party,
+    /// The name that notifications to the recipient have instead of the sender's, if the gift was transferred.
+    pub transferred_by: Option<&'a str>,
     /// The gift's reason for a failure or review. It may be a provider's error, which can contain personal data.
     pub failure_reason: &'a str,
 }
@@ -109,6 +111,7 @@ fn redact_masked_fields(notification: &mut Notification, addressee: &Party) {
 
 fn redact_notice(mut notice: Notice, current: &CurrentPersonalData<'_>) -> Notice {
     let is_for_operators = notice.to.is_none();
+    let is_for_recipient = notice.news().is_for_recipient();
     #[rustfmt::skip]
     let Notice {
         sender_name, recipient_name, reason,
@@ -118,7 +121,15 @@ fn redact_notice(mut notice: Notice, current: &CurrentPersonalData<'_>) -> Notic
         gift: _, news: _, channels: _, product: _, brand: _, price_won: _, send_at: _, expires_at: _, shop: _,
         terminal: _, until: _, holder: _, withdrawn: _, message_key: _, lost_period: _,
     } = &mut notice;
-    sender_name.clone_from(&current.sender.name);
+    match current.transferred_by {
+        // The name is never added, because the notification may be for a recipient from before the transfer.
+        Some(former_holder) if is_for_recipient => {
+            if sender_name != former_holder {
+                sender_name.clear();
+            }
+        }
+        _ => sender_name.clone_from(&current.sender.name),
+    }
     // The text would be untrue with the name of another recipient.
     if *recipient_name != current.recipient.name {
         recipient_name.clear();

@@ -14,7 +14,7 @@ use scheduler::command::run_codec::{self, Success};
 use scheduler::command::{CommandKind as Asked, CompleteRun, Fail};
 use scheduler::lane::{Class, Generation, LaneId, Position};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_7};
 
 use crate::world::*;
 
@@ -176,8 +176,10 @@ fn an_erased_recipient_goes_as_soon_as_the_gift_cannot_be_used() {
 fn a_replaced_recipient_is_gone_without_an_erasure() {
     let mut world = busy(FEATURE_LEVEL);
     transfer(&mut world);
-    assert_gone(&world, &bob());
+    assert_eq!(traces(&world, &bob()), [bob().name], "the new holder sees who has transferred the gift");
     assert_eq!((traces(&world, &ann()).len(), traces(&world, &eve()).len()), (6, 6));
+    redeem(&mut world);
+    assert_gone(&world, &bob());
 
     let mut world = World::default();
     pay(&mut world, "g1", ann(), bob());
@@ -186,6 +188,44 @@ fn a_replaced_recipient_is_gone_without_an_erasure() {
         .expect("edited");
     assert_gone(&world, &bob());
     assert_eq!(world.told(), [NotificationKind::Reserved]);
+}
+
+/// Returns the names from which the waiting notifications to eve say that the gift comes.
+fn givers_in_notices_to_eve(world: &mut World) -> Vec<String> {
+    world.news().into_iter().filter(|notice| notice.to == Some(eve())).map(|notice| notice.sender_name).collect()
+}
+
+#[test]
+fn a_new_holder_gets_the_name_of_the_former_one_and_nothing_of_the_sender() {
+    let mut world = busy(FEATURE_LEVEL);
+    transfer(&mut world);
+    let gift = world.gift("g1");
+    assert_eq!((gift.giver_name(), gift.message_for_holder(), gift.message.as_str()), ("bob님", "", MESSAGE));
+    assert_eq!(givers_in_notices_to_eve(&mut world), ["bob님"]);
+    erase(&mut world, &PersonIdentifier::Id(ann().id));
+    assert_eq!(givers_in_notices_to_eve(&mut world), ["bob님"]);
+}
+
+#[test]
+fn a_transfer_of_level_7_names_no_giver() {
+    let mut world = busy(LEVEL_0_7);
+    transfer(&mut world);
+    assert_gone(&world, &bob());
+    assert_eq!(givers_in_notices_to_eve(&mut world), ["ann님"], "level 7 keeps its rules");
+    world.told();
+    world.level = FEATURE_LEVEL;
+    let gift = world.gift("g1");
+    assert_eq!((gift.giver_name(), gift.message_for_holder()), ("", ""));
+    assert_eq!(resend(&mut world).notice().sender_name, "");
+}
+
+#[test]
+fn an_erased_holder_transfers_a_gift_without_a_name() {
+    let mut world = busy(FEATURE_LEVEL);
+    erase(&mut world, &PersonIdentifier::Phone(bob().phone));
+    transfer(&mut world);
+    assert_gone(&world, &bob());
+    assert_eq!(givers_in_notices_to_eve(&mut world), [""]);
 }
 
 #[test]

@@ -93,6 +93,7 @@ fn gift() -> Gift {
         recent_resend_times: Vec::new(),
         has_link_arrived: false,
         redemption: None,
+        transferred_by: String::new(),
     }
 }
 

@@ -168,6 +168,7 @@ fn stored_bytes_are_unchanged() {
             }),
         ),
         ("gift-erased", stored::encode(&Gift { sender_erased: true, ..Gift::default() })),
+        ("gift-transferred-by", stored::encode(&Gift { transferred_by: "민지".into(), ..Gift::default() })),
         ("audit-entry", stored::encode(&entry)),
         (
             "audit-command",

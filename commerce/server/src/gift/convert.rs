@@ -43,8 +43,10 @@ pub(crate) fn gift_to_proto(gift: Gift) -> v1::Gift {
 }
 
 /// Returns the recipient's view of a gift, which omits all contact details, the events and the details of failures.
+/// After a transfer, it has nothing of the sender.
 pub(crate) fn recipient_view(gift: Gift) -> v1::Gift {
-    let name = gift.sender().name.clone();
+    let name = gift.giver_name().to_owned();
+    let message = gift.message_for_holder().to_owned();
     let recipient = gift.recipient().clone();
     let mut view = gift_to_proto(gift);
     view.sender = Some(v1::Party { name, ..v1::Party::default() });
@@ -54,6 +56,7 @@ pub(crate) fn recipient_view(gift: Gift) -> v1::Gift {
         language: recipient.language,
         ..v1::Party::default()
     });
+    view.message = message;
     view.events.clear();
     view.trouble.clear();
     view.send_at_local = None;

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use commerce_rules::gift::{NAME_CHARS_MAX, Party, is_e164_phone, is_email, is_push_token};
+use commerce_rules::gift::{NAME_CHARS_MAX, Party, is_e164_phone, is_email, is_push_token, normalized_phone};
+use input::contact::is_korean_non_mobile;
 use input::text::fold_lookalikes_and_trim;
 use input::time::DEFAULT_ZONE;
 use node::time::zones::TimeZones;
@@ -14,6 +15,9 @@ use parking_lot::RwLock;
 use proto::gift::v1;
 
 const DEFAULT_LANGUAGE: &str = "ko";
+/// The error for a recipient's number that cannot receive the gift.
+pub(super) const EXPECTED_MOBILE: &str =
+    "expected a Korean mobile number such as 010-1234-5678, or a foreign number with + and its country code";
 
 /// A map from the ids of KakaoTalk users to the addresses that messages are sent to. It is cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -118,9 +122,16 @@ pub(crate) fn check_and_normalize_party(
     party
 }
 
-/// Applies the changes in `given` to a stored person. Empty fields keep their values, except that all addresses are
-/// replaced together. A new phone number means a different person, whose gift must not fall back to the old e-mail
-/// address.
+/// Rejects a recipient's number that cannot receive messages. A sender may have such a number, as a company often does.
+pub(super) fn check_recipient_phone(v: &mut Violations, field: &str, recipient: &Party) {
+    if is_korean_non_mobile(&recipient.phone) {
+        v.push(&format!("{field}.phone"), EXPECTED_MOBILE);
+    }
+}
+
+/// Applies the changes in `given` to a stored recipient. Empty fields keep their values, except that all addresses
+/// are replaced together. A new phone number means a different person, whose gift must not fall back to the old
+/// e-mail address.
 pub(crate) fn merge_party_changes(
     v: &mut Violations,
     field: &str,
@@ -149,6 +160,9 @@ pub(crate) fn merge_party_changes(
     };
     let party = check_and_normalize_party(v, field, given, zones, directory);
     // Unchanged addresses are not validated again, because they may predate the current rules.
+    if party.phone != normalized_phone(&stored.phone) {
+        check_recipient_phone(v, field, &party);
+    }
     let party = if keeps_addresses {
         Party { phone: stored.phone, email: stored.email, push_token: stored.push_token, ..party }
     } else {
@@ -177,10 +191,11 @@ pub(crate) enum Contact {
     Email(String),
 }
 
-/// Parses a phone number or an e-mail address. Returns `None` if the input is neither.
+/// Parses a recipient's mobile number or e-mail address. Returns `None` if the input is neither.
 pub(crate) fn parse_contact(text: &str) -> Option<Contact> {
     let email = normalize_email(text).filter(|email| !email.is_empty()).map(Contact::Email);
-    email.or_else(|| normalize_phone(text).filter(|phone| !phone.is_empty()).map(Contact::Phone))
+    let phone = normalize_phone(text).filter(|phone| !phone.is_empty() && !is_korean_non_mobile(phone));
+    email.or(phone.map(Contact::Phone))
 }
 
 /// Converts a person to the protocol's type.
@@ -233,7 +248,7 @@ mod tests {
     fn one_line_is_a_phone_number_or_an_address() {
         assert_eq!(parse_contact("010-5555-6666"), Some(Contact::Phone("+821055556666".into())));
         assert_eq!(parse_contact("kim@example.com"), Some(Contact::Email("kim@example.com".into())));
-        for neither in ["", "12", "kim", "@", "010-1234-5678@", "+"] {
+        for neither in ["", "12", "kim", "@", "010-1234-5678@", "+", "02-123-4567"] {
             assert_eq!(parse_contact(neither), None, "{neither}");
         }
     }
@@ -307,6 +322,18 @@ mod tests {
             &KakaoDirectory::default(),
         );
         assert_eq!(v.into_result(party).expect("allowed").email, stored.email);
+    }
+
+    #[test]
+    fn an_edit_keeps_a_stored_landline_and_rejects_a_new_one() {
+        let is_allowed = |phone: &str| {
+            let stored = Party { phone: "+8221234567".into(), ..Party::default() };
+            let given = v1::Party { phone: phone.into(), ..v1::Party::default() };
+            let mut v = Violations::new();
+            merge_party_changes(&mut v, "recipient", given, stored, &TimeZones::bundled(), &KakaoDirectory::default());
+            v.into_result(()).is_ok()
+        };
+        assert_eq!(["", "+8221234567", "010-1234-5678", "02-765-4321"].map(is_allowed), [true, true, true, false]);
     }
 
     #[test]

@@ -96,13 +96,15 @@ impl LeaderHandler<v1::TransferGiftRequest> for GiftHandler {
         let vault = self.node.require_commerce_vault()?;
         let token = link::parse_token(vault, namespace, &message.token)?;
         let to = Violations::run_checks(|v| {
-            people::check_and_normalize_party(
+            let to = people::check_and_normalize_party(
                 v,
                 "to",
                 message.to.unwrap_or_default(),
                 self.node.time_zones(),
                 &self.kakao_address_directory,
-            )
+            );
+            people::check_recipient_phone(v, "to", &to);
+            to
         })?;
         let gift = self.read_as_holder(partition, namespace, &token, &message.nonce).await?;
         if have_common_address(&to, gift.recipient()) {

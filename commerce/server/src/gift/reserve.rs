@@ -47,6 +47,7 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
             self.node.time_zones(),
             &self.kakao_address_directory,
         );
+        people::check_recipient_phone(&mut v, "recipient", &recipient);
         let greeting = v.check_and_normalize_multiline("message", &message.message, gift::MESSAGE_CHARS_MAX);
         let (send_at, send_at_local) =
             convert::resolve_send_time(&mut v, message.send.clone(), &recipient.time_zone, self.node.time_zones());

@@ -23,7 +23,7 @@ impl LeaderHandler<v1::ResendGiftRequest> for GiftHandler {
         let phone = match people::parse_contact(&message.phone) {
             _ if message.phone.is_empty() => None,
             Some(people::Contact::Phone(phone)) => Some(phone),
-            _ => return Err(Error::invalid("phone", "expected a Korean number, or one with + and its country code")),
+            _ => return Err(Error::invalid("phone", people::EXPECTED_MOBILE)),
         };
         let command = support_command(SupportAction::Resend(()), message.gift_id, &message.request_id)?;
         let corrected = phone.is_some();

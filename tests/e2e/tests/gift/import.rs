@@ -199,6 +199,7 @@ async fn gifts_are_paid_once(desk: &Desk) {
     for (from, to, cause) in [
         ("4,500", "4,000", "coffee costs 4,500 won"),
         ("never-paid", one.as_str(), "a payment that no other row has"),
+        ("010-2222-4444", "02-123-4567", "a mobile number"),
         ("010-2222-4444", "", "a phone number, or an e-mail address"),
         (day.to_string().as_str(), "2020-01-01", "10 minutes to 366 days"),
     ] {

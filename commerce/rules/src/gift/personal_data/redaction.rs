@@ -85,7 +85,7 @@ impl Gift {
         let Gift {
             send_progress: sending, trouble, needs_review: attention,
             // Overwritten by the methods above, and when the gift is saved.
-            sender: _, recipient: _, message: _, events: _, reservation_fingerprint: _,
+            sender: _, recipient: _, message: _, events: _, reservation_fingerprint: _, transferred_by: _,
             // No personal data.
             id: _, product: _, send_at: _, send_at_local: _, state: _, secrets: _, expires_at: _, remind_at: _, transferred: _,
             recent_requests: _, version: _, created_generation: _, created_at: _, send_trigger_id: _, reminder_or_expiry_trigger_id: _, holder_number: _,
@@ -140,7 +140,17 @@ fn remove_erased_people_before_level_4(cx: &mut Context, gift: &mut Gift) -> Res
     notification::erase_addressees_before_level_4(cx, &gift.id)
 }
 
-/// Gives a gift another recipient. Nothing of the former one stays.
+/// Removes the name of the holder who transferred a gift, once the gift can no longer be used. An erased recipient's
+/// name goes at the same point, so an erasure need not search for this one. The caller writes the gift.
+pub(crate) fn remove_former_holder_if_unusable(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+    if !gift.transferred_by.is_empty() && gift.is_unusable() {
+        gift.transferred_by.clear();
+        redact_related_rows(cx, gift)?;
+    }
+    Ok(())
+}
+
+/// Gives a gift another recipient, and removes the former one.
 pub(crate) fn replace_and_erase_former_recipient(
     cx: &mut Context,
     gift: &mut Gift,
@@ -219,10 +229,12 @@ fn redact_related_rows(cx: &mut Context, gift: &Gift) -> Result<bool, DomainErro
         NotificationKind::Withdrawn => notification.holder_number != gift.holder_number && !gift.recipient_erased,
         _ => false,
     };
+    let names_former_holder = gift.transferred && cx.has(ApplyRule::NameFormerHolder);
     let current = CurrentPersonalData {
         gift_id: &gift.id,
         sender: gift.sender(),
         recipient: gift.recipient(),
+        transferred_by: names_former_holder.then_some(gift.transferred_by.as_str()),
         failure_reason: &gift.trouble,
     };
     let mut has_changed = notification::redact(cx, &current, must_still_be_sent)?;

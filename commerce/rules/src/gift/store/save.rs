@@ -26,6 +26,7 @@ pub(crate) fn save_keeping_version(cx: &mut Context, gift: &mut Gift) -> Result<
         }
         redaction::remove_erased_people(cx, gift)?;
     }
+    redaction::remove_former_holder_if_unusable(cx, gift)?;
     seller_events::schedule_change_event(cx, gift)?;
     let key = keys::gift(cx.namespace(), &gift.id);
     cx.put(&key, gift)?;

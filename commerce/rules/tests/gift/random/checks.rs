@@ -30,6 +30,14 @@ impl Run {
                 assert!(gift.expires_at >= gift.send_at + 30 * DAY, "{gift:?}");
                 case.expires_at = gift.expires_at;
             }
+            if let Some(name) = &mut case.transferred_by {
+                // The name does not come back with the return of a used gift.
+                if !gift.state().is_held_by_recipient() {
+                    name.clear();
+                }
+                assert_eq!((gift.giver_name(), gift.message_for_holder()), (name.as_str(), ""), "{}", gift.id);
+                self.reached.extend((!name.is_empty()).then_some("a named former holder"));
+            }
             links_work(&self.world, gift, case);
             nothing_is_sent_twice(&gift.id, case);
         }
@@ -63,6 +71,7 @@ impl Run {
             let needs_recipient = !(case.is_recipient_erased && is_void || case.is_sender_erased && gift.has_ended());
             needed.extend(markers(&case.sender).into_iter().filter(|_| needs_sender));
             needed.extend(markers(&case.recipient).into_iter().filter(|_| needs_recipient));
+            needed.extend(case.transferred_by.clone());
             let needs_text = needs_sender && needs_recipient && !(case.is_former_recipient_erased && is_void);
             needed.extend(needs_text.then(|| case.text.clone()));
             self.reached.extend((is_held && !needs_sender).then_some("an erased sender of a held gift"));

@@ -9,7 +9,7 @@ use commerce_rules::product::PutProduct;
 use commerce_rules::shop::{AddTerminal, CountAttempt, ForgetAttempt, PutShop, RevokeTerminal, UnlockTerminal};
 use domain::BusinessCommand;
 use scheduler::command::LocalTime;
-use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
+use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5, LEVEL_0_8};
 
 use super::model::{Case, Holder};
 use super::run::Run;
@@ -138,7 +138,10 @@ impl Run {
         assert_eq!(is_transferred, is_usable && !gift.transferred && !to.gift_delivery_channels().is_empty());
         if is_transferred {
             let level = self.world.level;
-            self.case(&gift.id).hand_over(to, draw, level);
+            let case = self.case(&gift.id);
+            let is_named = level >= LEVEL_0_8 && !case.is_recipient_erased;
+            case.transferred_by = Some(if is_named { case.recipient.name.clone() } else { String::new() });
+            case.hand_over(to, draw, level);
         }
     }
 

@@ -54,8 +54,9 @@ const ACTIONS: &[(u64, Action)] = &[
 ];
 
 /// The rare situations that the runs must reach, so that the checks about them are not idle.
-const SITUATIONS: [&str; 7] = [
+const SITUATIONS: [&str; 8] = [
     "a returned gift",
+    "a named former holder",
     "a redirect",
     "a failed message after the arrival",
     "a withdrawal",

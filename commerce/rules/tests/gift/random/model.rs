@@ -12,6 +12,8 @@ pub struct Case {
     pub sender: Party,
     pub recipient: Party,
     pub text: String,
+    /// Present after a transfer: the name that the new holder sees, which may be empty.
+    pub transferred_by: Option<String>,
     pub is_sender_erased: bool,
     pub is_recipient_erased: bool,
     pub is_former_recipient_erased: bool,

@@ -190,14 +190,14 @@ pub async fn change_form(cx: &Cx) -> ScreenResult {
     ))
 }
 
-/// Reads the field `phone`, and returns the number in E.164.
+/// Reads a recipient's mobile number from the field `phone`, and returns it in E.164.
 pub fn required_phone(cx: &Cx) -> Result<String, Error> {
     let expected = cx.t(
-        "010-1234-5678처럼 입력하세요. 해외 번호는 +와 국가 번호로 시작합니다.",
-        "Enter a number such as 010-1234-5678. A foreign number begins with + and its country code.",
+        "010-1234-5678 같은 휴대전화 번호를 입력하세요. 해외 번호는 +와 국가 번호로 시작합니다.",
+        "Enter a mobile number such as 010-1234-5678. A foreign number begins with + and its country code.",
     );
     let phone = input::contact::normalize_phone(&cx.read_required_text("phone")?)
-        .filter(|phone| (9..=16).contains(&phone.len()));
+        .filter(|phone| (9..=16).contains(&phone.len()) && !input::contact::is_korean_non_mobile(phone));
     phone.ok_or_else(|| Error::invalid("phone", expected).translated())
 }
 
