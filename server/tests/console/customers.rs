@@ -205,6 +205,7 @@ async fn forms_are_safe_to_repeat_and_keep_the_changes_of_colleagues() {
         async |phone| open("gift-change?id=coffee-1&action=correct").await.with("phone", phone).with("reason", "typo");
     let (first, second) = (correct("010-7777-0001").await, correct("010-7777-0002").await);
     kim.submit(&first.clone().with("phone", "7777")).await.assert_shows(&["such as 010-1234-5678"], &["expected"]);
+    kim.submit(&first.clone().with("phone", "02-123-4567")).await.assert_shows(&["Enter a mobile number"], &[]);
     for form in [first.clone(), elsewhere(&first)] {
         kim.submit(&form).await.assert_shows(&["The number is corrected"], &[]);
     }
@@ -237,4 +238,54 @@ async fn forms_are_safe_to_repeat_and_keep_the_changes_of_colleagues() {
     assert_eq!(shop.api("GET sales/spring/orders/order-1", Null).await["vouchers"][0]["holderId"], "friend");
     let refused = shop.person("support").await.open("order-cancel?sale=spring&id=order-1&quote=yes&lang=ko").await;
     refused.assert_shows(&["다른 사용자에게 양도"], &["voucher"]);
+}
+
+/// Starts a shop with the paid order `order-1` of three coupons for 12,000 won each. Returns the order too.
+async fn with_three_coupons() -> (Shop, serde_json::Value) {
+    let shop = Shop::start().await;
+    shop.world.work().await;
+    let mut sale = crate::sale::open(10);
+    sale["items"][0]["userLimit"] = json!(3);
+    sale["items"][0]["priceWon"] = json!(12_000);
+    shop.api("PUT sales/spring", sale).await;
+    shop.api("POST sales/spring/orders", json!({ "id": "order-1", "itemId": "coupon", "userId": "park", "units": 3 }))
+        .await;
+    let payment = json!({ "paymentKey": "key-of-spring=order-1", "amountWon": 36_000 });
+    let paid = shop.api("POST sales/spring/orders/order-1/pay", payment).await;
+    (shop, paid["order"].clone())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_voucher_of_a_searched_code_is_marked_and_selected() {
+    let (shop, order) = with_three_coupons().await;
+    let code = order["vouchers"][1]["code"].as_str().expect("a code");
+    let kim = shop.person("support").await;
+    let page = kim.open(search(&kim, code).await.href("spring=order-1")).await;
+    page.assert_shows(&["2 · searched code"], &["1 · searched code", "3 · searched code", code]);
+    let form = kim.open(page.href("Reissue or pass on")).await.post_form("order-reissue");
+    assert_eq!(form.value("voucher"), "2");
+
+    // Without a search, and if the code's voucher cannot be reissued, the person must choose.
+    shop.api("POST sales/spring/orders/order-1/cancel", json!({ "vouchers": [2] })).await;
+    for url in ["order-reissue?sale=spring&id=order-1", page.href("Reissue or pass on")] {
+        let form = kim.open(url).await.post_form("order-reissue");
+        assert_eq!(form.value("voucher"), "");
+        assert_eq!(kim.submit(&form.with("reason", "leaked")).await.status, 400);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_timeline_shows_each_refund() {
+    let (shop, _) = with_three_coupons().await;
+    for number in [1, 2] {
+        shop.api("POST sales/spring/orders/order-1/cancel", json!({ "vouchers": [number] })).await;
+        crate::support::until(async || {
+            let payment = shop.api("GET payments/spring=order-1", Null).await;
+            (payment["refundedWon"] == number * 12_000).then_some(())
+        })
+        .await;
+    }
+    let page = shop.person("support").await.open("order?sale=spring&id=order-1").await;
+    let text: String = page.text.split_whitespace().collect();
+    assert_eq!((text.matches("Refund12,000").count(), text.contains("Refund24,000")), (2, false), "{}", page.text);
 }

@@ -37,7 +37,8 @@ pub(crate) use dead_letters::handle_dead_letter;
 pub(crate) use hooks::{PaymentAnswer, PaymentHooks};
 pub use list::{list, list_possibly_unknown};
 pub use record::{
-    PayWork, Payment, PaymentAuthorization, PaymentState, RefundObstacle, RefundState, RefundWork, WALLET_PROVIDER,
+    CompletedRefund, PayWork, Payment, PaymentAuthorization, PaymentState, RefundObstacle, RefundState, RefundWork,
+    WALLET_PROVIDER,
 };
 pub(crate) use refund::{REFUND_REVIEW_REASONS, request_full_refund, request_partial_refund, settle_refund};
 pub use refund::{RefundOutcome, SettleRefund};

@@ -12,6 +12,9 @@ pub const WALLET_PROVIDER: &str = "wallet";
 /// The start of the error with which Toss Payments rejects every partial refund of a payment.
 const PARTIAL_REFUND_REJECTED: &str = "NOT_ALLOWED_PARTIAL_REFUND:";
 
+/// The most partial refunds that a payment lists. When the list is full, the oldest is dropped.
+const LISTED_REFUNDS_MAX: usize = 50;
+
 /// The state of a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
@@ -74,6 +77,16 @@ pub enum RefundObstacle {
     WholeOnly,
     /// The provider's deadline for refunds has passed.
     DeadlinePassed,
+}
+
+/// A refund that the payer has received.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct CompletedRefund {
+    /// The time at which it completed, in replicated time.
+    #[prost(uint64, tag = "1")]
+    pub at: u64,
+    #[prost(uint64, tag = "2")]
+    pub won: u64,
 }
 
 /// A payment.
@@ -152,6 +165,9 @@ pub struct Payment {
     /// True if an operator has recorded a refund by other means. Recorded from feature level 4 on.
     #[prost(bool, tag = "25")]
     pub refunded_manually: bool,
+    /// The newest completed partial refunds, oldest first. Recorded from feature level 8 on.
+    #[prost(message, repeated, tag = "26")]
+    pub partial_refunds: Vec<CompletedRefund>,
 }
 
 impl Payment {
@@ -172,6 +188,25 @@ impl Payment {
         } else {
             self.partially_refunded_won
         }
+    }
+
+    /// Returns the completed refunds whose times and amounts are known, oldest first. [`Self::refunded_won`] may
+    /// include earlier ones.
+    pub fn completed_refunds(&self) -> Vec<CompletedRefund> {
+        // A full refund is not in the list, and neither is a partial one from before feature level 8. The summary of a
+        // deleted payment lacks the amount of its newest partial refund.
+        if self.partial_refunds.is_empty() && self.refund() == RefundState::Done && self.newest_refund_won() > 0 {
+            return vec![CompletedRefund { at: self.refunded_at, won: self.newest_refund_won() }];
+        }
+        self.partial_refunds.clone()
+    }
+
+    /// Adds the partial refund that has just completed to the list.
+    pub(super) fn list_newest_partial_refund(&mut self) {
+        if self.partial_refunds.len() >= LISTED_REFUNDS_MAX {
+            self.partial_refunds.remove(0);
+        }
+        self.partial_refunds.push(CompletedRefund { at: self.refunded_at, won: self.partial_refund_won });
     }
 
     /// Returns the sum of the refunds that are owed and not complete.

@@ -176,6 +176,9 @@ pub(crate) fn settle_refund<O: PaymentHooks>(
                 payment.newest_refund_won(),
             )?;
             payment.partially_refunded_won += payment.partial_refund_won;
+            if payment.partial_refund_number != 0 && cx.has(ApplyRule::ListPartialRefunds) {
+                payment.list_newest_partial_refund();
+            }
             match payment.queued_refund_won {
                 0 => save(cx, &payment)?,
                 _ => schedule_next_part(cx, &mut payment)?,

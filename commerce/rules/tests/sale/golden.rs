@@ -387,6 +387,8 @@ fn money(golden: &mut Golden) {
     );
     let repeated = Payment { is_confirmation_repeated: true, refunded_manually: true, ..Default::default() };
     record(golden, "payment-confirmed-again", repeated);
+    let partial_refunds = vec![commerce_rules::payment::CompletedRefund { at: 1, won: 2 }];
+    record(golden, "payment-with-partial-refunds", Payment { partial_refunds, ..Default::default() });
     message(
         golden,
         "settle-uncaptured",

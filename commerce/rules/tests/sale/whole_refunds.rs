@@ -9,7 +9,7 @@ use commerce_rules::payment::{
 use commerce_rules::sale::{self, CancelOrder, Item, OrderState, PlaceOrder};
 use commerce_rules::triggers::Purpose;
 use scheduler::time::Timestamp;
-use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_7};
 
 use crate::adjustments::refund;
 use crate::paid::{pay, product};
@@ -78,6 +78,32 @@ fn the_whole_is_refunded_whether_the_part_fails_before_or_after_the_rest_is_owed
         }
         assert_is_refunded_at_once(&mut world, 2_000);
     }
+}
+
+#[test]
+fn each_refund_is_listed_and_level_7_knows_only_the_newest() {
+    for (level, unlisted) in [(FEATURE_LEVEL, 0), (LEVEL_0_7, 1)] {
+        let mut world = paid_at(level, false, 0);
+        let mut expected = Vec::new();
+        for request in 1..=2 {
+            world.now += 1_000;
+            cancel(&mut world, some(1, request)).expect("cancelled");
+            provider(&mut world, Done);
+            expected.push(payment::CompletedRefund { at: payment(&world).refunded_at, won: 1_000 });
+        }
+        assert_eq!(payment(&world).completed_refunds(), expected[unlisted..]);
+    }
+}
+
+#[test]
+fn a_payment_lists_only_its_newest_refunds() {
+    let mut world = paid_at(FEATURE_LEVEL, false, 0);
+    for won in 1..=51 {
+        refund(&mut world, won.into(), won).expect("granted");
+        provider(&mut world, Done);
+    }
+    let listed = payment(&world).completed_refunds();
+    assert_eq!(Vec::from_iter(listed.iter().map(|refund| refund.won)), Vec::from_iter(2..=51));
 }
 
 #[test]

@@ -1,11 +1,15 @@
 //! Converts payments and ledger reports to the public protocol.
 
 use commerce_rules::ledger::{DayReport, Report};
-use commerce_rules::payment::{Payment, PaymentState, RefundState};
+use commerce_rules::payment::{CompletedRefund, Payment, PaymentState, RefundState};
 use proto::payment::v1;
 
 use super::deadline::with_refund_deadline_filled_in;
 use crate::times::optional_proto_time;
+
+fn refund_to_proto(refund: CompletedRefund) -> v1::CompletedRefund {
+    v1::CompletedRefund { at: optional_proto_time(refund.at), amount_won: refund.won }
+}
 
 pub(crate) fn payment_to_proto(payment: Payment) -> v1::Payment {
     let payment = with_refund_deadline_filled_in(payment);
@@ -24,6 +28,7 @@ pub(crate) fn payment_to_proto(payment: Payment) -> v1::Payment {
         captured_at: optional_proto_time(payment.captured_at),
         refunded_at: optional_proto_time(payment.refunded_at),
         refunded_won: payment.refunded_won(),
+        completed_refunds: payment.completed_refunds().into_iter().map(refund_to_proto).collect(),
         // `owed_won` is the refund that is in progress or has failed. `owed_next_won` is requested after that one.
         owed_won: payment.total_owed_refund_won().saturating_sub(payment.queued_refund_won),
         owed_next_won: payment.queued_refund_won,

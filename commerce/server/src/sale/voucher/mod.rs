@@ -55,6 +55,7 @@ impl SaleHandler {
             item_id: item.id,
             item_name: item.name,
             order_id: order.id,
+            number: answer.voucher_index + 1,
         })
     }
 

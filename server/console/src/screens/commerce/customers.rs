@@ -58,7 +58,7 @@ pub async fn search(cx: &Cx) -> ScreenResult {
     sections.push(Section::new(cx.t("선물", "Gifts"), vec![gift_table(cx, &results.gifts)]));
     // Only the search for gifts has further pages.
     if !cx.has_non_empty_param("page") {
-        sections.push(Section::new(cx.t("주문", "Orders"), vec![order_table(cx, &results.orders, no_orders)]));
+        sections.push(Section::new(cx.t("주문", "Orders"), vec![order_table(cx, &results, no_orders)]));
     }
     // The section that is marked as the form's result gets the focus.
     sections[0].is_result = true;
@@ -132,7 +132,7 @@ fn gift_row(cx: &Cx, gift: &Gift) -> [Cell; 6] {
     ]
 }
 
-fn order_table(cx: &Cx, orders: &[Order], empty_text: &'static str) -> Block {
+fn order_table(cx: &Cx, results: &SearchResults, empty_text: &'static str) -> Block {
     let headers = [
         "ID",
         cx.t("상태", "State"),
@@ -141,16 +141,16 @@ fn order_table(cx: &Cx, orders: &[Order], empty_text: &'static str) -> Block {
         cx.t("수량", "Units"),
         cx.t("금액", "Price"),
     ];
-    Block::table(cx.t("주문", "Orders"), headers, orders.iter().map(|order| order_row(cx, order)), empty_text)
+    let rows = results.orders.iter().map(|order| order_row(cx, order, results.matched_voucher));
+    Block::table(cx.t("주문", "Orders"), headers, rows, empty_text)
 }
 
-fn order_row(cx: &Cx, order: &Order) -> [Cell; 6] {
+fn order_row(cx: &Cx, order: &Order, matched_voucher: Option<u32>) -> [Cell; 6] {
+    let matched = matched_voucher.map(|number| number.to_string());
+    let mut params = vec![("sale", order.sale_id.as_str()), ("id", order.id.as_str())];
+    params.extend(matched.as_deref().map(|number| ("matched", number)));
     // `SALE=ORDER` identifies an order across all sales.
-    let id = cx.linked_id_cell(
-        &format!("{}={}", order.sale_id, order.id),
-        "order",
-        &[("sale", &order.sale_id), ("id", &order.id)],
-    );
+    let id = cx.linked_id_cell(&format!("{}={}", order.sale_id, order.id), "order", &params);
     [
         id,
         cx.state_badge(order.state()),

@@ -15,7 +15,8 @@ use crate::calls::none_if_not_found;
 use crate::context::Cx;
 use crate::view::{Block, Cell, Input, Link, Notice, Page, ScreenResult, Section, Tone};
 
-const ORDER_PARAMS: &[&str] = &["sale", "id"];
+/// `matched` is the number of the voucher whose code a search has found. The code itself never gets into a URL.
+const ORDER_PARAMS: &[&str] = &["sale", "id", "matched"];
 
 fn get_request(cx: &Cx) -> GetOrderRequest {
     GetOrderRequest { sale_id: cx.param("sale").into(), order_id: cx.param("id").into(), ..Default::default() }
@@ -91,7 +92,10 @@ fn voucher_section(cx: &Cx, order: &Order) -> Section {
             if voucher.value_won > 0 { cx.format_won(voucher.balance_won) } else { voucher.seat.clone() };
         let used = format!("{} {}", cx.format_time(voucher.used_at), voucher.shop).trim().to_owned();
         [
-            Cell::text(number.to_string()),
+            match match_mark(cx, number) {
+                Some(mark) => Cell::Badge(Tone::Warning, format!("{number} · {mark}")),
+                None => Cell::text(number.to_string()),
+            },
             cx.state_badge(voucher.state()),
             Cell::NoWrap(seat_or_balance),
             match voucher.expires_at {
@@ -120,6 +124,20 @@ fn voucher_section(cx: &Cx, order: &Order) -> Section {
     Section::new(title, vec![table])
 }
 
+/// Returns the text that marks a voucher, if a search has found its code.
+fn match_mark(cx: &Cx, number: u32) -> Option<&'static str> {
+    (cx.param("matched") == number.to_string()).then(|| cx.t("검색한 코드", "searched code"))
+}
+
+/// Returns the text with which a form offers a voucher.
+fn voucher_label(cx: &Cx, number: u32, voucher: &Voucher, detail: &str) -> String {
+    let label = format!("{number}. {} {detail}", voucher.seat);
+    match match_mark(cx, number) {
+        Some(mark) => format!("{label} · {mark}"),
+        None => label,
+    }
+}
+
 fn holder_user_id<'a>(order: &'a Order, voucher: &'a Voucher) -> &'a str {
     if voucher.holder_id.is_empty() { &order.user_id } else { &voucher.holder_id }
 }
@@ -135,15 +153,25 @@ fn can_be_reissued(voucher: &Voucher) -> bool {
 pub async fn reissue_form(cx: &Cx) -> ScreenResult {
     let order = get_order(cx).await?;
     let choice = |(number, voucher): (u32, &Voucher)| {
-        (number.to_string(), format!("{number}. {} {}", voucher.seat, holder_user_id(&order, voucher)))
+        (number.to_string(), voucher_label(cx, number, voucher, holder_user_id(&order, voucher)))
     };
-    let choices: Vec<_> =
+    let mut choices: Vec<_> =
         (1..).zip(&order.vouchers).filter(|(_, candidate)| can_be_reissued(candidate)).map(choice).collect();
     if choices.is_empty() {
         // The order has changed since the link was shown.
         return Ok(page(cx).await?.into());
     }
-    let voucher = cx.field("voucher", cx.t("이용권", "Voucher")).with_input_type(Input::Select(choices));
+    // A browser selects the first option by default, so that must not be a voucher that the person may not mean.
+    let matched = cx.param("matched");
+    let is_choice_clear = match matched {
+        "" => choices.len() == 1,
+        _ => choices.iter().any(|(number, _)| number == matched),
+    };
+    if !is_choice_clear {
+        choices.insert(0, (String::new(), cx.t("선택하세요", "Choose one").to_owned()));
+    }
+    let voucher = cx.field_with_default("voucher", cx.t("이용권", "Voucher"), matched);
+    let voucher = voucher.with_input_type(Input::Select(choices)).required();
     let user = cx
         .field("user_id", cx.t("새 소유자의 사용자 ID", "User id of the new holder"))
         .hint(cx.t("비워 두면 코드만 바뀝니다.", "Leave it empty to replace only the code."));
@@ -210,7 +238,7 @@ fn chosen_voucher_numbers(cx: &Cx) -> Vec<u32> {
 pub async fn cancel_form(cx: &Cx) -> ScreenResult {
     let order = get_order(cx).await?;
     let unit = |(number, voucher): (u32, &Voucher)| {
-        let label = format!("{number}. {} {}", voucher.seat, cx.state_name(voucher.state()));
+        let label = voucher_label(cx, number, voucher, cx.state_name(voucher.state()));
         (voucher.state() != VoucherState::Revoked).then(|| cx.checkbox("unit", &number.to_string(), label))
     };
     let in_full = cx.checkbox(

@@ -24,6 +24,8 @@ const GIFT_LINK_TOKEN_CHARS: usize = 24;
 pub struct SearchResults {
     pub gifts: Vec<Gift>,
     pub orders: Vec<Order>,
+    /// If the text is the code of a voucher, the number of that voucher in the only order.
+    pub matched_voucher: Option<u32>,
     /// A list had further pages, or the time ran out.
     pub is_partial: bool,
     /// The page token with which the search for a phone number or an e-mail address continues.
@@ -103,6 +105,7 @@ impl<'a> Search<'a> {
             requests.push(FindGiftsRequest { code: code.clone(), ..Default::default() });
             let voucher = self.call_or_empty(GetVoucherRequest { code, ..Default::default() }).await?;
             self.add_order(&voucher.sale_id, &voucher.order_id).await?;
+            self.results.matched_voucher = Some(voucher.number).filter(|number| *number > 0);
         }
         for request in requests {
             let gifts = self.call_or_empty(request).await?.gifts;

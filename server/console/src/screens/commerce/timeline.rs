@@ -16,7 +16,7 @@ pub fn section(cx: &Cx, mut events: Vec<TimelineEvent>, payment: Option<&Payment
         // The sort is stable. So among events of the same time, this puts the payment after the first event, and before
         // those that the payment has caused.
         events.insert(events.len().min(1), (payment.captured_at, cx.badge(Tone::Good, "결제", "Payment"), details));
-        events.push((payment.refunded_at, cx.badge(Tone::Good, "환불", "Refund"), cx.format_won(payment.refunded_won)));
+        events.extend(refund_events(cx, payment));
     }
     events.retain(|(at, ..)| at.is_some());
     events.sort_by_key(|(at, ..)| from_proto_time(*at));
@@ -24,6 +24,22 @@ pub fn section(cx: &Cx, mut events: Vec<TimelineEvent>, payment: Option<&Payment
     let title = cx.t("이력", "Timeline");
     let headers = [cx.t("시각", "Time"), cx.t("구분", "Event"), cx.t("내용", "Details")];
     Section::new(title, vec![Block::table(title, headers, rows, cx.t("이력이 없습니다.", "There are no events."))])
+}
+
+/// Returns an event for each refund. Those that the payment does not list share one.
+fn refund_events(cx: &Cx, payment: &Payment) -> Vec<TimelineEvent> {
+    let refunds = &payment.completed_refunds;
+    let mut events = Vec::new();
+    let listed_won: u64 = refunds.iter().map(|refund| refund.amount_won).sum();
+    if payment.refunded_won > listed_won {
+        let at = refunds.first().map_or(payment.refunded_at, |oldest| oldest.at);
+        let sum = cx.format_won(payment.refunded_won - listed_won);
+        events.push((at, cx.badge(Tone::Good, "이전 환불", "Earlier refunds"), tr!(cx, "합계 {sum}", "{sum} in all")));
+    }
+    for refund in refunds {
+        events.push((refund.at, cx.badge(Tone::Good, "환불", "Refund"), cx.format_won(refund.amount_won)));
+    }
+    events
 }
 
 /// Returns the payment method. Toss Payments names it in Korean.

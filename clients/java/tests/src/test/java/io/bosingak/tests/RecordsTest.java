@@ -62,7 +62,7 @@ class RecordsTest {
             Map.entry(Gift.Reserved.class, "receipt"),
             Map.entry(Order.class, "attention events givenBy"),
             Map.entry(Order.Result.class, "receipt"),
-            Map.entry(Payment.class, "orderId paymentKey refundedAt refundedManually"),
+            Map.entry(Payment.class, "completedRefunds orderId paymentKey refundedAt refundedManually"),
             Map.entry(Place.class, "availability earliestReturn free held priority saleOpensAt saleTitle"),
             Map.entry(Receipt.class, "firedIndex timing"),
             Map.entry(Sale.class, "closesAtLocal keepDays line opensAtLocal unknownPayments unknownSince warnings"),
