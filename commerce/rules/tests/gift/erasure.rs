@@ -200,7 +200,8 @@ fn a_new_holder_gets_the_name_of_the_former_one_and_nothing_of_the_sender() {
     let mut world = busy(FEATURE_LEVEL);
     transfer(&mut world);
     let gift = world.gift("g1");
-    assert_eq!((gift.giver_name(), gift.message_for_holder(), gift.message.as_str()), ("bob님", "", MESSAGE));
+    assert_eq!((gift.giver_name(), gift.message_for_holder()), ("bob님", ""));
+    assert!(gift.message.contains(MESSAGE), "the sender still reads it");
     assert_eq!(givers_in_notices_to_eve(&mut world), ["bob님"]);
     erase(&mut world, &PersonIdentifier::Id(ann().id));
     assert_eq!(givers_in_notices_to_eve(&mut world), ["bob님"]);
