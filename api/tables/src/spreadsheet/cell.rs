@@ -105,8 +105,12 @@ pub fn parse_date_and_time(given: &str, order: Option<DateOrder>) -> Result<(Dat
         date_formats::parse_date_and_time(&text, order),
         compact.and_then(|(day, time)| Some((day, with_colons(time)?))),
     ) {
-        (Err(Error::Unreadable | Error::UnreadableTime(_)), Some((day, time))) => {
+        (Err(Error::Unreadable), Some((day, time))) => {
             date_formats::parse_date_and_time(&format!("{day} {time}"), order)
+        }
+        // The first error quotes the time as it was written.
+        (Err(error @ Error::UnreadableTime(_)), Some((day, time))) => {
+            date_formats::parse_date_and_time(&format!("{day} {time}"), order).or(Err(error))
         }
         (result, _) => result,
     }
@@ -166,6 +170,8 @@ mod tests {
                 "{text}"
             );
         }
+        let unknown_zone = parse_date_and_time("Mon Mar 01 09:30:00 PST 2027", None);
+        assert_eq!(unknown_zone, Err(Error::UnreadableTime("09:30:00 pst".into())));
         let minutes = ["0930", "093000", "930", "0960"].map(|text| parse_time_of_day(text).map(|time| time.as_mins()));
         assert_eq!(minutes, [Some(570), Some(570), None, None]);
     }
