@@ -32,7 +32,7 @@ fn only_the_owner_can_read_the_result_of_an_import() {
 fn only_the_owner_can_read_an_export_of_orders() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("orders.csv");
-    let mut export = bosingak(&["order", "export", "noon"]);
+    let mut export = bosingak(&["order", "export", "noon", "--reason", "settlement"]);
     let output = export.stdout(create_readable_file(&path)).output().expect("it starts");
     assert_eq!(mode_of(&path), 0o600, "{output:?}");
 }
