@@ -84,7 +84,7 @@ PANELS: list[dict[str, Any]] = [
         "Orders, by state",
         "short",
         """The number of orders in each state. Normally, pending orders are completed within minutes. Many failed orders
-        mean that payments are declined or users abandon them: run `bosingak order list --sale SALE`.""",
+        mean that payments are declined or users abandon them: run `bosingak order list --sale SALE --reason TEXT`.""",
         query(f"sum by (sale, state) (bosingak_sale_orders{{{NODES}}})", "{{sale}} {{state}}"),
         width=12,
     ),
