@@ -301,7 +301,15 @@ async fn done(
             };
             Ok(Some(any("bosingak.payment.v1.PaymentOutcome", &outcome)))
         }
-        "payment.refund-part" => Err("this executor makes no partial refunds".to_owned()),
+        "payment.refund-part" => {
+            let payment::RefundWork { payment, part, .. } = payment::RefundWork::decode(payload).expect("work");
+            if script.lock().whole_only.contains(&payment) {
+                return Err("this executor makes no partial refunds".to_owned());
+            }
+            let kind = payment::refund_outcome::Kind::Done.into();
+            let outcome = payment::RefundOutcome { payment, part, kind, ..Default::default() };
+            Ok(Some(any("bosingak.payment.v1.RefundOutcome", &outcome)))
+        }
         "payment.refund" => {
             let work = payment::RefundWork::decode(payload).expect("work");
             let mut script = script.lock();

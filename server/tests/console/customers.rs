@@ -277,6 +277,7 @@ async fn the_voucher_of_a_searched_code_is_marked_and_selected() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_timeline_shows_each_refund() {
     let (shop, _) = with_three_coupons().await;
+    shop.world.work_on("payment.refund-part").await;
     for number in [1, 2] {
         shop.api("POST sales/spring/orders/order-1/cancel", json!({ "vouchers": [number] })).await;
         crate::support::until(async || {
