@@ -46,21 +46,41 @@ pub fn install_panic_alert_hook() {
 
 #[cfg(test)]
 mod tests {
-    use std::any::type_name;
+    use std::any::{type_name, type_name_of_val};
 
     use super::*;
 
-    /// Fails if a layer gets a library name without the prefix: its errors would silently raise no alert.
+    /// A log target is a module path, like the name of a type. A renamed crate would silently raise no alert.
     #[test]
     fn errors_of_every_layer_raise_alerts() {
-        for path in [
+        for target in [
+            type_name::<raft::LogConfig>(),
+            type_name::<raft::fitness::FitnessMonitor>(),
             type_name::<node::Node>(),
             type_name::<rpc::gateway::Gateway>(),
             type_name::<scheduling::Scheduling>(),
             type_name::<commerce::Commerce>(),
+            type_name_of_val(&console::router),
+            module_path!(),
+            "server::audit",
+            "bosingakd",
+            "bosingakd_next::program",
         ] {
-            assert!(is_alerting_crate(path), "{path}");
+            assert!(is_alerting_crate(target), "{target}");
         }
-        assert!(!is_alerting_crate("openraft::core"));
+    }
+
+    #[test]
+    fn errors_of_other_crates_raise_no_alerts() {
+        for target in [
+            type_name::<scheduler::domain::NoDomain>(),
+            type_name::<domain::SchedulingBusinesses>(),
+            type_name::<commerce_rules::AllBusinesses>(),
+            "openraft::core",
+            "console_subscriber",
+            "nodes::store",
+        ] {
+            assert!(!is_alerting_crate(target), "{target}");
+        }
     }
 }

@@ -46,3 +46,50 @@ impl GlobalOptions {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::any::type_name;
+
+    use clap::{Args, Command, FromArgMatches};
+    use tracing::Level;
+    use tracing_subscriber::filter::Targets;
+
+    use super::*;
+
+    fn filter_of(arguments: &[&str]) -> Targets {
+        let command = GlobalOptions::augment_args(Command::new("bosingak").no_binary_name(true));
+        let options = GlobalOptions::from_arg_matches(&command.get_matches_from(arguments)).expect("valid options");
+        options.log_filter().parse().expect("a filter")
+    }
+
+    /// A log target is a module path, like the name of a type. A filter would silently miss a module that has moved.
+    #[test]
+    fn only_the_running_executor_logs_information_by_default() {
+        let filter = filter_of(&[]);
+        assert!(filter.would_enable(type_name::<executor::Executor>(), &Level::INFO));
+        for target in [
+            type_name::<executor::handlers::Exec>(),
+            type_name::<executor::business::Services>(),
+            type_name::<client::Client>(),
+        ] {
+            assert!(!filter.would_enable(target, &Level::INFO), "{target}");
+        }
+    }
+
+    #[test]
+    fn verbose_shows_the_details_of_the_client_and_of_every_part_of_an_executor() {
+        let filter = filter_of(&["--verbose"]);
+        for target in [
+            type_name::<client::Client>(),
+            type_name::<executor::Executor>(),
+            type_name::<executor::Reloader>(),
+            type_name::<executor::handlers::Exec>(),
+            type_name::<executor::business::Services>(),
+            type_name::<executor::providers::toss::Toss>(),
+        ] {
+            assert!(filter.would_enable(target, &Level::DEBUG), "{target}");
+        }
+        assert!(!filter.would_enable("h2::codec", &Level::DEBUG));
+    }
+}

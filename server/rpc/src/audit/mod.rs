@@ -270,3 +270,14 @@ pub fn outcome_of_call<T>(answer: &Result<T, Error>) -> String {
 fn outcome_of_status(status: &Status) -> String {
     node::wire::status::reason_of(status).unwrap_or_else(|| format!("{:?}", status.code()).to_uppercase())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_target_is_the_one_in_the_manual() {
+        let page = include_str!("../../../../docs/operations/api-keys.md");
+        assert!(page.contains(&format!("`{LOG_TARGET}`")));
+    }
+}
