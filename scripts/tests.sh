@@ -323,9 +323,9 @@ test_slow() {
 # Checks the documentation of the product's crates, not that of the test tools.
 rustdoc() {
     local manifest excluded=()
-    for manifest in tests/*/Cargo.toml {demos,loadtest}/Cargo.toml; do
+    for manifest in tests/{,support/}*/Cargo.toml {demos,loadtest}/Cargo.toml; do
         # These two stay, so that rustdoc reuses the dependencies that clippy has checked.
-        [[ $manifest != tests/features/* && $manifest != tests/golden/* ]] || continue
+        [[ $manifest != tests/support/features/* && $manifest != tests/support/golden/* ]] || continue
         excluded+=(--exclude "$(sed -n 's/^name = "\(.*\)"/\1/p' "$manifest" | head -n 1)")
     done
     RUSTDOCFLAGS="-D warnings" cargo doc --workspace "${TEST_FEATURES[@]}" "${excluded[@]}" \

@@ -26,70 +26,41 @@
 //!
 //! Both are on by default. A worker that has only its own handlers, or those of [`handlers`], needs neither.
 //!
-//! - `commerce`: [`business`], [`providers`] and [`metrics`].
-//! - `cli`: the flags in [`options`], [`Reloader`], and the program `bosingak-executor`. It includes `commerce`.
+//! - `commerce`: the modules `business`, `providers` and `metrics`.
+//! - `cli`: the flags in [`options`], `Reloader`, and the program `bosingak-executor`. It includes `commerce`.
 //!
 //! # Invariants
 //!
 //! - The crate uses only the public protocol. It depends on neither the server, Raft nor RocksDB.
-//! - [`engine::Engine`] makes every decision about streams, credit, leases and reports. It has no clock, I/O or task,
-//!   so the simulation runs the same code.
-//! - A lease is renewed while its handler runs. The handler is dropped at its time limit, before the end of a lease
-//!   that could not be renewed, or when the server revokes the lease.
-//! - One executor does not start a trigger again until its earlier handler has ended, or has been abandoned and logged.
-//! - A shutdown reports every job that it stops, and such a job does not lose an attempt.
-//! - A report is kept, and resent on every new stream, until the server has returned a final result for it.
-//! - Within a shard, work never overtakes earlier work that the executor has returned to the server unstarted.
-//! - A provider adapter distinguishes a call that certainly had no effect from one whose outcome is unknown.
-//! - Secrets and the addresses of recipients never appear in logs or errors.
+//! - It has only the program's own code, and re-exports the rest from three crates, which list their invariants.
 //!
 //! # Modules, in reading order
 //!
-//! | module | subject |
-//! |---|---|
-//! | `handler`, `delivery`, `outcome` | the [`Handler`] trait, its input and its result |
-//! | `builder` | the settings of an executor |
-//! | [`engine`] | the decisions, as a state machine |
-//! | `runtime` | [`Executor`], which drives one engine for each pool with real streams, tasks and time |
-//! | `monitor`, `shutdown` | when to log connection problems, and how long a shutdown may take |
-//! | [`handlers`] | the built-in handlers that run a command or post to a URL |
-//! | [`providers`] | adapters for payment and message providers, with request batching and rate limits |
-//! | [`business`] | the built-in handlers of gifts, payments and notifications, which use those adapters |
-//! | `outbound` | HTTP clients for calls to other systems |
-//! | [`options`], `reload`, [`metrics`] | the flags, SIGHUP handling and metrics of `bosingak-executor` |
+//! | module | subject | source |
+//! |---|---|---|
+//! | [`Executor`], [`Handler`], [`engine`] | the runtime | `executor/runtime` |
+//! | [`handlers`] | the built-in handlers that run a command or post to a URL | `executor/runtime` |
+//! | `providers` | adapters for payment and message providers | `commerce/providers` |
+//! | `business` | the built-in handlers of gifts, payments and notifications | `commerce/handlers` |
+//! | [`options`], `reload`, `metrics` | the flags, SIGHUP handling and metrics of `bosingak-executor` | here |
 
 #![warn(missing_docs)]
-#![cfg_attr(
-    not(feature = "cli"),
-    allow(dead_code, unused_imports, rustdoc::broken_intra_doc_links, reason = "the optional modules use these items")
-)]
 
-mod builder;
-#[cfg(feature = "commerce")]
-pub mod business;
-mod delivery;
-pub mod engine;
-mod handler;
-pub mod handlers;
 #[cfg(feature = "commerce")]
 pub mod metrics;
-mod monitor;
 pub mod options;
-mod outbound;
-mod outcome;
-#[cfg(feature = "commerce")]
-pub mod providers;
 #[cfg(feature = "cli")]
 mod reload;
-mod runtime;
-mod shutdown;
 
-pub use builder::{Builder, Error};
-pub use delivery::Delivery;
-pub use engine::Settled;
-pub use handler::Handler;
-pub use monitor::Trouble;
-pub use outcome::{DataError, Outcome};
+#[cfg(feature = "commerce")]
+#[doc(inline)]
+pub use commerce_handlers as business;
+#[doc(inline)]
+pub use executor_runtime::{
+    Builder, DataError, Delivery, Error, Executor, Handler, Outcome, Settled, Summary, Trouble, engine, handlers,
+};
+#[cfg(feature = "commerce")]
+#[doc(inline)]
+pub use providers;
 #[cfg(feature = "cli")]
 pub use reload::Reloader;
-pub use runtime::{Executor, Summary};

@@ -2,7 +2,7 @@
 //! messages of gifts.
 //!
 //! This file only sets up logging, the client and the exit code. The flags are in [`executor::options`], because
-//! `bosingak executor run` shares them, and the library has all other code.
+//! `bosingak executor run` shares them, and the libraries have all other code.
 
 use std::io::Write;
 use std::process::ExitCode;

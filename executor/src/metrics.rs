@@ -15,27 +15,8 @@ use std::net::SocketAddr;
 use axum::Router;
 use axum::http::header;
 use axum::routing::get;
-use metrics::{Counter, counter};
 use metrics_exporter_prometheus::PrometheusBuilder;
 use tokio::net::TcpListener;
-
-const SENDS: &str = "bosingak_gift_sends_total";
-const CAPTURES: &str = "bosingak_payment_confirms_total";
-
-/// Returns the counter of a channel's messages with this result.
-pub(crate) fn sends_counter(channel: &'static str, result: &'static str) -> Counter {
-    counter!(SENDS, "channel" => channel, "result" => result)
-}
-
-/// Returns the counter of a provider's captures with this result.
-pub(crate) fn captures_counter(provider: &'static str, result: &'static str) -> Counter {
-    counter!(CAPTURES, "provider" => provider, "result" => result)
-}
-
-/// Exports counters as 0 before they are used. Otherwise Prometheus would not count their first value as an increase.
-pub(crate) fn export_as_zero(counters: [Counter; 2]) {
-    counters.iter().for_each(|counter| counter.increment(0));
-}
 
 /// Serves the metrics at `http://ADDRESS/metrics` until the process ends. Call it once, inside a Tokio runtime, before
 /// anything is counted.
@@ -46,14 +27,10 @@ pub fn serve(address: SocketAddr) -> io::Result<()> {
     listener.set_nonblocking(true)?;
     let listener = TcpListener::from_std(listener)?;
     let metrics = PrometheusBuilder::new().install_recorder().map_err(io::Error::other)?;
-    metrics::describe_counter!(SENDS, "Messages that were begun, and those that the provider accepted.");
-    metrics::describe_counter!(
-        CAPTURES,
-        "Captures that were begun, and those that the provider completed or declined."
-    );
+    commerce_handlers::describe_metrics();
     let page = move || {
         #[cfg(feature = "cli")]
-        counter!("bosingak_log_lines_dropped_total").absolute(logging::dropped_lines() as u64);
+        metrics::counter!("bosingak_log_lines_dropped_total").absolute(logging::dropped_lines() as u64);
         let page = ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], metrics.render());
         async move { page }
     };

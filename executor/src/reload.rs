@@ -5,15 +5,14 @@ use std::io::{self, IsTerminal};
 use std::sync::Arc;
 
 use client::Client;
+use executor_runtime::{Builder, Delivery, Error, Executor, Handler, Outcome, Summary};
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Notify;
 
-use crate::builder::{Builder, Error};
 use crate::options::signals::StopSignals;
 use crate::options::{RunOptions, WorkerOptions, shutdown_signal};
-use crate::{Delivery, Executor, Handler, Outcome, Summary};
 
 /// A SIGHUP listener that replaces the handlers of [`RunOptions`]. Running jobs finish with the handlers that started
 /// them.

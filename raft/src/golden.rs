@@ -1,6 +1,6 @@
 //! Golden-file tests for everything that this crate stores or sends to peers. Those of the log are in `log::golden`.
 //!
-//! `tests/golden/src/lib.rs` explains the files and how to add a format.
+//! `tests/support/golden/src/lib.rs` explains the files and how to add a format.
 
 use std::collections::BTreeMap;
 use std::path::Path;

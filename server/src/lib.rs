@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `node` | replicas, leaders and cluster state |
 //! | `rpc` | the path from the socket to a handler |
-//! | `scheduling` | handlers for triggers, executors, topics and series |
+//! | `services` | handlers for triggers, executors, topics and series |
 //! | `commerce` | handlers for gifts, sales, payments and users |
 //!
 //! # Invariants

@@ -9,7 +9,7 @@ use proto::admin::v1::recovery_service_server::RecoveryServiceServer;
 use rpc::calls::Handler;
 use rpc::gateway::Gateway;
 use rpc::{grpc, gzip, http, listener, with_gzip};
-use scheduling::Scheduling;
+use services::Scheduling;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;

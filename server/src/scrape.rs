@@ -15,7 +15,7 @@ use node::{Node, metrics};
 use scheduler::read;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
-use scheduling::Scheduling;
+use services::Scheduling;
 
 /// Returns the metrics of a node in the Prometheus text format.
 pub async fn render_scrape_time_metrics(node: &Node) -> String {

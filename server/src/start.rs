@@ -8,7 +8,7 @@ use commerce::{Commerce, CommerceExtension};
 use node::config::Config;
 use node::time::clock::Clock;
 use node::{Node, tasks};
-use scheduling::Scheduling;
+use services::Scheduling;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;

@@ -173,7 +173,7 @@ fn the_trigger_of_a_gift_keeps_no_output() {
         let delivery =
             v1::Delivery { id: id.into(), token: Some(Default::default()), attempt: 1, ..Default::default() };
         let outcome = with_output(&delivery, "010-3333-4444");
-        scheduling::convert::parse_outcome(&commerce::CommerceExtension, outcome, 0, scheduler::machine::FEATURE_LEVEL)
+        services::convert::parse_outcome(&commerce::CommerceExtension, outcome, 0, scheduler::machine::FEATURE_LEVEL)
             .unwrap()
             .result
     };

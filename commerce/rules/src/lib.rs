@@ -1,11 +1,11 @@
 //! The rules of commerce in the replicated state machine: gifts, sales, payments, wallets, shops and users.
 //!
 //! [`AllBusinesses`] plugs them into the scheduler. It decodes a [`Command`], applies it to the rows of one partition,
-//! and returns a [`Reply`] or a [`Refusal`](domain::Refusal).
+//! and returns a [`Reply`] or a [`Refusal`](business::Refusal).
 //!
 //! # Invariants
 //!
-//! - The invariants and terms of [`domain`] apply here too. Amounts are in Korean won.
+//! - The invariants and terms of [`business`] apply here too. Amounts are in Korean won.
 //! - Modules have no import cycles, and shared parts never import a business.
 //!
 //! # Modules, in reading order
@@ -61,15 +61,15 @@ pub use routing::command::{Command, CommandKind};
 pub use routing::reply::Reply;
 pub use routing::{command, remote, results};
 
+use business::{Context, series};
 use bytes::Bytes;
-use domain::{Context, series};
 use prost::Message;
 use scheduler::domain::{Domain, DomainContext, DomainError};
 
 use routing::prefetch;
 use routing::registry::BUSINESSES;
 
-/// The businesses of commerce and of [`domain`], as an extension of the scheduler's state machine.
+/// The businesses of commerce and of [`business`], as an extension of the scheduler's state machine.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AllBusinesses;
 
@@ -134,5 +134,5 @@ impl Domain for AllBusinesses {
 }
 
 fn decode_command(namespace: &str, body: &Bytes) -> Result<CommandKind, DomainError> {
-    domain::registry::decode_command(namespace, body, |command: Command| command.kind)
+    business::registry::decode_command(namespace, body, |command: Command| command.kind)
 }

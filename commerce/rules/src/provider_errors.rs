@@ -1,7 +1,7 @@
 //! Stores the latest errors that executors have reported about providers, so that their alarms survive a restart or a
 //! change of leader. An error is stored in the partition of its trigger.
 
-use domain::{Business, CommandOutcome, Context, stored};
+use business::{Business, CommandOutcome, Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_0_7;

@@ -5,7 +5,7 @@
 
 use std::ops::ControlFlow;
 
-use domain::{Business, CommandOutcome, Context, stored};
+use business::{Business, CommandOutcome, Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;

@@ -13,7 +13,7 @@
 //! The return of an unknown use is applied as a success, and reported as an error. A rejected command writes nothing,
 //! and the return must be stored to block a use that arrives later.
 
-use domain::{Context, Detail, Refusal};
+use business::{Context, Detail, Refusal};
 use prost::Message;
 use scheduler::domain::DomainError;
 use sha2::{Digest, Sha256};

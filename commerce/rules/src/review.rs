@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use domain::stored;
+use business::stored;
 use scheduler::store::{Read, StoreError};
 
 use crate::base::keys;

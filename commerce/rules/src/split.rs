@@ -6,7 +6,7 @@
 //!
 //! The partition that is split is the *parent*, and the new partitions are its *children*.
 
-use domain::stored;
+use business::stored;
 use scheduler::split::{ChildPartitions, RowOwner, Split};
 use scheduler::store::{Read, StoreError};
 
@@ -106,7 +106,7 @@ fn split_table(split: &mut Split<'_>, tag: u8) -> Result<(), StoreError> {
             let wallet: Wallet = stored::decode("wallet", value)?;
             split.add_to_counter(child, &keys::wallet_total(&keys::namespace_of(key)), wallet.balance_won.cast_signed())
         }),
-        None => domain::split::split_table(split, tag),
+        None => business::split::split_table(split, tag),
     }
 }
 
@@ -212,13 +212,13 @@ mod tests {
             keys::ledger_day_total(NS, 1, 2),
             keys::send_outcome_counter(NS, "SENT"),
             keys::payment_outcome_counter(NS, "toss", "captured"),
-            domain::keys::series_not_run_counter(NS, "overlap"),
-            domain::keys::audit(5, 9),
-            domain::keys::last_key_change("kim"),
-            domain::keys::revoked_sign_in(5, "ab"),
+            business::keys::series_not_run_counter(NS, "overlap"),
+            business::keys::audit(5, 9),
+            business::keys::last_key_change("kim"),
+            business::keys::revoked_sign_in(5, "ab"),
             vec![keys::LAST_BACKUP],
             keys::gift_retention(NS),
-            domain::keys::bulk_shifts(NS),
+            business::keys::bulk_shifts(NS),
         ];
         let gift = vec![
             keys::gift(NS, "gift"),
@@ -265,9 +265,9 @@ mod tests {
             keys::terminal(NS, "a=b", "till"),
             keys::wallet_idempotency_record(NS, "a=b", "1 0 charge"),
             keys::wallet_history(NS, "a=b", 9),
-            domain::keys::series(NS, "a=b"),
-            domain::keys::series_that_keeps_skipping(NS, "a=b"),
-            domain::keys::debounce(NS, "a=b"),
+            business::keys::series(NS, "a=b"),
+            business::keys::series_that_keeps_skipping(NS, "a=b"),
+            business::keys::debounce(NS, "a=b"),
         ];
         let wallet = vec![
             (keys::wallet(NS, "a=b"), stored::encode(&Wallet { balance_won: 700, ..Wallet::default() })),
@@ -294,8 +294,8 @@ mod tests {
     #[test]
     fn every_table_has_a_rule_that_keeps_its_rows_with_their_record() {
         let copied = [
-            (domain::keys::calendar(NS, "office"), vec![1]),
-            (domain::keys::calendar_change_count(NS), vec![2]),
+            (business::keys::calendar(NS, "office"), vec![1]),
+            (business::keys::calendar_change_count(NS), vec![2]),
             (vec![keys::GIFT_INDEXING_AND_ERASURE_CURSORS], vec![3]),
             (vec![keys::PROVIDER_ERRORS], vec![4]),
             (vec![keys::LOST_PERIOD], vec![5]),
@@ -306,7 +306,9 @@ mod tests {
         for (name, tag) in &tables {
             assert!(rule_for_table(*tag).is_some(), "the table {name} needs a rule in split.rs");
         }
-        for (name, tag) in tables.iter().chain(&golden::table_tags(include_str!("../../../domain/src/base/keys.rs"))) {
+        for (name, tag) in
+            tables.iter().chain(&golden::table_tags(include_str!("../../../scheduler/business/src/base/keys.rs")))
+        {
             assert!(examples.contains(tag), "the table {name} needs a row in this test");
         }
         assert_eq!(tables.len(), (0..=u8::MAX).filter_map(rule_for_table).count());

@@ -1,7 +1,7 @@
 //! Retries a command whose generated secret is already in use: a redemption code, or a gift's link (the recipient's
 //! secret URL).
 
-use domain::Reason;
+use business::Reason;
 use node::error::Error;
 
 /// The maximum number of attempts to generate an unused code or link. In practice the first one succeeds.

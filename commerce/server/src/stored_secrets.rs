@@ -2,11 +2,11 @@
 
 use std::ops::ControlFlow;
 
+use business::stored::continue_if;
 use commerce_rules::gift::{Gift, GiftSecrets, prepared};
 use commerce_rules::sale::Order;
 use commerce_rules::secret::HashedAndEncryptedSecret;
 use commerce_rules::{keys, recovery};
-use domain::stored::continue_if;
 use node::Node;
 use node::partition::Partition;
 use node::security::gift_vault::GiftVault;

@@ -1,4 +1,4 @@
-//! Golden-file tests of the log. `tests/golden/src/lib.rs` explains the files and how to add a format.
+//! Golden-file tests of the log. `tests/support/golden/src/lib.rs` explains the files and how to add a format.
 
 use bytes::Bytes;
 use crc32fast::Hasher;

@@ -1,7 +1,7 @@
 //! Golden tests of everything that this crate stores: keys, values and log entries.
 //!
 //! Existing rows and logs must stay readable, and this build must write identical bytes. Otherwise replicas of two
-//! versions would diverge. `tests/golden/src/lib.rs` explains how to add a format.
+//! versions would diverge. `tests/support/golden/src/lib.rs` explains how to add a format.
 
 mod campaigns;
 mod commands;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use axum::http::HeaderValue;
 use axum::http::header::{COOKIE, HOST, ORIGIN};
 use axum::http::request::Parts;
-use domain::audit::sign_out::{self, SignInId};
+use business::audit::sign_out::{self, SignInId};
 use node::Node;
 use node::error::Error;
 use node::security::api_keys::ApiKey;

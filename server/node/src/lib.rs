@@ -18,7 +18,7 @@
 //! - [`config`]: the options, their sources and their bounds.
 //! - [`error`], [`validate`]: the errors of a call, their size limits, and the checks of fields.
 //! - [`time`]: the clock, the time zone data, and the deadlines of reads.
-//! - [`sharing`]: what each namespace uses, and its share of this node.
+//! - [`fairness`]: what each namespace uses, and its share of this node.
 //! - [`alerts`], [`metrics`]: reports to operators.
 //! - [`wire`]: errors, timestamps and receipts in the types of the protocol.
 //! - [`security`]: API keys, TLS and encryption keys.
@@ -42,6 +42,7 @@ pub mod cluster;
 pub mod config;
 pub mod error;
 pub mod extension;
+pub mod fairness;
 pub mod health;
 pub mod leadership;
 pub mod metrics;
@@ -51,7 +52,6 @@ pub mod peers;
 pub mod ports;
 pub mod replica;
 pub mod security;
-pub mod sharing;
 pub mod tasks;
 pub mod time;
 pub mod validate;

@@ -12,6 +12,7 @@ use tokio::net::TcpListener;
 use crate::cluster::{feature_levels, quota, reserved_topics};
 use crate::config::Config;
 use crate::extension::Extension;
+use crate::fairness;
 use crate::health::report::Survey;
 use crate::health::{warnings, watch};
 use crate::node::Node;
@@ -19,7 +20,6 @@ use crate::partition::Partition;
 use crate::peers::{self, lease_handover, pause_sync, settings_sync};
 use crate::security::api_keys::ApiKeys;
 use crate::security::payload_keys::Keyring;
-use crate::sharing;
 use crate::time::clock::{Clock, sleep_until_process_wide_tick};
 use crate::validate::SERVER_INTERNAL_NAMESPACE;
 
@@ -160,7 +160,7 @@ async fn keep_store_files_reserved(node: Node) {
 /// nearly full disk.
 async fn end_periods_of_usage(node: Node) {
     loop {
-        sleep_until_process_wide_tick(sharing::PERIOD).await;
+        sleep_until_process_wide_tick(fairness::PERIOD).await;
         let replicas = node.partitions().iter().filter_map(Partition::member_replica_with_data);
         let topics_by_replica: Vec<_> = replicas.map(|replica| (replica.published_state().topics(), replica)).collect();
         let mut with_topics = BTreeSet::new();
@@ -177,7 +177,7 @@ async fn end_periods_of_usage(node: Node) {
             }
         }
         node.disk().set_shared(with_triggers.len() > 1);
-        node.sharing().end_period(&with_topics);
+        node.fairness().end_period(&with_topics);
     }
 }
 

@@ -13,7 +13,7 @@ use node::leadership::{canary, dispatch};
 use node::partition::{Partition, Replica, backlog};
 use prost::Message;
 use proto::admin::v1::ExecutorStatus;
-use scheduling::executors::process;
+use services::executors::process;
 
 /// Every partition knows every polling worker. Beyond this number, only partition 0 lists those that hold no work.
 const REPEATED_POLLERS_MAX: usize = 1_024;

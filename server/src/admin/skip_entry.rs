@@ -34,7 +34,7 @@ impl AnyNodeHandler<SkipEntryRequest> for AdminHandler {
         };
         Err(Error::BusinessRefused {
             partition,
-            refusal: domain::Refusal::from_public_reason("WRONG_STATE", reason, []),
+            refusal: business::Refusal::from_public_reason("WRONG_STATE", reason, []),
         })
     }
 }

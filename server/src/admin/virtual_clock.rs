@@ -22,7 +22,7 @@ use node::wire::{self, DurationBoundsMs};
 use proto::admin::v1;
 use scheduler::dispatcher::{SessionlessWork, Status, WaitCause};
 use scheduler::time::{Delay, Timestamp};
-use scheduling::unblocking;
+use services::unblocking;
 
 use super::AdminHandler;
 

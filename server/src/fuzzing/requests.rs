@@ -25,11 +25,11 @@ use scheduler::record;
 use scheduler::reply::{Refusal, Reply};
 use scheduler::time::{Delay, Timestamp};
 use scheduler::wheel::forecast::ForecastGrid;
-use scheduling::convert;
-use scheduling::executors::service::parse_hello;
-use scheduling::triggers::dead_letters::{decode_position, encode_position};
-use scheduling::triggers::list::{PageToken, filter_to_query};
-use scheduling::triggers::watch::{encode_cursor, parse_cursor};
+use services::convert;
+use services::executors::service::parse_hello;
+use services::triggers::dead_letters::{decode_position, encode_position};
+use services::triggers::list::{PageToken, filter_to_query};
+use services::triggers::watch::{encode_cursor, parse_cursor};
 
 use super::ZONES;
 

@@ -7,9 +7,10 @@ use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
-/// The name prefixes of the crates whose errors are unexpected. `server` also matches `server_node`, `server_rpc` and
-/// so on. openraft is not among them, because it logs an error for every call to a node that is down.
-const ALERTING_CRATES: [&str; 3] = ["server", "raft", "bosingakd"];
+/// The crates whose errors are unexpected. openraft is not among them, because it logs an error for every call to a
+/// node that is down.
+const ALERTING_CRATES: [&str; 10] =
+    ["raft", "raft_tuning", "node", "rpc", "services", "commerce", "console", "server", "bosingakd", "bosingakd_next"];
 
 /// Raises an alert for each error that the server logs. Alerts are rate-limited by their kind, which here is the source
 /// location, from `metadata.name()`.
@@ -32,7 +33,8 @@ impl<S: Subscriber> Layer<S> for ErrorAlertLayer {
 }
 
 fn is_alerting_crate(target: &str) -> bool {
-    ALERTING_CRATES.iter().any(|name| target.starts_with(name))
+    let crate_name = target.split_once("::").map_or(target, |(first, _)| first);
+    ALERTING_CRATES.contains(&crate_name)
 }
 
 /// Raises an alert for each panic, after it is printed.
@@ -58,7 +60,7 @@ mod tests {
             type_name::<raft::fitness::FitnessMonitor>(),
             type_name::<node::Node>(),
             type_name::<rpc::gateway::Gateway>(),
-            type_name::<scheduling::Scheduling>(),
+            type_name::<services::Scheduling>(),
             type_name::<commerce::Commerce>(),
             type_name_of_val(&console::router),
             module_path!(),
@@ -74,7 +76,7 @@ mod tests {
     fn errors_of_other_crates_raise_no_alerts() {
         for target in [
             type_name::<scheduler::domain::NoDomain>(),
-            type_name::<domain::SchedulingBusinesses>(),
+            type_name::<business::SchedulingBusinesses>(),
             type_name::<commerce_rules::AllBusinesses>(),
             "openraft::core",
             "console_subscriber",

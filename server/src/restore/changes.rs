@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use business::calendar::{self, CalendarBusiness};
 use commerce_rules::recovery::{self, BackupRestoreBusiness};
-use domain::calendar::{self, CalendarBusiness};
 use node::cluster::shares::settings_with_even_share;
 use node::partition::commands::wrap_business_command;
 use node::replica::restored::RestoredReplica;

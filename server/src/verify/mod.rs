@@ -104,7 +104,7 @@ fn check_partition(partition: &PartitionRows<'_>) -> PartitionCheck {
         |mut summary| {
             // Series are checked against their triggers, so those must be consistent first.
             if summary.problem_count == 0 {
-                domain::series::verify(&StoreReadAdapter(partition.store), &mut |problem| {
+                business::series::verify(&StoreReadAdapter(partition.store), &mut |problem| {
                     summary.problem_count += 1;
                     record_problem(problem);
                 })?;

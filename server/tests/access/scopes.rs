@@ -42,7 +42,7 @@ async fn other_namespaces_look_alike(nodes: &Guarded) {
         };
         assert_eq!(ask("mall").await, (403, ask("nowhere").await.1), "{path}");
     }
-    let usage = nodes.cluster.servers()[1].node().sharing().last_minute();
+    let usage = nodes.cluster.servers()[1].node().fairness().last_minute();
     assert!(!usage.contains_key("nowhere"), "a denied call was counted");
     for (key, line, status) in [
         ("tenant.s", "GET sales/spring", 200),

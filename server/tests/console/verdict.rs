@@ -1,7 +1,7 @@
 //! The verdict on a cluster whose partitions are on two nodes: in the API, the console and the metrics.
 
+use node::fairness::Usage;
 use node::leadership::dispatch::{DispatchEvent, PollerActivity, PollerName};
-use node::sharing::Usage;
 use proto::admin::v1::StatusRequest;
 use serde_json::{Value, json};
 
@@ -219,8 +219,8 @@ async fn an_overload_is_a_problem_of_its_namespace_and_not_of_the_nodes() {
     let kim = shop.person("operator").await;
     let other_node = shop.world.one.holder.as_ref().expect("a second node").node();
     let keep_rejecting = until(async || {
-        other_node.sharing().set_shared(true);
-        other_node.sharing().account("noisy").add(Usage::Rejections, 1);
+        other_node.fairness().set_shared(true);
+        other_node.fairness().account("noisy").add(Usage::Rejections, 1);
         None::<()>
     });
     let check = async {

@@ -166,7 +166,7 @@ async fn only_a_current_node_secret_may_forward_and_a_rotation_fails_no_call() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_that_fills_the_memory_for_bodies_loses_only_its_own_calls() {
     let leader = Leader::start("limits.message_bytes_max=512KiB limits.body_budget=1MiB").await;
-    leader.node().sharing().set_shared(true);
+    leader.node().fairness().set_shared(true);
     let (stream, call) = (leader.stream().await, CallContext::with_timeout(PATIENCE));
     send(&stream, call, &after("a", "t", HOUR)).await.expect("started").expect("scheduled");
 

@@ -104,14 +104,14 @@ fn declared_limits_agree_with_those_of_the_handlers() {
         ("v1.PollRequest", "topics", EXECUTOR_TOPICS_MAX),
         ("v1.TransactRequest", "operations", scheduler::command::Transact::OPERATIONS_MAX),
         ("gift.v1.BatchBeginSendRequest", "items", commerce_rules::gift::prepared::BATCH_GIFTS_MAX),
-        ("series.v1.PutCalendarRequest", "days", domain::calendar::DAYS_MAX),
-        ("series.v1.UpdateCalendarRequest", "add", domain::calendar::DAYS_MAX),
-        ("series.v1.UpdateCalendarRequest", "remove", domain::calendar::DAYS_MAX),
+        ("series.v1.PutCalendarRequest", "days", business::calendar::DAYS_MAX),
+        ("series.v1.UpdateCalendarRequest", "add", business::calendar::DAYS_MAX),
+        ("series.v1.UpdateCalendarRequest", "remove", business::calendar::DAYS_MAX),
     ] {
         let message = protojson::DESCRIPTOR_POOL.get_message_by_name(&format!("bosingak.{message}")).expect(message);
         let number = message.get_field_by_name(field).expect(field).number();
         assert_eq!(max_items(message.full_name(), number), Some(handled), "{}.{field}", message.name());
     }
     // The handler ignores excess leases.
-    assert!(max_items("bosingak.v1.Hello", 5) > Some(scheduling::executors::service::HELD_LEASES_MAX));
+    assert!(max_items("bosingak.v1.Hello", 5) > Some(services::executors::service::HELD_LEASES_MAX));
 }

@@ -7,7 +7,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use node::Node;
 use node::call::CallContext;
 use node::config::Config;
-use node::sharing::{Usage, turns};
+use node::fairness::{Usage, turns};
 use node::time::clock::Clock;
 use node::time::deadline::run_blocking;
 use proto::v1;
@@ -28,12 +28,12 @@ async fn start_shared(count: usize, change: impl FnOnce(&mut Config)) -> One {
     within(one.scheduler().batch_schedule(v1::BatchScheduleRequest { items })).await.unwrap();
     let quiet = v1::ScheduleRequest { namespace: "quiet".into(), ..after("0", "t", Duration::ZERO) };
     within(one.scheduler().schedule(quiet)).await.unwrap();
-    one.server.node().sharing().set_shared(true);
+    one.server.node().fairness().set_shared(true);
     one
 }
 
 fn total(node: &Node, namespace: &str, usage: Usage) -> u64 {
-    node.sharing().account(namespace).total(usage)
+    node.fairness().account(namespace).total(usage)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -141,7 +141,7 @@ async fn only_triggers_make_a_namespace_a_user_of_the_disk() {
     let limits = Some(v1::TopicLimits { rate_per_second: Some(1), ..Default::default() });
     let in_default = v1::UpdateTopicRequest { name: "t".into(), limits, ..Default::default() };
     within(one.topics().update_topic(in_default)).await.unwrap();
-    until(async || one.server.node().sharing().is_shared().then_some(())).await;
+    until(async || one.server.node().fairness().is_shared().then_some(())).await;
     assert!(!one.server.node().disk().is_shared());
 
     within(one.scheduler().schedule(after("0", "t", HOUR))).await.unwrap();

@@ -103,7 +103,7 @@ async fn encryption_is_transparent_to_callers_and_executors() {
         .read_local(|rows| read::original_fingerprint_and_reply(rows, "default", "batch"));
     assert_ne!(
         first.unwrap().unwrap().0,
-        scheduling::convert::CanonicalScheduleBytes::of(&sent).fingerprint(),
+        services::convert::CanonicalScheduleBytes::of(&sent).fingerprint(),
         "it would confirm a guess"
     );
     for sealed in [true, false] {

@@ -1,6 +1,6 @@
 //! The queues in which the commands of calls wait. A command counts for the namespace whose turn it takes.
 
-use node::sharing::Usage;
+use node::fairness::Usage;
 use node::time::clock::Clock;
 use proto::v1;
 use proto::v1::namespace_service_client::NamespaceServiceClient;
@@ -12,7 +12,7 @@ use crate::support::{HOUR, One, after, within};
 async fn each_item_of_a_batch_takes_the_turn_of_its_namespace_and_a_pause_that_of_none() {
     let one = One::single(tempfile::tempdir().unwrap(), Clock::real(), |config| config.partition_count = 1).await;
     let commands =
-        || ["a", "b", "default"].map(|name| one.server.node().sharing().account(name).total(Usage::Commands));
+        || ["a", "b", "default"].map(|name| one.server.node().fairness().account(name).total(Usage::Commands));
 
     let item = |(number, namespace): (usize, &str)| v1::ScheduleRequest {
         namespace: namespace.into(),

@@ -3,7 +3,7 @@
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use node::config::Config;
-use node::sharing::Usage;
+use node::fairness::Usage;
 use node::time::clock::Clock;
 use proto::v1;
 use serde_json::{Value, json};
@@ -29,7 +29,7 @@ fn local_and_remote_id(one: &One, prefix: &str) -> [String; 2] {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_call_counts_once_where_it_arrives() {
     let (one, http) = One::start().await.with_http().await;
-    let calls_at = |partition| one.host(partition).node().sharing().account("default").total(Usage::Calls);
+    let calls_at = |partition| one.host(partition).node().fairness().account("default").total(Usage::Calls);
     let mut expected = 0;
     let mut assert_added = |calls: u64, what: &str| {
         expected += calls;
@@ -86,7 +86,7 @@ async fn every_call_counts_once_where_it_arrives() {
 
     assert_eq!(listed[0]["usage"]["calls"], expected.to_string());
     assert_ne!(listed[0]["usage"]["writtenBytes"], "0");
-    assert!(!one.server.node().sharing().is_shared());
+    assert!(!one.server.node().fairness().is_shared());
     let is_named = |line: &str| line.starts_with("bosingak_namespace_calls_total{") && line.contains("\"default\"}");
     until(async || one.metrics().await.lines().any(is_named).then_some(())).await;
     one.stop().await;
@@ -108,7 +108,7 @@ async fn the_list_has_namespaces_that_only_search_and_marks_a_missing_node() {
         let http = Http::at(&server.addresses().client.to_string()).await;
         for (namespace, is_shared) in [("a", false), ("b", true)] {
             assert_eq!(http.get(&format!("/v1/namespaces/{namespace}/triggers?label=k=v")).await.status, 200);
-            assert_eq!(server.node().sharing().is_shared(), is_shared);
+            assert_eq!(server.node().fairness().is_shared(), is_shared);
         }
     }
     let http = Http::at(&servers[0].addresses().client.to_string()).await;

@@ -184,7 +184,8 @@ fn executor_rows() -> String {
     let source = include_str!("../../../executor/src/metrics.rs");
     let rows = source.lines().filter_map(|line| line.strip_prefix("//! ")).filter(|line| line.starts_with("| `"));
     let rows = rows.fold(String::new(), |rows, row| rows + row + "\n");
-    for name in source.split('"').filter(|literal| literal.starts_with("bosingak_")) {
+    let counters = include_str!("../../../commerce/handlers/src/metrics.rs");
+    for name in source.split('"').chain(counters.split('"')).filter(|literal| literal.starts_with("bosingak_")) {
         assert!(rows.contains(&format!("`{name}`")), "add {name} to the table in executor/src/metrics.rs");
     }
     rows

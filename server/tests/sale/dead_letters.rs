@@ -82,7 +82,7 @@ async fn the_event_of_an_order_is_requeued_and_dropped() {
 fn every_dead_letter_of_a_business_can_be_requeued_or_dropped() {
     use commerce_rules::triggers::Purpose::*;
     use commerce_rules::triggers::{Purpose, id, shop_alert_id};
-    use scheduling::convert::{drop_dead_letter_command, requeue_command};
+    use services::convert::{drop_dead_letter_command, requeue_command};
     let allowed = |id: String| {
         let requeued = requeue_command(
             &commerce::CommerceExtension,

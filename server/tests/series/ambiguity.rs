@@ -1,11 +1,11 @@
 //! Rules whose defaults would silently leave out months or years, or shift the time of day.
 
-use domain::series::{CommandKind, SeriesBusiness};
+use business::series::{CommandKind, SeriesBusiness};
 use node::error::Error;
 use node::time::zones::TimeZones;
 use proto::series::v1::{DayOff, PreviewSeriesChangeRequest, PreviewSeriesRequest, Series, Template};
 use scheduler::memory::MemoryStore;
-use scheduling::series::{CalendarSnapshot, RuleWithDaysOff, parse_settings, plan};
+use services::series::{CalendarSnapshot, RuleWithDaysOff, parse_settings, plan};
 
 use super::calls::{put, start};
 use super::{job, ms};
@@ -165,7 +165,7 @@ async fn only_a_series_that_has_an_ambiguous_rule_may_send_it() {
         let rule = RuleWithDaysOff::from_rule(&settings.rule, &zones).expect("a rule");
         let kind = Some(CommandKind::Put(Box::new(plan::put_command(settings, 0, &rule, ms(NOW)))));
         let replica = one.partition_of("job").local_replica().expect("a replica");
-        let command = domain::series::Command { series: "job".into(), kind };
+        let command = business::series::Command { series: "job".into(), kind };
         replica.commit_business_command::<SeriesBusiness>("default", command).await.expect("stored");
 
         assert!(client.send(put(series.clone())).await.expect("put").replayed);

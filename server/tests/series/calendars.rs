@@ -1,6 +1,6 @@
 //! Calendars, cron dialects and the status of series, on nodes.
 
-use domain::series;
+use business::series;
 use node::time::clock::Clock;
 use proto::series::v1::{self, CalendarDay, DayOff, PutCalendarRequest};
 use reqwest::Method;

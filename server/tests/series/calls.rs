@@ -122,9 +122,7 @@ async fn a_series_is_managed_over_http() {
     let partition = &one.partition_of("nightly").local_replica().expect("a replica");
     let node = host.node();
     assert!(
-        !scheduling::series::move_next_date_if_outdated(node, partition, "default", "nightly")
-            .await
-            .expect("calculated")
+        !services::series::move_next_date_if_outdated(node, partition, "default", "nightly").await.expect("calculated")
     );
 
     assert_eq!(http.send(http.request(reqwest::Method::DELETE, &path)).await.json["deleted"], true);

@@ -5,7 +5,7 @@ use node::time::zones::TimeZones;
 use proto::series::v1::Series;
 use proto::v1::LocalTimePolicy;
 use scheduler::memory::MemoryStore;
-use scheduling::series::{CalendarSnapshot, Occurrence, RuleWithDaysOff, parse_settings};
+use services::series::{CalendarSnapshot, Occurrence, RuleWithDaysOff, parse_settings};
 
 use super::{job, ms};
 

@@ -1,9 +1,9 @@
 //! Days off and excluded days, in the state machine. Times are in February 2027 in Seoul, where the 1st is a Monday.
 
-use domain::calendar::{self, KOREAN_HOLIDAYS_ID, Update};
-use domain::series::{CommandKind, Date, Exclude, NotRunReason};
+use business::calendar::{self, KOREAN_HOLIDAYS_ID, Update};
+use business::series::{CommandKind, Date, Exclude, NotRunReason};
 use proto::series::v1::{DayOff, Missed, Series};
-use scheduling::series::CalendarSnapshot;
+use services::series::CalendarSnapshot;
 
 use super::job;
 use super::world::{NAMESPACE, World, at};

@@ -1,7 +1,7 @@
 //! Changes of a rule, in the state machine. Times are in February 2027 in Seoul, where the 1st is a Monday.
 
-use domain::calendar::{self, KOREAN_HOLIDAYS_ID, Update};
-use domain::series::{CommandKind, Date, Exclude, NotRunReason, Resume, State};
+use business::calendar::{self, KOREAN_HOLIDAYS_ID, Update};
+use business::series::{CommandKind, Date, Exclude, NotRunReason, Resume, State};
 use proto::series::v1::{DayOff, Missed, Series};
 use scheduler::upgrade::LEVEL_0_7;
 

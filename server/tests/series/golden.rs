@@ -1,12 +1,12 @@
 //! Golden files for the keys, the row, the commands and the reply of series.
 
-use domain::calendar::{self, Calendar, CalendarBusiness};
-use domain::series::{
+use business::calendar::{self, Calendar, CalendarBusiness};
+use business::series::{
     AdvanceSeries, Answer, Command, CommandKind, Date, DateCountsByResult, DaysOff, Exclude, Handover, ManualRun,
     ManualRunResult, MissedDatePolicy, MoveNextDate, NotRunDate, NotRunReason, OverlapPolicy, PutSeries, ReplaceWork,
     Replacement, Resume, Rule, RuleChange, RunNow, Series, SeriesBusiness, Settings, State, WorkTemplate,
 };
-use domain::{BusinessCommand, keys, stored};
+use business::{BusinessCommand, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::command::{Label, RetryPolicy};
@@ -89,7 +89,7 @@ fn golden_bytes_of_series() {
     golden.assert_matches_and_read("answer-run-now", &Answer { series: None, manual_run: Some(run) }.encode_to_vec());
     let timed = Series { recent_run_ms: vec![40, 90_000], ..Series::default() };
     golden.assert_matches_and_read("series-with-durations", &stored::encode(&timed));
-    golden.assert_matches_and_read("key-skipping", &domain::keys::series_that_keeps_skipping("shop", "nightly"));
+    golden.assert_matches_and_read("key-skipping", &business::keys::series_that_keeps_skipping("shop", "nightly"));
     let answer = Answer { series: Some(series), manual_run: None };
     golden.value("answer", answer, Message::encode_to_vec, |bytes| Answer::decode(bytes).expect("an answer"));
     let put = PutSeries {
@@ -167,9 +167,9 @@ fn edits(golden: &mut Golden) {
     });
     let put = PutSeries { rule_change, paused_if_new: true, ..PutSeries::default() };
     golden.assert_matches_and_read("put-with-rule-change", &put.encode_to_vec());
-    let before = domain::series::BeforeEdits {
+    let before = business::series::BeforeEdits {
         expires_at: date(15).due_ms,
-        rule: domain::series::Rule { cron: "0 9 * * *".into(), ..Default::default() },
+        rule: business::series::Rule { cron: "0 9 * * *".into(), ..Default::default() },
         handled_until: date(14).due_ms,
         last_handled_date_name: date(14).local_time,
         dates_of_previous_rules: vec![date(15)],

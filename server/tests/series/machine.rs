@@ -1,14 +1,14 @@
 //! The state machine with the leader's calculation. Times are in February 2027 in Seoul.
 
-use domain::Reason;
-use domain::series::{self, CommandKind, NotRunReason, Resume, State};
+use business::Reason;
+use business::series::{self, CommandKind, NotRunReason, Resume, State};
 use node::time::zones::TimeZones;
 use proto::series::v1::{Missed, Overlap, Series};
 use proto::v1::LocalTimePolicy;
 use scheduler::command::{Cancel, CommandKind as Proposed, Fail, SetTopic, TopicSettings};
 use scheduler::record::default_topic_settings;
 use scheduler::reply::Reply;
-use scheduling::series::{RuleWithDaysOff, plan};
+use services::series::{RuleWithDaysOff, plan};
 
 use super::world::{NAMESPACE, World, at, report};
 use super::{job, ms};
@@ -348,6 +348,6 @@ fn verify_finds_a_series_without_a_timer_and_a_timer_without_a_series() {
     world.store.retain(|key, _| key[0] != scheduler::keys::ID && key[0] != scheduler::keys::TRIGGER);
     assert!(problems(&world).starts_with("series shop/job has no timer"), "{}", problems(&world));
     let mut world = World::with(seoul("0 9 * * *"), "15T00:00");
-    world.store.retain(|key, _| key[0] != domain::keys::SERIES);
+    world.store.retain(|key, _| key[0] != business::keys::SERIES);
     assert!(problems(&world).starts_with("series shop/job does not know its timer"), "{}", problems(&world));
 }

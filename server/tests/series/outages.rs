@@ -1,7 +1,7 @@
 //! Occurrences while the workers or the cluster are down, or the previous job hangs or fails. Times are in February
 //! 2027 in Seoul.
 
-use domain::series::{self, CommandKind, NotRunReason, ReplaceWork, Replacement, Resume};
+use business::series::{self, CommandKind, NotRunReason, ReplaceWork, Replacement, Resume};
 use proto::series::v1::{Missed, Overlap, Series};
 use scheduler::command::{CommandKind as Proposed, Retry};
 use scheduler::read::{self, ListQuery};

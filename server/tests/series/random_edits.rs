@@ -6,12 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::series::{CommandKind, Date, Exclude, NotRunReason, PutSeries, Resume, State};
+use business::series::{CommandKind, Date, Exclude, NotRunReason, PutSeries, Resume, State};
 use fuzz::Random;
 use jiff::civil;
 use proto::series::v1::{DayOff, Missed, Series};
 use scheduler::reply::TriggerStatus;
-use scheduling::series::Period;
+use services::series::Period;
 
 use super::job;
 use super::world::World;
@@ -76,7 +76,7 @@ fn the_checker_finds_planted_bugs() {
     }
 }
 
-fn change_handover(put: &mut PutSeries, change: fn(&mut domain::series::Handover)) {
+fn change_handover(put: &mut PutSeries, change: fn(&mut business::series::Handover)) {
     if let Some(handover) = put.rule_change.as_mut().and_then(|rule_change| rule_change.handover.as_mut()) {
         change(handover);
     }

@@ -1,12 +1,12 @@
 //! One in-memory partition with one series and a manual clock. The tests act as caller, leader and executor.
 
-use commerce_rules::AllBusinesses;
-use domain::Refusal;
-use domain::calendar::{self, CalendarBusiness};
-use domain::series::{
+use business::Refusal;
+use business::calendar::{self, CalendarBusiness};
+use business::series::{
     self, AdvanceSeries, Command, CommandKind, Date, Exclude, NotRunReason, PutSeries, ReplaceWork, Replacement, Rule,
     Series, SeriesBusiness,
 };
+use commerce_rules::AllBusinesses;
 use node::error::Error;
 use node::time::zones::TimeZones;
 use prost::Message;
@@ -17,7 +17,7 @@ use scheduler::memory::MemoryStore;
 use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal as Refused, Reply, TriggerStatus};
 use scheduler::upgrade::LEVEL_0_8;
-use scheduling::series::{
+use services::series::{
     CalendarSnapshot, RuleWithDaysOff, depends_on_previous_job, edit, parse_settings, plan, replacement_by_date,
 };
 

@@ -1,4 +1,4 @@
-// Runs the cases of the console in order, on the shop of tests/rig/src/showcase at 23:55.
+// Runs the cases of the console in order, on the shop of tests/support/rig/src/showcase at 23:55.
 
 import { finish } from './support.mjs';
 

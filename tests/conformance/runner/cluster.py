@@ -172,7 +172,7 @@ class Cluster:
 
 
 def reserve_ports():
-    """Locks a block of 24 ports as tests/harness/src/ports.rs does. Returns the lock file and the first port."""
+    """Locks 24 ports as tests/support/harness/src/ports.rs does. Returns the lock file and the first port."""
     locks = Path(tempfile.gettempdir(), "bosingak-ports")
     locks.mkdir(exist_ok=True)
     for block in range(400, 700):

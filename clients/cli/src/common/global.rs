@@ -37,12 +37,13 @@ pub struct GlobalOptions {
 impl GlobalOptions {
     /// Returns the log filter that applies if `BOSINGAK_LOG` is not set.
     pub fn log_filter(&self) -> &'static str {
-        // `executor::runtime` stays at info, the level at which an executor reports that it has recovered. The TLS
-        // verifier is silenced, because it would repeat the command's error on every attempt.
+        // A target is a prefix, so `executor` includes `executor_runtime`. Its `runner` stays at info, the level at
+        // which an executor reports that it has recovered. The TLS verifier is silenced, because it would repeat the
+        // command's error on every attempt.
         if self.verbose {
-            "info,client=debug,executor=debug"
+            "info,client=debug,executor=debug,commerce_handlers=debug,providers=debug"
         } else {
-            "warn,executor::runtime=info,rustls_platform_verifier=off"
+            "warn,executor_runtime::runner=info,rustls_platform_verifier=off"
         }
     }
 }

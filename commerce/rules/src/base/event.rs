@@ -1,7 +1,7 @@
 //! Events for the seller, the company that offers the gifts and sales. An event is a trigger whose JSON payload reports
 //! a change of a gift or an order, in a topic that the seller has chosen.
 
-use domain::{Context, Refusal};
+use business::{Context, Refusal};
 use scheduler::command::Label;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;

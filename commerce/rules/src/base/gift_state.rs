@@ -49,7 +49,7 @@ impl State {
 
     /// Returns the state's name in the API.
     pub fn name(self) -> &'static str {
-        domain::refusal::STATE_NAMES[self as usize]
+        business::refusal::STATE_NAMES[self as usize]
     }
 
     /// Returns the states that can follow this one. Undoing a redemption, from `Used` to `Accepted`, bypasses this

@@ -10,8 +10,8 @@
 //! A sender can edit a gift any number of times. So once a gift has many idempotency records, its edits and
 //! cancellations go to the inline list. If that has forgotten one, applying its duplicate again moves no money.
 
+use business::{CommandOutcome, Context, Refusal};
 use bytes::Bytes;
-use domain::{CommandOutcome, Context, Refusal};
 use prost::Message;
 use scheduler::domain::DomainError;
 use sha2::{Digest, Sha256};

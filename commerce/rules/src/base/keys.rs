@@ -1,12 +1,12 @@
-//! The keys of the rows of commerce. [`domain::keys`] describes their layout.
+//! The keys of the rows of commerce. [`business::keys`] describes their layout.
 //!
 //! Each tag is documented as "(fields of the key) → value". In a "newest first" field, the generation of the creating
 //! command is stored with its bits inverted, so that higher numbers sort first.
 //!
 //! A payment is UNKNOWN while its result at the provider is not known.
 
-pub use domain::keys::{namespace_of, namespace_range, two_texts_after_namespace};
-use domain::keys::{one_field_key, prefix_range, push_text, table_prefix};
+pub use business::keys::{namespace_of, namespace_range, two_texts_after_namespace};
+use business::keys::{one_field_key, prefix_range, push_text, table_prefix};
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
 use sha2::{Digest, Sha256};
@@ -502,13 +502,13 @@ mod tests {
 
     #[test]
     fn no_two_tables_of_a_store_have_the_same_tag() {
-        let sources = [include_str!("keys.rs"), include_str!("../../../../domain/src/base/keys.rs")];
+        let sources = [include_str!("keys.rs"), include_str!("../../../../scheduler/business/src/base/keys.rs")];
         let mut names = std::collections::BTreeMap::new();
         for (name, tag) in sources.into_iter().flat_map(golden::table_tags) {
             assert!(tag > 0x80, "{name} has a tag of the scheduler");
             assert_eq!(names.insert(tag, name), None, "{name} has the tag of another table");
         }
-        assert_eq!([names[&GIFT], names[&domain::keys::SERIES]], ["GIFT", "SERIES"]);
+        assert_eq!([names[&GIFT], names[&business::keys::SERIES]], ["GIFT", "SERIES"]);
     }
 
     #[test]

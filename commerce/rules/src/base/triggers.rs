@@ -5,8 +5,8 @@
 //!
 //! A trigger's [`subject`] is the text that identifies its gift, order or sale.
 
-use domain::Context;
-pub use domain::triggers::{INTERNAL_TOPIC, cancel_and_clear_id, cancel_if_possible, retry_policy};
+use business::Context;
+pub use business::triggers::{INTERNAL_TOPIC, cancel_and_clear_id, cancel_if_possible, retry_policy};
 use scheduler::command::{Label, LocalTime, RetryPolicy, Schedule, When};
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
@@ -257,7 +257,7 @@ fn labels(subject: &str) -> Vec<Label> {
     }
 }
 
-/// Schedules a command, encoded with [`stored::encode_command`](domain::stored), to be applied at `due`.
+/// Schedules a command, encoded with [`stored::encode_command`](business::stored), to be applied at `due`.
 pub(crate) fn schedule_command_to_apply(
     cx: &mut Context,
     subject: &str,

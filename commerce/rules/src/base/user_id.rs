@@ -1,6 +1,6 @@
 //! Validation of user ids, which are opaque texts that the caller chooses.
 
-use domain::Refusal;
+use business::Refusal;
 
 /// Validates a user id. `field` is its name in the request.
 pub fn check_user_id(field: &str, user: &str) -> Result<(), Refusal> {

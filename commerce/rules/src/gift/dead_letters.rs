@@ -1,6 +1,6 @@
 //! Handles the dead letters of gifts: triggers that have failed in every attempt.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use super::personal_data::redaction;

@@ -3,7 +3,7 @@
 //!
 //! A gift is *held* while it is SENT or ACCEPTED: its recipient has it, and has not used it.
 
-use domain::{CommandOutcome, Context};
+use business::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 
 use super::sending::undelivered;

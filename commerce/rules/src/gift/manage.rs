@@ -1,6 +1,6 @@
 //! Edits and cancels gifts that are not sent yet.
 
-use domain::{CommandOutcome, Context, Refusal};
+use business::{CommandOutcome, Context, Refusal};
 use scheduler::command::{LocalTime, Reschedule, When};
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;

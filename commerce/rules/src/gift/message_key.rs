@@ -3,7 +3,7 @@
 //! The id of a trigger cannot serve for that, because it contains a log index. The key is derived from the gift
 //! instead. Executors tag the message with it, and search SOLAPI for that tag after a restore.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use super::record::Gift;

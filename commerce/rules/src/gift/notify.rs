@@ -1,6 +1,6 @@
 //! Builds the notifications about a gift and chooses their addressees.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use super::message_key::{self, Occasion};

@@ -1,6 +1,6 @@
 //! Accepts and transfers gifts. Both commands find the gift by the hash of its *link*, the recipient's secret URL.
 
-use domain::{CommandOutcome, Context, Refusal};
+use business::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 

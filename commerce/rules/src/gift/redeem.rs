@@ -3,8 +3,8 @@
 //! A *return* undoes a redemption, and names it by its request id. A shop whose redemption timed out may send the
 //! return before the redemption has arrived. Such an *early return* is remembered, and the redemption is then rejected.
 
+use business::{Business, CommandOutcome, Context, Refusal};
 use bytes::Bytes;
-use domain::{Business, CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_5;
 

@@ -6,7 +6,7 @@
 //! Each result of the payment ends the gift's manual review, unless a restore from a backup has lost the recipient's
 //! secret URL ([`end_review_unless_link_lost`]).
 
-use domain::{CommandOutcome, Context, Refusal};
+use business::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::Generation;

@@ -7,8 +7,8 @@
 //! The *gift key* encrypts and hashes links and codes. After a restore without it, the stored ones are *lost*: they no
 //! longer work, and must be replaced.
 
+use business::{Context, Refusal};
 use bytes::Bytes;
-use domain::{Context, Refusal};
 use scheduler::domain::DomainError;
 
 use super::lists::manual_review::{LINK_LOST_REASON, end_review_unless_link_lost};

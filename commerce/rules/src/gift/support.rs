@@ -1,8 +1,8 @@
 //! The commands of customer support for a gift: resend its link (the secret URL), correct its recipient's phone number,
 //! or refund it.
 
+use business::{Business, CommandOutcome, Context, Detail, Refusal};
 use bytes::Bytes;
-use domain::{Business, CommandOutcome, Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::time::Delay;
 use scheduler::upgrade::LEVEL_0_3;

@@ -8,7 +8,7 @@
 //! A *round* is one try to send the gift. If it fails, the next round begins after a pause. The reminders and the
 //! expiry share one trigger at a time, and each schedules the next.
 
-use domain::{Context, stored};
+use business::{Context, stored};
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;

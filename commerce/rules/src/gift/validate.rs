@@ -1,7 +1,7 @@
 //! Limits on the fields and times of a gift. The server checks them first, with better messages, but apply does not
 //! rely on that.
 
-use domain::{Context, Refusal, text};
+use business::{Context, Refusal, text};
 use scheduler::command::LocalTime;
 use scheduler::time::{Delay, Timestamp};
 

@@ -1,6 +1,6 @@
 //! Moves a gift when new time zone data gives its local time another timestamp.
 
-use domain::{Business, CommandOutcome, Context, stored};
+use business::{Business, CommandOutcome, Context, stored};
 use scheduler::command::{LocalTime, Reschedule, When};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};

@@ -18,7 +18,7 @@ mod report;
 pub use account::{Account, KoreanDay};
 pub use report::{DayReport, Report, report};
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use crate::base::keys;

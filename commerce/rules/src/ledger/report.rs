@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use domain::stored;
+use business::stored;
 use scheduler::overlay::decode_counter;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;

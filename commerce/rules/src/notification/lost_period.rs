@@ -1,7 +1,7 @@
 //! The period in which a cluster that a restore has replaced may have sent notifications. The restored rows do not
 //! show them, so the same events schedule them again. Executors search SOLAPI's messages of this period first.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
@@ -48,7 +48,7 @@ impl LostPeriod {
 
 #[cfg(test)]
 mod tests {
-    use domain::stored;
+    use business::stored;
     use prost::Message;
 
     use super::super::Notice;

@@ -38,7 +38,7 @@ pub(crate) use record::{
 };
 pub(crate) use redact::{CurrentPersonalData, redact};
 
-use domain::Context;
+use business::Context;
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;

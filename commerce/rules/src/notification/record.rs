@@ -3,9 +3,9 @@
 //!
 //! A gift's *link* is its secret URL. Its *holders* are its successive recipients, numbered from 1.
 
+use business::text::truncate;
+use business::{Context, stored};
 use bytes::Bytes;
-use domain::text::truncate;
-use domain::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;

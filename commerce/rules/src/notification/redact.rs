@@ -3,8 +3,8 @@
 //!
 //! The field `news` is the kind of a notification, and a [`Notice`] is the payload of its trigger.
 
+use business::Context;
 use bytes::Bytes;
-use domain::Context;
 use prost::Message;
 use scheduler::domain::DomainError;
 

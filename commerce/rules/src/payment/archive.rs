@@ -3,7 +3,7 @@
 //! Without it, a comparison with the provider would advise a refund of the payment, and the same payment could pay for
 //! a new gift with the same id.
 
-use domain::{Context, stored};
+use business::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 

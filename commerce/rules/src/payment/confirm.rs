@@ -3,7 +3,7 @@
 //! The payer first authorizes a payment with the provider. The *confirmation* is the call that then captures the money.
 //! A *query* asks the provider for the payment's status.
 
-use domain::Context;
+use business::Context;
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;

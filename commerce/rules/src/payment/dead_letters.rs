@@ -1,7 +1,7 @@
 //! Handles the dead letters of a payment's triggers, which capture the money (`ConfirmPayment`), ask the provider for
 //! the status (`QueryPayment`), or refund.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use super::refund::handle_refund_dead_letter;

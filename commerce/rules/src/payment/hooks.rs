@@ -1,6 +1,6 @@
 //! The callbacks from a payment to the business whose record, a gift or an order, it pays for.
 
-use domain::{CommandOutcome, Context};
+use business::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use domain::stored;
+use business::stored;
 use scheduler::store::{Read, StoreError};
 
 use super::{Payment, get};

@@ -47,7 +47,7 @@ pub use resolve::{NOTE_CHARS_MAX, OPERATOR_NAME_CHARS_MAX, ResolvePayment, Resol
 pub use settle::{Outcome, SettlePayment};
 pub(crate) use settle::{mark_overdue_as_unknown, settle_payment};
 
-use domain::{Context, Refusal, stored};
+use business::{Context, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 

@@ -2,8 +2,8 @@
 //!
 //! A *part* is one partial refund. The parts of a payment are numbered from 1, and 0 stands for a full refund.
 
-use domain::text::truncate;
-use domain::{CommandOutcome, Context, Refusal};
+use business::text::truncate;
+use business::{CommandOutcome, Context, Refusal};
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;

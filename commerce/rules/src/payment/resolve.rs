@@ -1,8 +1,8 @@
 //! Operators' commands for payments that automatic handling cannot finish: resolve a payment or a refund, or retry a
 //! refund. `hooks` stands for the business, gifts or sales, whose record is paid for.
 
+use business::{CommandOutcome, Context, Refusal};
 use bytes::Bytes;
-use domain::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 
 use super::refund::schedule_refund_retry;

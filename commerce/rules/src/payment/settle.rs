@@ -1,8 +1,8 @@
 //! Applies a provider's result for a payment. It comes from the *confirmation*, the call that captures the money, or
 //! from a later *query* of the payment's status. Through [`PaymentHooks`], the gift or order reacts to the result.
 
-use domain::text::truncate;
-use domain::{CommandOutcome, Context, Refusal};
+use business::text::truncate;
+use business::{CommandOutcome, Context, Refusal};
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;

@@ -1,6 +1,6 @@
 //! Products that can be given as gifts. A gift copies its product, so changing a product does not change gifts.
 
-use domain::{Context, Refusal, stored, text};
+use business::{Context, Refusal, stored, text};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 

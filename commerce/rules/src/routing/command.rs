@@ -1,8 +1,8 @@
 //! The commands of all businesses as the log stores them, and their dispatch. This format is separate from the public
 //! protocol. A released field keeps its number and meaning.
 
+use business::{BusinessCommand, BusinessReply, Context, Refusal};
 use bytes::Bytes;
-use domain::{BusinessCommand, BusinessReply, Context, Refusal};
 use prost::Message;
 use scheduler::domain::DomainError;
 
@@ -105,7 +105,7 @@ pub enum CommandKind {
     /// Retries a failed refund.
     #[prost(message, tag = "27")]
     RetryRefund(payment::RetryRefund),
-    /// A command of a [`Business`](domain::Business).
+    /// A command of a [`Business`](business::Business).
     #[prost(message, tag = "28")]
     Business(BusinessCommand),
 }
@@ -216,7 +216,7 @@ pub(crate) fn apply(cx: &mut Context, kind: CommandKind) -> Result<Reply, Domain
 
 #[cfg(test)]
 mod tests {
-    use domain::stored;
+    use business::stored;
 
     use super::*;
 

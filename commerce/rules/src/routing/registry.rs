@@ -1,6 +1,6 @@
 //! The list of all businesses.
 
-use domain::registry::{Registration, Registry};
+use business::registry::{Registration, Registry};
 
 use crate::{gift, provider_errors, recovery, sale, users, wallet};
 

@@ -5,7 +5,7 @@
 //! with a command that applies the answer here. The other partition stores its first answer, and a trigger is completed
 //! only once. So the step takes effect exactly once, whichever node fails.
 
-use domain::BusinessCommand;
+use business::BusinessCommand;
 use prost::Message;
 
 use crate::base::triggers::{self, Purpose};

@@ -2,8 +2,8 @@
 //!
 //! The businesses return typed answers, and this module converts them.
 
+use business::{Business, CommandOutcome};
 use bytes::Bytes;
-use domain::{Business, CommandOutcome};
 use prost::Message;
 
 use crate::gift::{Gift, SendTurn};

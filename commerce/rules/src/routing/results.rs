@@ -2,8 +2,8 @@
 //!
 //! The server and the simulation call this before they propose a completion.
 
+use business::BusinessCommand;
 use bytes::Bytes;
-use domain::BusinessCommand;
 use scheduler::dispatcher::WorkResult;
 
 use crate::base::subject;

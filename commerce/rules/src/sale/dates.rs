@@ -15,7 +15,7 @@
 //! 10:20  the seller enters 1 June      order 1 gets 1 June, and order 2 keeps 1 December
 //! ```
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 

@@ -3,7 +3,7 @@
 //! At the opening it admits the first users of the waiting line. From a day after closing it deletes the places in that
 //! line, and later the orders that are past their retention, in small batches.
 
-use domain::{Context, stored};
+use business::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 

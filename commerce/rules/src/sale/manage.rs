@@ -1,6 +1,6 @@
 //! Creates and changes sales, and opens and closes them manually.
 
-use domain::{CommandOutcome, Context, Detail, Refusal, stored};
+use business::{CommandOutcome, Context, Detail, Refusal, stored};
 use scheduler::domain::DomainError;
 
 use super::command::{Answer, CloseSale, ItemWithCounts, OpenSale, PutSale};

@@ -66,7 +66,7 @@ pub use waiting_line::departures::LeaverBitmap;
 pub use waiting_line::line::{LineStatus, line_status, not_admitted_error, place_watch_id};
 pub use waiting_line::line_record::{LineCounters, LineSettings, Place, PlaceState, Queue};
 
-use domain::{Business, CommandOutcome, Context};
+use business::{Business, CommandOutcome, Context};
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_2;
 

@@ -1,6 +1,6 @@
 //! Queries for sales, orders and vouchers.
 
-use domain::stored;
+use business::stored;
 use scheduler::store::{Read, StoreError};
 
 use super::command::{Answer, ItemWithCounts};

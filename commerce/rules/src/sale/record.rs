@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use domain::{Detail, Refusal};
+use business::{Detail, Refusal};
 use scheduler::command::LocalTime;
 use scheduler::time::Timestamp;
 

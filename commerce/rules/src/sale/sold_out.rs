@@ -1,7 +1,7 @@
 //! Closes a sale that has the setting `close_when_sold_out`, as soon as no unit is free or held by a pending order. The
 //! sale's settings and version stay the same, so a repeated `PutSale` does not reopen it.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use super::command::ItemWithCounts;

@@ -1,6 +1,6 @@
 //! Refund terms for cancellations. Days are calendar days in Korea, and amounts are rounded up to a whole won.
 
-use domain::{Detail, Refusal};
+use business::{Detail, Refusal};
 use scheduler::time::Timestamp;
 
 use crate::ledger::KoreanDay;

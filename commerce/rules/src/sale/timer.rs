@@ -1,6 +1,6 @@
 //! Commands of sales that the node applies later.
 
-use domain::{BusinessCommand, Context};
+use business::{BusinessCommand, Context};
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
 

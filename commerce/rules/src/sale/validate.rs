@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use domain::{Refusal, text};
+use business::{Refusal, text};
 
 use super::command::PlaceOrder;
 use super::record::{Item, Sale};

@@ -4,8 +4,8 @@
 //! Every attempt is counted before its code is looked up, and removed if the code is valid. So parallel guesses cannot
 //! exceed the limit.
 
+use business::{CommandOutcome, Context, Refusal};
 use bytes::Bytes;
-use domain::{CommandOutcome, Context, Refusal};
 use prost::Message;
 use scheduler::command::{Label, Schedule, When};
 use scheduler::domain::DomainError;

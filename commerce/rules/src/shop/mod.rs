@@ -25,7 +25,7 @@ pub use record::{
 pub use terminal::{AddTerminal, RevokeTerminal, TERMINALS_MAX, get_terminal, list_terminals};
 pub(crate) use terminal::{add_terminal, revoke_terminal};
 
-use domain::{Context, Refusal, stored, text};
+use business::{Context, Refusal, stored, text};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 

@@ -1,8 +1,8 @@
 //! Registers and revokes the terminals at which a shop redeems codes. A terminal's secret is shown only once, at its
 //! registration.
 
+use business::{CommandOutcome, Context, Refusal, stored};
 use bytes::Bytes;
-use domain::{CommandOutcome, Context, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 

@@ -18,7 +18,7 @@ use scheduler::upgrade::LEVEL_0_2;
 pub use command::{Answer, Block, Command, CommandKind, LogIn, SignUp};
 pub use record::{PasswordHash, PendingErasure, Session, User};
 
-use domain::{Business, CommandOutcome, Context, Refusal, stored};
+use business::{Business, CommandOutcome, Context, Refusal, stored};
 
 use crate::base::keys;
 use crate::gift;

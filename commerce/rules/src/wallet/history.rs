@@ -6,7 +6,7 @@
 use std::fmt;
 use std::ops::ControlFlow;
 
-use domain::stored;
+use business::stored;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 

@@ -13,7 +13,7 @@ mod record;
 pub use history::{Cursor, history};
 pub use record::{Answer, Command, Movement, MovementKind, Wallet};
 
-use domain::{Business, CommandOutcome, Context, Detail, Refusal, stored};
+use business::{Business, CommandOutcome, Context, Detail, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::store::{Read, StoreError};

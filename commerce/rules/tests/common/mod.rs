@@ -1,13 +1,13 @@
 //! The parts of a partition in virtual time that the tests of gifts and of sales share.
 
-#[path = "../../../../domain/tests/businesses/work.rs"]
+#[path = "../../../../scheduler/business/tests/businesses/work.rs"]
 mod work;
 
 use std::fmt::Debug;
 
+use business::{Refusal, stored};
 use bytes::Bytes;
 use commerce_rules::{Command, CommandKind, Reply};
-use domain::{Refusal, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::command::{self, Business};

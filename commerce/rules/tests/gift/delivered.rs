@@ -1,11 +1,11 @@
 //! Delivery reports from providers, and gifts whose link was not delivered.
 
+use business::Reason;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{Accept, Edit, Party, ResolveSend, SendCheckResult, SendWork, State, Transfer};
 use commerce_rules::notification::{Channel, Notice, NotificationKind, NotificationReport};
 use commerce_rules::payment::Outcome;
 use commerce_rules::triggers::Purpose;
-use domain::Reason;
 use prost::Message;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4};
 
@@ -250,7 +250,7 @@ fn fail_a_resend(world: &mut World) {
     world.failed(&world.notify());
 }
 
-fn redirect(world: &mut World) -> Result<commerce_rules::Reply, domain::Refusal> {
+fn redirect(world: &mut World) -> Result<commerce_rules::Reply, business::Refusal> {
     let draw = Some(world.draw());
     world.ask(CommandKind::Edit(Edit {
         gift_id: "g1".into(),
@@ -342,9 +342,9 @@ fn an_accepted_gift_that_an_earlier_release_marked_is_not_redirected() {
     world.level = FEATURE_LEVEL;
     assert_eq!(redirect(&mut world).expect_err("accepted").reason(), Reason::TooLate);
     world
-        .ask(CommandKind::Business(
-            domain::BusinessCommand::wrap::<commerce_rules::gift::FeatureLevel4MigrationBusiness>(&()),
-        ))
+        .ask(CommandKind::Business(business::BusinessCommand::wrap::<
+            commerce_rules::gift::FeatureLevel4MigrationBusiness,
+        >(&())))
         .expect("applied");
     assert!(!world.gift("g1").needs_review);
 }

@@ -1,5 +1,6 @@
 //! An erased person is in no row, the scheduler's included. These tests search the raw bytes.
 
+use business::BusinessCommand;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{
     self, Accept, BeginSend, Cancel, Edit, FeatureLevel4MigrationBusiness, GiftPrivacyBusiness, GiftSupportBusiness,
@@ -9,7 +10,6 @@ use commerce_rules::gift::{
 use commerce_rules::notification::{Channel, NOTIFICATIONS_PER_GIFT_MAX, NotificationKind, NotificationStatus};
 use commerce_rules::payment::{Outcome, RefundOutcome, ResolveRefund, SettleRefund};
 use commerce_rules::triggers::Purpose;
-use domain::BusinessCommand;
 use scheduler::command::run_codec::{self, Success};
 use scheduler::command::{CommandKind as Asked, CompleteRun, Fail};
 use scheduler::lane::{Class, Generation, LaneId, Position};

@@ -1,11 +1,11 @@
 //! The events that report the changes of gifts. `invariants` checks that every change has one.
 
+use business::stored;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{Cancel, Edit, Party, Redeem, SendUnknown, State, Transfer};
 use commerce_rules::payment::{Outcome, RefundOutcome};
 use commerce_rules::product::{Product, PutProduct};
 use commerce_rules::triggers::Purpose;
-use domain::stored;
 use golden::Golden;
 use scheduler::read;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};

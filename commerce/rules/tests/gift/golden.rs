@@ -1,5 +1,7 @@
-//! The golden bytes of every key, record, payload, command and answer. `tests/golden/src/lib.rs` explains golden files.
+//! The golden bytes of every key, record, payload, command and answer. `tests/support/golden/src/lib.rs` explains
+//! golden files.
 
+use business::Refusal;
 use bytes::Bytes;
 use commerce_rules::gift::prepared::{BeginFirstTurn, PreparedGift};
 use commerce_rules::gift::{
@@ -17,7 +19,6 @@ use commerce_rules::shop::{
     UnlockTerminal,
 };
 use commerce_rules::{Command, CommandKind, Reply, keys, triggers};
-use domain::Refusal;
 use golden::Golden;
 use scheduler::command::LocalTime;
 use scheduler::lane::Generation;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
+use business::stored;
 use commerce_rules::gift::prepared::PreparedGift;
 use commerce_rules::gift::{Gift, State};
 use commerce_rules::keys;
@@ -11,7 +12,6 @@ use commerce_rules::notification::{self, NotificationStatus};
 use commerce_rules::payment::{Payment, PaymentState, RefundState};
 use commerce_rules::shop::{LOCKOUT_FAILURE_COUNT, Shop, Terminal};
 use commerce_rules::triggers::{self, Purpose};
-use domain::stored;
 use prost::Message;
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, TriggerView};

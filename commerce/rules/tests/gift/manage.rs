@@ -1,12 +1,12 @@
 //! A sender's edits and cancellations.
 
+use business::Reason;
 use bytes::Bytes;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{Cancel, Edit, Party, State};
 use commerce_rules::notification::NotificationKind;
 use commerce_rules::payment::{Outcome, RefundOutcome};
 use commerce_rules::triggers::Purpose;
-use domain::Reason;
 use scheduler::command::LocalTime;
 use scheduler::reply::Reply as Answer;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};

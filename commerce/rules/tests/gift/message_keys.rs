@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use business::BusinessCommand;
 use bytes::Bytes;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{Accept, Cancel, ResolveSend, SendCheckResult};
@@ -9,7 +10,6 @@ use commerce_rules::notification::{LostPeriod, Notice, NotificationKind};
 use commerce_rules::payment::{Outcome, RefundOutcome};
 use commerce_rules::recovery::{self, BackupRestoreBusiness};
 use commerce_rules::triggers::Purpose;
-use domain::BusinessCommand;
 use scheduler::upgrade::LEVEL_0_7;
 
 use crate::support;

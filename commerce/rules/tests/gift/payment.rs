@@ -1,11 +1,11 @@
 //! The payment of a gift, until the gift is RESERVED or refunded.
 
+use business::Reason;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{Cancel, State};
 use commerce_rules::notification::NotificationKind;
 use commerce_rules::payment::{Outcome, PayWork, PaymentState, RefundOutcome, RefundState, SettlePayment};
 use commerce_rules::triggers::Purpose;
-use domain::Reason;
 use prost::Message;
 use scheduler::reply::{Reply as Answer, TriggerStatus as Ended};
 use scheduler::upgrade::LEVEL_0_3;

@@ -1,5 +1,6 @@
 //! Prepared gifts must behave like all others, except that their timers are scheduled later.
 
+use business::{BusinessCommand, Reason};
 use bytes::Bytes;
 use commerce_rules::gift::prepared::{self, BeginFirstTurn, Command, Prepare, PreparedGift, PreparedGiftBusiness};
 use commerce_rules::gift::{
@@ -9,7 +10,6 @@ use commerce_rules::gift::{
 use commerce_rules::notification::{Channel, NotificationKind, NotificationStatus};
 use commerce_rules::triggers::Purpose;
 use commerce_rules::{CommandKind, keys, recovery};
-use domain::{BusinessCommand, Reason};
 use golden::Golden;
 use prost::Message;
 use scheduler::lane::{Class, Position};

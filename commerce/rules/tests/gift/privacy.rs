@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
+use business::{BusinessCommand, Reason, Refusal, stored};
 use bytes::Bytes;
 use commerce_rules::gift::{
     self, Cancel, DeleteGifts, Edit, Erase, Gift, GiftPrivacyBusiness, GiftToDelete, GiftVersion, Party, PrivacyAction,
@@ -11,7 +12,6 @@ use commerce_rules::gift::{
 use commerce_rules::payment::{self, Outcome, RefundOutcome};
 use commerce_rules::triggers::Purpose;
 use commerce_rules::{CommandKind, keys};
-use domain::{BusinessCommand, Reason, Refusal, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::store::Read;

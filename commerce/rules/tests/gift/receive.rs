@@ -1,9 +1,9 @@
 //! Accepting, transferring and redeeming gifts.
 
+use business::Reason;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{self, Accept, Party, Redeem, State, Transfer};
 use commerce_rules::notification::NotificationKind;
-use domain::Reason;
 
 use crate::world::*;
 

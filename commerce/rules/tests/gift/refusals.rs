@@ -1,10 +1,10 @@
 //! Every rule has a rejection that names the field or both states.
 
+use business::Reason;
 use commerce_rules::gift::{Cancel, Edit, Party, Reserve, ResolveSend, SendLater, State};
 use commerce_rules::payment::{Outcome, PaymentAuthorization, RefundOutcome};
 use commerce_rules::product::{Product, PutProduct};
 use commerce_rules::{CommandKind, payment, product};
-use domain::Reason;
 use scheduler::command::{Business, CommandKind as Asked, LocalTime};
 use scheduler::reply::Reply as Answer;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_1};
@@ -178,7 +178,7 @@ fn names_of_tenants_are_checked() {
         let Answer::Refused(scheduler::reply::Refusal::Business(body)) = world.entry(vec![command]).remove(0) else {
             panic!("{namespace:?} is taken")
         };
-        let refusal: domain::Refusal = prost::Message::decode(body).expect("a refusal");
+        let refusal: business::Refusal = prost::Message::decode(body).expect("a refusal");
         assert_eq!(refusal.field, "namespace");
     }
     assert_eq!(world.store.rows().keys().filter(|key| key[0] >= 0x80).count(), 0);

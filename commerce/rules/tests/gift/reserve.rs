@@ -1,11 +1,11 @@
 //! The normal life of a gift, and the rules of a reservation.
 
+use business::Reason;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{self, Accept, Redeem, State};
 use commerce_rules::notification::NotificationKind;
 use commerce_rules::payment::Outcome;
 use commerce_rules::triggers::Purpose;
-use domain::Reason;
 use scheduler::time::Timestamp;
 
 use crate::world::*;

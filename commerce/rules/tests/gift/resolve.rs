@@ -1,5 +1,6 @@
 //! Operators' commands for payments and refunds that need manual review.
 
+use business::{Reason, Refusal};
 use commerce_rules::CommandKind;
 use commerce_rules::gift::State;
 use commerce_rules::notification::NotificationKind;
@@ -7,7 +8,6 @@ use commerce_rules::payment::{
     Outcome, PaymentState, RefundOutcome, RefundState, RefundWork, ResolvePayment, ResolveRefund, RetryRefund,
 };
 use commerce_rules::triggers::Purpose;
-use domain::{Reason, Refusal};
 use prost::Message;
 
 use crate::world::*;

@@ -1,5 +1,6 @@
 //! The marks of a restore: a second link, cancelling a gift in doubt, and a lost gift key.
 
+use business::{BusinessCommand, Reason};
 use bytes::Bytes;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{
@@ -8,7 +9,6 @@ use commerce_rules::gift::{
 use commerce_rules::payment::RefundOutcome;
 use commerce_rules::recovery::{self, BackupRestoreBusiness, LostRedemption};
 use commerce_rules::triggers::Purpose;
-use domain::{BusinessCommand, Reason};
 use scheduler::command::{CommandKind as Asked, Requeue};
 
 use crate::support;

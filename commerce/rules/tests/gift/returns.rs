@@ -1,12 +1,12 @@
 //! Undoing the redemption of a gift.
 
+use business::{BusinessCommand, stored};
 use bytes::Bytes;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{Gift, Redeem, Redemption, State, UndoRedemption, UndoRedemptionBusiness};
 use commerce_rules::payment::RefundOutcome;
 use commerce_rules::redemption::ShopApiKey;
 use commerce_rules::triggers::Purpose;
-use domain::{BusinessCommand, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_4};

@@ -1,5 +1,6 @@
 //! Sending: turns, channels, retries, outages, crashes and unknown results.
 
+use business::Reason;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{
     BeginSend, Edit, Party, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendUnknown, State,
@@ -7,7 +8,6 @@ use commerce_rules::gift::{
 use commerce_rules::notification::{Channel, NotificationKind};
 use commerce_rules::payment::RefundOutcome;
 use commerce_rules::triggers::Purpose;
-use domain::Reason;
 use scheduler::reply::Reply as Answer;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_1, LEVEL_0_3};
 
@@ -503,7 +503,7 @@ fn a_full_entry_has_no_room_for_a_reservation() {
     let Answer::Refused(scheduler::reply::Refusal::Business(body)) = world.entry(entry).remove(0) else {
         panic!("not refused")
     };
-    let refusal: domain::Refusal = prost::Message::decode(body).expect("a refusal");
+    let refusal: business::Refusal = prost::Message::decode(body).expect("a refusal");
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::NoRoomForTriggers, "trigger"));
     world.reserved("g1");
 }

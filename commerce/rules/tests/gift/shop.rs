@@ -1,5 +1,6 @@
 //! Shops and their terminals: authentication and the limit on failed attempts.
 
+use business::{Reason, Refusal};
 use bytes::Bytes;
 use commerce_rules::gift::{Accept, Redeem, State};
 use commerce_rules::product::{CodeForm, Product};
@@ -8,7 +9,6 @@ use commerce_rules::shop::{
     RevokeTerminal, Terminal, UnlockTerminal,
 };
 use commerce_rules::{CommandKind, Reply};
-use domain::{Reason, Refusal};
 use proptest::prelude::*;
 use scheduler::time::Timestamp;
 

@@ -1,10 +1,10 @@
 //! Payments of gifts that get no result: operators can find and resolve them.
 
+use business::Reason;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::State;
 use commerce_rules::payment::{self, Outcome};
 use commerce_rules::triggers::Purpose;
-use domain::Reason;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::world::*;

@@ -1,5 +1,6 @@
 //! Resending the link of a gift, correcting its number, and refunding a gift that was sent.
 
+use business::{BusinessCommand, CommandOutcome, Detail, Reason, Refusal, stored};
 use bytes::Bytes;
 use commerce_rules::gift::{
     self, Accept, Gift, GiftSupportBusiness, Party, PhoneCorrection, Redeem, Reserve, State, SupportAction,
@@ -9,7 +10,6 @@ use commerce_rules::notification::{Channel, Notice, NotificationKind};
 use commerce_rules::payment::{Outcome, RefundOutcome};
 use commerce_rules::triggers::Purpose;
 use commerce_rules::{CommandKind, keys};
-use domain::{BusinessCommand, CommandOutcome, Detail, Reason, Refusal, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::reply::{Refusal as Refused, Reply as Answer};

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
+use business::{BusinessCommand, stored};
 use commerce_rules::gift::{self, Edit, IndexBackfillBusiness};
 use commerce_rules::{CommandKind, keys};
-use domain::{BusinessCommand, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::store::Read;

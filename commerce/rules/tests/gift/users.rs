@@ -1,12 +1,12 @@
 //! Sessions, erasure, and the golden bytes of users and of the audit log.
 
+use business::{BusinessCommand, Refusal, audit, stored};
 use bytes::Bytes;
 use commerce_rules::gift::{Gift, Redeem};
 use commerce_rules::keys;
 use commerce_rules::users::{
     self, Answer, Block, Command, CommandKind, LogIn, PasswordHash, PendingErasure, Session, SignUp, User, UserBusiness,
 };
-use domain::{BusinessCommand, Refusal, audit, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::time::Timestamp;
@@ -152,7 +152,7 @@ fn stored_bytes_are_unchanged() {
                 keys::user("shop", "u_1"),
                 keys::user_of_login("shop", b"login"),
                 keys::pending_erasure(1, "u_1"),
-                domain::keys::audit(1, 2),
+                business::keys::audit(1, 2),
             ]
             .concat(),
         ),

@@ -1,5 +1,6 @@
 //! One partition in virtual time. The tests play the executors, the providers, the shops and the node.
 
+use business::Refusal;
 use bytes::Bytes;
 use commerce_rules::gift::{
     self, BeginSend, Gift, GiftSecrets, HashedAndEncryptedSecret, Party, ReportSent, Reserve, SendTurn, SendWork, State,
@@ -13,7 +14,6 @@ use commerce_rules::payment::{
 use commerce_rules::product::Product;
 use commerce_rules::triggers::{self, Purpose};
 use commerce_rules::{AllBusinesses, Command, CommandKind, Reply};
-use domain::Refusal;
 use prost::Message;
 use scheduler::command::{Command as Stored, CommandKind as Asked};
 use scheduler::command::{Complete, Entry, Fail, Retry};

@@ -1,10 +1,10 @@
 //! Gifts that follow their local time after an update of the zone data.
 
+use business::BusinessCommand;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{self, Reserve, TimeZoneMove, TimeZoneMoveBusiness};
 use commerce_rules::payment::Outcome;
 use commerce_rules::triggers::Purpose;
-use domain::BusinessCommand;
 use prost::Message;
 use scheduler::command::LocalTime;
 

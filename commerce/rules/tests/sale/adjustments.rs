@@ -1,9 +1,9 @@
 //! Quotes, cancellation terms, and an operator's refunds and extensions.
 
+use business::Refusal;
 use bytes::Bytes;
 use commerce_rules::payment::RefundOutcome;
 use commerce_rules::sale::{self, CancelOrder, CancelTerms, CommandKind, ExtendVoucher, Item, OrderState, RefundOrder};
-use domain::Refusal;
 use scheduler::time::Timestamp;
 
 use crate::paid::product;

@@ -1,10 +1,10 @@
 //! Orders that an executor approves or rejects.
 
+use business::Reason;
 use commerce_rules::Command;
 use commerce_rules::results::convert_if_order_approval;
 use commerce_rules::sale::{Item, OrderState, PlaceOrder};
 use commerce_rules::triggers::Purpose;
-use domain::Reason;
 use prost::Message;
 use scheduler::dispatcher::WorkResult;
 

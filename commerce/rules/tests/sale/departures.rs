@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use business::stored;
 use commerce_rules::keys;
 use commerce_rules::sale::{
     ChangePlaceInLine, CommandKind, LeaverBitmap, LineAction, LineCounters, LineSettings, PlaceState, Queue,
 };
-use domain::stored;
 use proptest::prelude::*;
 use scheduler::overlay::Overlay;
 use scheduler::time::Timestamp;

@@ -1,5 +1,6 @@
 //! The golden bytes of every key, record, command and answer of sales.
 
+use business::{BusinessCommand, Detail, Refusal};
 use bytes::Bytes;
 use commerce_rules::payment::PaymentAuthorization;
 use commerce_rules::sale::{
@@ -9,7 +10,6 @@ use commerce_rules::sale::{
 };
 use commerce_rules::secret::HashedAndEncryptedSecret;
 use commerce_rules::{CommandKind as Asked, Reply, keys};
-use domain::{BusinessCommand, Detail, Refusal};
 use golden::Golden;
 use prost::Message;
 use scheduler::command::LocalTime;

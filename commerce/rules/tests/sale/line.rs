@@ -1,12 +1,12 @@
 //! The waiting line. User ids are numbers here.
 
+use business::{CommandOutcome, Refusal};
 use commerce_rules::payment::Outcome;
 use commerce_rules::sale::{
     self, Answer, ChangePlaceInLine, CloseSale, CommandKind, LineAction, LineCounters, LineSettings, LineStatus,
     PlaceState, Sale,
 };
 use commerce_rules::triggers::Purpose;
-use domain::{CommandOutcome, Refusal};
 use scheduler::time::Timestamp;
 
 use crate::paid::{cancel, capture, pay, product, provider};

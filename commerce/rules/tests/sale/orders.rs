@@ -1,7 +1,7 @@
 //! Opening times, stock and user limits.
 
+use business::Reason;
 use commerce_rules::sale::{CloseSale, CommandKind, Item, OpenSale, RejectionCount, TallyOfItem, UnloggedOrderTally};
-use domain::Reason;
 use scheduler::upgrade::LEVEL_0_1;
 
 use crate::world::*;

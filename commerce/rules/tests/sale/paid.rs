@@ -1,5 +1,6 @@
 //! Orders with a price: holds, payments, cancellations and refunds.
 
+use business::{CommandOutcome, Reason, Refusal};
 use commerce_rules::CommandKind as Asked;
 use commerce_rules::notification::{Notice, NotificationKind};
 use commerce_rules::payment::{
@@ -7,7 +8,6 @@ use commerce_rules::payment::{
 };
 use commerce_rules::sale::{self, CancelOrder, CloseSale, CommandKind, Item, Order, OrderState, PayOrder};
 use commerce_rules::triggers::Purpose;
-use domain::{CommandOutcome, Reason, Refusal};
 use prost::Message;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};

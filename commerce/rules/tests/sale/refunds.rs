@@ -1,5 +1,6 @@
 //! Refund terms, partial refunds and gift cards.
 
+use business::Refusal;
 use bytes::Bytes;
 use commerce_rules::CommandKind as Asked;
 use commerce_rules::payment::{Outcome, RefundOutcome, RefundWork, RetryRefund, SettleRefund};
@@ -7,7 +8,6 @@ use commerce_rules::sale::{
     CancelOrder, CommandKind, GiftCardTerms, Item, OrderState, PlaceOrder, RefundStep, ReturnVoucher, UseVoucher,
 };
 use commerce_rules::triggers::Purpose;
-use domain::Refusal;
 use prost::Message;
 
 use crate::paid::{self, capture, product};

@@ -1,11 +1,11 @@
 //! Replacing the code of a voucher, and passing a voucher to another user.
 
+use business::{Reason, Refusal};
 use bytes::Bytes;
 use commerce_rules::keys;
 use commerce_rules::payment::RefundOutcome;
 use commerce_rules::sale::{self, CancelOrder, CommandKind, Item, ReissueVoucher, ReturnVoucher, UseVoucher};
 use commerce_rules::triggers::Purpose;
-use domain::{Reason, Refusal};
 use scheduler::upgrade::LEVEL_0_3;
 use serde_json::{Value, json};
 

@@ -1,9 +1,9 @@
 //! The rows that a shop key can add to a voucher are limited.
 
+use business::{CommandOutcome, Refusal};
 use bytes::Bytes;
 use commerce_rules::keys;
 use commerce_rules::sale::{Answer, CommandKind, ReturnVoucher, ShopApiKey, UseVoucher};
-use domain::{CommandOutcome, Refusal};
 
 use crate::refunds::card;
 use crate::reissue::reissue;

@@ -1,7 +1,7 @@
 //! Price classes of one show, gates, and changes of a sale that has orders.
 
+use business::Reason;
 use commerce_rules::sale::{self, CancelOrder, CommandKind, Item, ItemWithCounts, PlaceOrder, PutSale, UseVoucher};
-use domain::Reason;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_7};
 

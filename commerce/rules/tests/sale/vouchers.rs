@@ -1,8 +1,8 @@
 //! A voucher is used once, and only before its expiry.
 
+use business::Reason;
 use bytes::Bytes;
 use commerce_rules::sale::{CommandKind, Item, ReturnVoucher, VoucherState};
-use domain::Reason;
 use scheduler::time::Timestamp;
 
 use crate::world::*;

@@ -1,12 +1,12 @@
 //! An order in one partition, paid from a wallet in another. The tests carry the cross-partition steps.
 
+use business::{BusinessCommand, Refusal};
 use commerce_rules::payment::{PaymentAuthorization, RetryRefund};
 use commerce_rules::remote::Step;
 use commerce_rules::sale::{CommandKind, Item, OrderState, PayOrder, PlaceOrder};
 use commerce_rules::triggers::{Purpose, REMOTE_STEP_TOPIC};
 use commerce_rules::wallet::{self, Command, WalletBusiness};
 use commerce_rules::{CommandKind as Asked, Reply, ledger};
-use domain::{BusinessCommand, Refusal};
 use scheduler::time::Timestamp;
 
 use crate::paid::product;

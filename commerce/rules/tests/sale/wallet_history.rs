@@ -1,8 +1,8 @@
 //! The history of a wallet, and an operator's debits.
 
+use business::BusinessCommand;
 use commerce_rules::wallet::{self, Command, Cursor, MovementKind, WalletBusiness};
 use commerce_rules::{CommandKind as Asked, ledger};
-use domain::BusinessCommand;
 use prost::Message;
 use scheduler::command::{Business, CommandKind as Proposed};
 use scheduler::time::Timestamp;

@@ -1,5 +1,6 @@
 //! One partition in virtual time. The tests play the users and the node.
 
+use business::{BusinessCommand, CommandOutcome, Refusal};
 use bytes::Bytes;
 use commerce_rules::sale::{
     self, Answer, Command, CommandKind, Item, ItemCounts, ItemWithCounts, Order, PlaceOrder, PutSale, Sale,
@@ -8,7 +9,6 @@ use commerce_rules::sale::{
 use commerce_rules::secret::HashedAndEncryptedSecret;
 use commerce_rules::triggers::{self, Purpose};
 use commerce_rules::{AllBusinesses, CommandKind as Asked, Reply};
-use domain::{BusinessCommand, CommandOutcome, Refusal};
 use prost::Message;
 use scheduler::command::{Command as Stored, CommandKind as Proposed, Complete, Entry, Fail};
 use scheduler::machine::{FEATURE_LEVEL, Halt, Machine};

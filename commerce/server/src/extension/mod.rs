@@ -8,11 +8,11 @@ mod topics;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use business::{BusinessCommand, stored};
 use commerce_rules::gift::{self, LocalTimeGift, TimeZoneMove, TimeZoneMoveBusiness};
 use commerce_rules::results::{convert_if_order_approval, is_result_required};
 use commerce_rules::triggers::{self, OwningRecordKind};
 use commerce_rules::{AllBusinesses, sale};
-use domain::{BusinessCommand, stored};
 use node::extension::{BuiltInTopics, BusinessBits, Extension, OwnedTriggerRules, ResolveAgain, Rush};
 use prost_types::Any;
 use scheduler::dispatcher::{Withdrawal, WorkResult};

@@ -79,7 +79,8 @@ mod tests {
     #[test]
     fn apply_knows_every_topic_as_built_in() {
         let names = TOPICS.0.iter().map(|row| row.name).filter(|name| !name.ends_with('*'));
-        for topic in names.chain([triggers::INTERNAL_TOPIC, triggers::REMOTE_STEP_TOPIC, domain::series::TIMER_TOPIC]) {
+        for topic in names.chain([triggers::INTERNAL_TOPIC, triggers::REMOTE_STEP_TOPIC, business::series::TIMER_TOPIC])
+        {
             assert!(scheduler::record::is_built_in_topic(topic), "{topic}");
         }
     }

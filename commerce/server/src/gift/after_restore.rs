@@ -8,12 +8,12 @@
 //! A key contains the channel and the retry round, and executors search for every key that the lost cluster could have
 //! used. The key of the current attempt alone would miss a gift that was sent in a later round, after an outage.
 
+use business::Reason;
 use bytes::Bytes;
 use commerce_rules::gift::{self, Gift, GiftSecrets, State};
 use commerce_rules::notification::Channel;
 use commerce_rules::recovery::{self, BackupRestoreBusiness, LostRedemption};
 use commerce_rules::{CommandKind, Reply};
-use domain::Reason;
 use node::error::Error;
 use node::partition::Partition;
 use node::security::api_keys::SHOP_CHARS_MAX;

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use business::Business;
 use commerce_rules::gift::{self, FeatureLevel4MigrationBusiness, IndexBackfillBusiness};
-use domain::Business;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::time::clock::sleep_until_process_wide_tick;

@@ -1,8 +1,8 @@
 //! The calls with which senders and operators read, edit and cancel gifts, and resolve unknown send results.
 
+use business::Reason;
 use commerce_rules::gift::{self, Gift, SendCheckResult};
 use commerce_rules::{CommandKind, payment};
-use domain::Reason;
 use node::error::{Error, not_found};
 use node::partition::Partition;
 use node::security::gift_vault::GiftVault;

@@ -161,7 +161,7 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
         // A code of digits is short enough to guess, so it needs a terminal, whose attempts are limited.
         if !at_terminal && code.form == CodeForm::Digits {
             let partition = self.node.partition_of_hash_slot(code.hash_slot).number();
-            return Err(Error::BusinessRefused { partition, refusal: domain::Refusal::terminal_not_authenticated() });
+            return Err(Error::BusinessRefused { partition, refusal: business::Refusal::terminal_not_authenticated() });
         }
         match at_terminal && !is_terminal_authenticated {
             true => self.authenticate_terminal_and_redeem(message, namespace, request_id, code, call).await,
@@ -211,7 +211,7 @@ impl GiftHandler {
         let gift = stored.ok_or_else(|| not_found(partition.number(), "link"))?;
         let stale = |what| Error::BusinessRefused {
             partition: partition.number(),
-            refusal: domain::Refusal::stale_link_or_nonce(what),
+            refusal: business::Refusal::stale_link_or_nonce(what),
         };
         if !gift.is_current_link(&token.hash) {
             return Err(stale("link"));

@@ -1,9 +1,9 @@
 //! Reserves gifts. The gift is committed before its payment starts, and the call waits for the payment's result.
 
+use business::Reason;
 use commerce_rules::gift::{self, Gift, State};
 use commerce_rules::payment::{self, Payment};
 use commerce_rules::{CommandKind, Reply};
-use domain::Reason;
 use node::admission::NamespaceAdmission;
 use node::error::Error;
 use node::partition::Replica;

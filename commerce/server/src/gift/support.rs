@@ -1,8 +1,8 @@
 //! The calls of customer support: resend a gift's link (the recipient's secret URL), correct the recipient's phone
 //! number, and refund a gift.
 
+use business::CommandOutcome;
 use commerce_rules::gift::{self, GiftSupportBusiness, PhoneCorrection, SupportAction, SupportCommand};
-use domain::CommandOutcome;
 use node::error::Error;
 use node::validate::Violations;
 use proto::gift::v1;

@@ -9,12 +9,12 @@
 //! If a node dies in between, the attempt stays counted. A retry of the request is not counted again, and removes the
 //! attempt if its code is right.
 
+use business::{Reason, Refusal};
 use bytes::Bytes;
 use commerce_rules::CommandKind;
 use commerce_rules::gifticon::Code;
 use commerce_rules::product::CodeForm;
 use commerce_rules::shop::{self, AttemptDecisionKind, CountAttempt, ForgetAttempt};
-use domain::{Reason, Refusal};
 use node::call::CallContext;
 use node::error::Error;
 use node::metrics::{self, RedeemAttempt};

@@ -53,7 +53,7 @@ impl GiftHandler {
         message: v1::WatchGiftRequest,
     ) -> Result<impl Stream<Item = Result<v1::Gift, Error>> + use<>, Error> {
         let (namespace, partition) = self.validate_and_find_partition(&message.namespace, &message.gift_id)?;
-        self.node.sharing().count_direct_call(&namespace);
+        self.node.fairness().count_direct_call(&namespace);
         // The id under which watchers learn of the gift's changes. It is the same for all streams of this gift.
         let watch_id = gift::watch_id(&message.gift_id);
         let row_key = keys::gift(&namespace, &message.gift_id);

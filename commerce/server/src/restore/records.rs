@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use business::stored;
 use commerce_rules::keys;
 use commerce_rules::recovery::{self, BackupRestoreBusiness};
 use commerce_rules::sale::{self, Order, Sale, SaleBusiness, VoucherState};
 use commerce_rules::users::User;
-use domain::stored;
 use node::partition::commands::wrap_business_command;
 use node::replica::restored::{Error, RestoredReplica};
 use node::time::format_rfc3339;

@@ -1,7 +1,7 @@
 //! Converts orders and vouchers between their stored form and the public protocol.
 
+use business::CommandOutcome;
 use commerce_rules::sale::{self, Event, Order, VoucherState};
-use domain::CommandOutcome;
 use node::error::Error;
 use node::security::gift_vault::GiftVault;
 use proto::sale::v1;

@@ -27,8 +27,8 @@ mod watch;
 
 use std::sync::Arc;
 
+use business::CommandOutcome;
 use commerce_rules::sale::{self, CloseSale, Command, CommandKind, OpenSale, PutSale, SaleBusiness};
-use domain::CommandOutcome;
 use node::Node;
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};

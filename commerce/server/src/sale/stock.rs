@@ -5,8 +5,8 @@
 
 use std::future::ready;
 
+use business::Detail;
 use commerce_rules::sale;
-use domain::Detail;
 use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::{Error, invalid_field_from_refusal, not_found};

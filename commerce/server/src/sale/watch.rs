@@ -62,7 +62,7 @@ impl SaleHandler {
     ) -> Result<impl Stream<Item = Result<v1::Order, Error>> + use<>, Error> {
         let v1::WatchOrderRequest { namespace, sale_id, order_id } = message;
         let namespace = Violations::run_checks(|v| v.check_namespace_or_default("namespace", namespace))?;
-        self.node.sharing().count_direct_call(&namespace);
+        self.node.fairness().count_direct_call(&namespace);
         sale::check_id("sale_id", &sale_id).map_err(invalid_field_from_refusal)?;
         let partition = self.node.partition_of(&namespace, &sale_id);
         let change_notification_id = sale::order_watch_id(&subject::id_of_order(&sale_id, &order_id));
@@ -105,7 +105,7 @@ impl SaleHandler {
         let namespace = Violations::run_checks(|v| v.check_namespace_or_default("namespace", namespace))?;
         // The request names the place by its line token, or by its user.
         let place_ref = self.identify_place(&namespace, &sale_id, &token, &user_id)?;
-        self.node.sharing().count_direct_call(&namespace);
+        self.node.fairness().count_direct_call(&namespace);
         self.in_memory_state.rate_limit_per_place.count_or_reject_call(LineCall::GetPosition, &sale_id, &place_ref)?;
         // A line may have a million streams. They poll anyway, so they keep no queries open at the sale's leader.
         let partition = self.node.partition_of(&namespace, &sale_id);

@@ -7,14 +7,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use client::Client;
+use commerce_handlers::config::{self, Config};
+use executor_runtime::handlers::{Exec, Http};
+use executor_runtime::internal::parse_signing_keys;
+use executor_runtime::{Builder, Error, Executor, Handler};
 use input::environment::unless_empty;
+use providers::Secret;
 
-use crate::builder::{Builder, Error};
-use crate::business::config::Config;
-use crate::handler::Handler;
-use crate::handlers::{Exec, Http, parse_signing_keys};
-use crate::providers::Secret;
-use crate::runtime::Executor;
 pub use worker::WorkerOptions;
 
 /// The value of [`RunOptions::drain_timeout`] that stands for "auto".
@@ -120,8 +119,7 @@ impl WorkerOptions {
         } else if let Some(url) = &run.http {
             builder = self.handle_all_topics(builder, self.http_handler(url)?);
         } else if let Some(file) = &run.gift {
-            let flag_error =
-                |error: crate::business::config::Error| Error { field: "gift", message: error.to_string() };
+            let flag_error = |error: config::Error| Error { field: "gift", message: error.to_string() };
             let config = Config::read(file).map_err(flag_error)?;
             // The services are the payment and message providers. `register` adds the handlers that use them.
             let (services, topics) = config.services(builder.client()).map_err(flag_error)?;

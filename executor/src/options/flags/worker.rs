@@ -3,9 +3,9 @@
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
+use executor_runtime::internal::ErrorStatusSet;
 
 use super::RunOptions;
-use crate::handlers::ErrorStatusSet;
 
 /// All flags of `bosingak-executor` that concern its work: [`RunOptions`], and the flags that were added later.
 #[derive(Clone, Debug, clap::Args)]

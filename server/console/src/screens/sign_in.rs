@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use domain::audit::sign_out;
+use business::audit::sign_out;
 use node::error::Error;
 use node::security::api_keys::{ApiKey, CONSOLE_ROLES, CallerIdentity};
 use rpc::auth::caller::Caller;

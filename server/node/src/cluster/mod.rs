@@ -48,7 +48,7 @@ pub struct ClusterState {
 /// Returns the error for an operator's request that the state of the cluster does not allow.
 pub fn wrong_state_error(partition: u32, reason: String) -> Error {
     // The empty list means that the error has no details for programs.
-    Error::BusinessRefused { partition, refusal: domain::Refusal::from_public_reason("WRONG_STATE", reason, []) }
+    Error::BusinessRefused { partition, refusal: business::Refusal::from_public_reason("WRONG_STATE", reason, []) }
 }
 
 /// Formats partition numbers for a message, as in "partitions 0, 2".

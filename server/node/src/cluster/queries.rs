@@ -37,7 +37,7 @@
 //! - **Errors** of another node arrive as [`Error::Remote`]. Test for one with `Reason::matches`.
 //! - **Transport.** Queries use a connection of their own to the peer port, which API callers cannot use. A query may
 //!   wait for a change: if its sender stops waiting, it is cancelled, [even within a read](crate::time::deadline).
-//! - **Turns.** The query of a call that reads in [turns](crate::sharing::turns) also does so on the other node.
+//! - **Turns.** The query of a call that reads in [turns](crate::fairness::turns) also does so on the other node.
 //! - **Compatibility.** Names and field numbers are a protocol between nodes. A leader whose release lacks a query
 //!   causes [`Error::UpgradeUnfinished`].
 
@@ -57,10 +57,10 @@ use tonic_types::pb;
 
 use super::fitness::Fitness;
 use crate::error::Error;
+use crate::fairness::turns::Reader;
+use crate::fairness::{Fairness, Owner, Pool};
 use crate::partition::{Partition, Replica};
 use crate::replica::machine::PartitionMachine;
-use crate::sharing::turns::Reader;
-use crate::sharing::{Owner, Pool, Sharing};
 use crate::time::deadline;
 use crate::wire::{RetryHorizon, status};
 
@@ -140,7 +140,7 @@ struct PartitionHandler {
 pub struct QueryRouter {
     raft: raft::Node<PartitionMachine>,
     fitness: Fitness,
-    sharing: Sharing,
+    fairness: Fairness,
     /// How long a query is retried after its first failure.
     retry_for: Duration,
     partition_handlers: Mutex<BTreeMap<&'static str, Arc<PartitionHandler>>>,
@@ -151,13 +151,13 @@ impl QueryRouter {
     pub(crate) fn new(
         raft: raft::Node<PartitionMachine>,
         fitness: Fitness,
-        sharing: Sharing,
+        fairness: Fairness,
         election_timeout_max: Duration,
     ) -> QueryRouter {
         QueryRouter {
             raft,
             fitness,
-            sharing,
+            fairness,
             retry_for: election_timeout_max * 2,
             partition_handlers: Mutex::default(),
             node_handlers: Mutex::default(),
@@ -169,7 +169,7 @@ impl QueryRouter {
         let handler = PartitionHandler {
             query_type: TypeId::of::<Q>(),
             run: run_encoded::<Q>,
-            running_queries: Pool::new(&self.sharing, CONCURRENT_QUERIES_MAX),
+            running_queries: Pool::new(&self.fairness, CONCURRENT_QUERIES_MAX),
         };
         let previous = self.partition_handlers.lock().insert(Q::NAME, Arc::new(handler));
         assert!(
@@ -333,7 +333,7 @@ impl QueryRouter {
         let _running = handler.running_queries.try_take(owner.unwrap_or(Owner::SERVER), 1).ok_or(overloaded)?;
         let mut answer = (handler.run)(replica, query);
         if let Some(owner) = owner {
-            answer = Reader::new(&self.sharing, owner).run(answer).boxed();
+            answer = Reader::new(&self.fairness, owner).run(answer).boxed();
         }
         match timeout_ms {
             // A list ends its page early, so that the response arrives while the sender still waits.

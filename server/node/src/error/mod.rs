@@ -7,7 +7,7 @@ use std::time::Duration;
 use scheduler::reply::Refusal;
 
 /// Converts a field error that a business found before anything was proposed.
-pub fn invalid_field_from_refusal(refusal: domain::Refusal) -> Error {
+pub fn invalid_field_from_refusal(refusal: business::Refusal) -> Error {
     Error::invalid(refusal.field, format!("expected {}", refusal.expected))
 }
 
@@ -22,7 +22,7 @@ pub enum Error {
     Refused { partition: u32, refusal: Refusal },
     /// A business domain rejected the command. Every replica decides the same, and nothing changed.
     #[error("{refusal}")]
-    BusinessRefused { partition: u32, refusal: domain::Refusal },
+    BusinessRefused { partition: u32, refusal: business::Refusal },
     /// No request reached the payment provider. A gift's reservation is removed, and an order can be paid again.
     #[error("the payment provider cannot be reached; no money was taken")]
     PaymentProviderNotReached { partition: u32 },
@@ -248,7 +248,7 @@ pub enum PayloadKeyError {
 
 /// Returns the error for a business record that does not exist.
 pub fn not_found(partition: u32, what: &str) -> Error {
-    Error::BusinessRefused { partition, refusal: domain::Refusal::not_found(what) }
+    Error::BusinessRefused { partition, refusal: business::Refusal::not_found(what) }
 }
 
 /// Returns the internal error for a reply that does not belong to the command.

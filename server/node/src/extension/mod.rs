@@ -5,7 +5,7 @@ mod topics;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use domain::{BusinessCommand, SchedulingBusinesses, stored};
+use business::{BusinessCommand, SchedulingBusinesses, stored};
 use prost_types::Any;
 use scheduler::command::LocalTime;
 use scheduler::dispatcher::{Withdrawal, WorkResult};

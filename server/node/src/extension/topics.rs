@@ -32,8 +32,8 @@ impl BuiltInTopic {
 }
 
 const SCHEDULER_TOPICS: &[BuiltInTopic] = &[
-    BuiltInTopic::new(domain::triggers::INTERNAL_TOPIC).with_target_secs(600),
-    BuiltInTopic::new(domain::series::TIMER_TOPIC).with_target_secs(60),
+    BuiltInTopic::new(business::triggers::INTERNAL_TOPIC).with_target_secs(600),
+    BuiltInTopic::new(business::series::TIMER_TOPIC).with_target_secs(60),
     BuiltInTopic::new(ALERT_TOPIC).with_target_secs(60),
     BuiltInTopic::new("operator.*"),
 ];

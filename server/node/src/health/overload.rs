@@ -12,8 +12,8 @@ use std::time::Duration;
 use super::full_disk;
 use super::report::Survey;
 use crate::cluster::protocol::OverloadReport;
+use crate::fairness::{PERIOD, UsageSummary};
 use crate::node::Node;
-use crate::sharing::{PERIOD, UsageSummary};
 
 /// The start of each alarm about an overload, by which the console finds them in the status.
 pub const OVERLOAD_ALARM_PREFIX: &str = "overload";
@@ -34,7 +34,7 @@ const REPORTED_NAMESPACES_MAX: usize = 8;
 /// Returns this node's part of the facts. Does not block.
 pub(super) fn collect(node: &Node) -> OverloadReport {
     OverloadReport {
-        usage_by_namespace: summarize(node.sharing().recent_steps(WINDOW), node.sharing().is_shared()),
+        usage_by_namespace: summarize(node.fairness().recent_steps(WINDOW), node.fairness().is_shared()),
         lacks_processor_time: node.fitness().has_lasting_overload(),
         ..full_disk::collect(node.disk())
     }

@@ -33,7 +33,7 @@ pub async fn run(
     dispatcher: watch::Receiver<Option<DispatcherHandle>>,
 ) {
     // The payload is the command.
-    serve_topic(partition, published_state, dispatcher, domain::triggers::INTERNAL_TOPIC, |_, _, command| {
+    serve_topic(partition, published_state, dispatcher, business::triggers::INTERNAL_TOPIC, |_, _, command| {
         succeed_with_business_command(command)
     })
     .await;
@@ -205,7 +205,7 @@ mod tests {
         let settings = default_topic_settings();
         let lanes = Default::default();
         let namespace = "shop".to_owned();
-        let name = domain::triggers::INTERNAL_TOPIC.to_owned();
+        let name = business::triggers::INTERNAL_TOPIC.to_owned();
         let topic = Topic {
             id: TopicId(0),
             namespace,
@@ -244,7 +244,7 @@ mod tests {
             }
         };
         tokio::select! {
-            () = for_each_namespace(changes, domain::triggers::INTERNAL_TOPIC, topics, serve) => {}
+            () = for_each_namespace(changes, business::triggers::INTERNAL_TOPIC, topics, serve) => {}
             namespace = namespaces.recv() => assert_eq!(namespace.as_deref(), Some("shop")),
             () = turns => panic!("nobody serves it"),
         }

@@ -27,6 +27,8 @@ use crate::cluster::forward::Forwarder;
 use crate::cluster::queries::QueryRouter;
 use crate::config::Config;
 use crate::error::Error;
+use crate::fairness::turns::Reader;
+use crate::fairness::{Fairness, Owner};
 use crate::leadership::late_triggers::LateTriggers;
 use crate::partition::{Partition, SharedNodeResources};
 use crate::ports::Ports;
@@ -36,8 +38,6 @@ use crate::security::api_keys::ApiKeys;
 use crate::security::gift_vault::GiftVault;
 use crate::security::payload_keys::Keyring;
 use crate::security::tls::Tls;
-use crate::sharing::turns::Reader;
-use crate::sharing::{Owner, Sharing};
 use crate::time::clock::Clock;
 use crate::time::zones::TimeZones;
 
@@ -157,8 +157,8 @@ impl Node {
         &self.0.resources.disk
     }
 
-    pub fn sharing(&self) -> &Sharing {
-        &self.0.resources.sharing
+    pub fn fairness(&self) -> &Fairness {
+        &self.0.resources.fairness
     }
 
     /// Returns the owner of a call in a namespace.
@@ -168,7 +168,7 @@ impl Node {
 
     /// Returns the reader of a call that may read much.
     pub fn reader(&self, namespace: &str, call: CallContext) -> Reader {
-        Reader::new(self.sharing(), self.owner(namespace, call))
+        Reader::new(self.fairness(), self.owner(namespace, call))
     }
 
     /// Returns the recent late triggers of the partitions that this node has led.

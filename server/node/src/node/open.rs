@@ -26,8 +26,8 @@ impl Node {
         extension: &'static dyn Extension,
     ) -> anyhow::Result<Node> {
         let tls = Tls::load_certificates(&config)?;
-        let sharing = Sharing::new(config.alerts_namespace.clone());
-        let ports = Ports::new(&config, &sharing)?;
+        let fairness = Fairness::new(config.alerts_namespace.clone());
+        let ports = Ports::new(&config, &fairness)?;
         let cache_mib = config.cache_bytes >> 20;
         let write_buffer_mib = config.write_buffer_bytes >> 20;
         tracing::info!(cache_mib, write_buffer_mib, threads = config.storage_threads, "opening the stores");
@@ -53,7 +53,7 @@ impl Node {
         let resources = SharedNodeResources {
             node_id: member.node,
             disk,
-            sharing: sharing.clone(),
+            fairness: fairness.clone(),
             rounds: SharedProposalRounds::start(raft.runtime()),
             late_triggers: LateTriggers::default(),
             // The recent statistics of each topic, by minute.
@@ -96,7 +96,7 @@ impl Node {
         Ok(Node(Arc::new(Shared {
             resources,
             forwarder: Forwarder::new(api_keys.clone(), tls.clone(), raft.clone()),
-            queries: QueryRouter::new(raft.clone(), fitness.clone(), sharing, config.election_max),
+            queries: QueryRouter::new(raft.clone(), fitness.clone(), fairness, config.election_max),
             tls,
             ports,
             cluster,

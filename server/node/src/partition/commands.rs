@@ -1,7 +1,7 @@
 //! Proposes commands, and decodes the replies and rejections of the business domains.
 
+use business::{Business, BusinessCommand, CommandOutcome, Refusal};
 use bytes::Bytes;
-use domain::{Business, BusinessCommand, CommandOutcome, Refusal};
 use leader::entry::EncodedCommands;
 use prost::Message;
 use scheduler::command::{Business as BusinessEnvelope, CommandKind as SchedulerCommand};

@@ -32,6 +32,7 @@ use tokio_util::task::TaskTracker;
 use crate::config::Config;
 use crate::error::Error;
 use crate::extension::Extension;
+use crate::fairness::Fairness;
 use crate::leadership::activity::ActivityHistory;
 use crate::leadership::canary::CanaryAge;
 use crate::leadership::common_level::CommonFeatureLevel;
@@ -44,7 +45,6 @@ use crate::replica::feed::PublishedState;
 use crate::replica::machine::PartitionMachine;
 use crate::replica::record_watchers::RecordWatchers;
 use crate::security::payload_keys::Keyring;
-use crate::sharing::Sharing;
 use crate::time::clock::Clock;
 use crate::time::zones::TimeZones;
 
@@ -98,7 +98,7 @@ pub(crate) struct SharedNodeResources {
     pub node_id: u64,
     /// Rejects writes while the disk is nearly full.
     pub disk: DiskSpaceMonitor,
-    pub sharing: Sharing,
+    pub fairness: Fairness,
     pub rounds: Arc<SharedProposalRounds>,
     pub late_triggers: LateTriggers,
     pub activity_history: ActivityHistory,
@@ -119,7 +119,7 @@ impl Partition {
         let SharedNodeResources {
             node_id,
             disk,
-            sharing,
+            fairness,
             rounds,
             late_triggers,
             activity_history: activity,
@@ -132,7 +132,7 @@ impl Partition {
         Partition(Arc::new(Shared {
             node_id,
             number,
-            proposer: Proposer::new(number, config.proposer, disk, sharing, rounds),
+            proposer: Proposer::new(number, config.proposer, disk, fairness, rounds),
             canary_age: CanaryAge::new(config.canary_interval, clock.clone()),
             partition_count: config.partition_count,
             lateness_threshold: config.late_bound,

@@ -11,8 +11,8 @@ use scheduler::wheel::forecast::{ForecastGrid, PartitionForecast};
 
 use super::{Partition, Replica};
 use crate::error::Error;
+use crate::fairness::turns;
 use crate::replica::machine::StoreReadAdapter;
-use crate::sharing::turns;
 use crate::time::deadline::{InterruptibleRows, run_blocking};
 
 impl Partition {

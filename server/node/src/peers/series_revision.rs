@@ -1,6 +1,6 @@
 //! Reads the revision of a series. Unlike the version in the API, it also changes with each pause and resume.
 
-use domain::series::{self, State};
+use business::series::{self, State};
 
 use crate::call::CallContext;
 use crate::cluster::queries::Query;

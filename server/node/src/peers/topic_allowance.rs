@@ -81,7 +81,8 @@ impl DeniedTopics {
              existing topic, or {remedy}",
             self.api_key_id, request.topic
         );
-        let refusal = domain::Refusal::from_public_reason("TOO_MANY_TOPICS", text, [domain::Detail::text("max", max)]);
+        let refusal =
+            business::Refusal::from_public_reason("TOO_MANY_TOPICS", text, [business::Detail::text("max", max)]);
         Err(Error::BusinessRefused { partition, refusal })
     }
 }

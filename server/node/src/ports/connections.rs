@@ -339,16 +339,20 @@ impl Drop for ConnectionSlot {
 pub(super) mod tests {
     use super::*;
     use crate::config::Config;
-    use crate::sharing::Sharing;
+    use crate::fairness::Fairness;
 
     /// A port with budgets of 1 MiB.
     pub(in crate::ports) fn port(connections_max: usize, anonymous_max: usize) -> Arc<Port> {
-        port_of_node(&Sharing::default(), connections_max, anonymous_max)
+        port_of_node(&Fairness::default(), connections_max, anonymous_max)
     }
 
-    pub(in crate::ports) fn port_of_node(sharing: &Sharing, connections_max: usize, anonymous_max: usize) -> Arc<Port> {
+    pub(in crate::ports) fn port_of_node(
+        fairness: &Fairness,
+        connections_max: usize,
+        anonymous_max: usize,
+    ) -> Arc<Port> {
         let limits = PortLimits { anonymous_budget_bytes: 1 << 20, ..Config::for_tests("data".into()).port_limits };
-        Port::new(connections_max, anonymous_max, limits, Arc::new(BodyBudget::new(sharing, 1 << 20)))
+        Port::new(connections_max, anonymous_max, limits, Arc::new(BodyBudget::new(fairness, 1 << 20)))
     }
 
     async fn admit(port: &Arc<Port>, count: usize) -> Vec<ConnectionSlot> {

@@ -30,7 +30,7 @@ use tonic::Status;
 use super::connections::{Connection, MemoryCharge};
 use super::{CallerTrust, PortLimit};
 use crate::error::Error;
-use crate::sharing::{Permit, Pool, Sharing};
+use crate::fairness::{Fairness, Permit, Pool};
 
 /// Bodies up to this size may use a part of the budget that larger ones may not.
 const SMALL_BODY_BYTES_MAX: usize = 128 << 10;
@@ -51,8 +51,8 @@ pub(super) struct BodyBudget {
 }
 
 impl BodyBudget {
-    pub fn new(sharing: &Sharing, total_bytes: usize) -> BodyBudget {
-        BodyBudget { bytes: Pool::new(sharing, total_bytes) }
+    pub fn new(fairness: &Fairness, total_bytes: usize) -> BodyBudget {
+        BodyBudget { bytes: Pool::new(fairness, total_bytes) }
     }
 
     pub fn used_bytes(&self) -> usize {
@@ -331,9 +331,9 @@ mod tests {
     async fn a_flood_of_one_key_leaves_room_for_other_keys_and_its_own_executors() {
         let noisy = BodyOwner { api_key_id: "noisy", is_executor: false };
         for (is_shared, is_forwarded, flood_kib) in [(false, false, 960), (true, false, 900), (true, true, 900)] {
-            let sharing = Sharing::default();
-            sharing.set_shared(is_shared);
-            let port = port_of_node(&sharing, 16, 16);
+            let fairness = Fairness::default();
+            fairness.set_shared(is_shared);
+            let port = port_of_node(&fairness, 16, 16);
             let slot = port.acquire_connection_slot().await;
             let send_kib = |owner, is_forwarded| {
                 let mut meter = BodyMemoryMeter::new(slot.connection.clone());

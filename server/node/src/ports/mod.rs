@@ -33,9 +33,9 @@ pub use request::MeteredBody;
 pub use stream::GuardedStream;
 
 use crate::config::{self, Config};
+use crate::fairness::Fairness;
 use crate::metrics;
 use crate::metrics::gauges::MetricsPage;
-use crate::sharing::Sharing;
 use meter::BodyBudget;
 
 /// The automatic limit of the client port, if the limit of open files allows it.
@@ -100,7 +100,7 @@ pub struct Ports {
 
 impl Ports {
     /// Divides the process's open files among the ports. Fails if `limits.connections_max` does not fit.
-    pub fn new(config: &Config, sharing: &Sharing) -> Result<Ports, config::Error> {
+    pub fn new(config: &Config, fairness: &Fairness) -> Result<Ports, config::Error> {
         let limits = config.port_limits;
         let open_files = open_files_max();
         // The stores are not open yet. `reserve_descriptors_for_stores` accounts for their files later.
@@ -113,7 +113,7 @@ impl Ports {
                 quotas.client
             )));
         }
-        let body_budget = Arc::new(BodyBudget::new(sharing, limits.body_budget_bytes));
+        let body_budget = Arc::new(BodyBudget::new(fairness, limits.body_budget_bytes));
         let port = |maximum, anonymous_max| Port::new(maximum, anonymous_max, limits, body_budget.clone());
         Ok(Ports {
             client: port(client, limits.anonymous_connections_max),
@@ -231,7 +231,7 @@ mod tests {
     fn a_connection_limit_above_the_file_limit_is_rejected() {
         let mut config = Config::for_tests("data".into());
         config.port_limits.connections_max = Some(open_files_max());
-        let error = Ports::new(&config, &Sharing::default()).err().expect("rejected").to_string();
+        let error = Ports::new(&config, &Fairness::default()).err().expect("rejected").to_string();
         assert!(error.contains("limits.connections_max") && error.contains("LimitNOFILE"), "{error}");
     }
 }

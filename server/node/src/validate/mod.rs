@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use domain::text::CODE_POINTS_PER_CHAR_MAX;
+use business::text::CODE_POINTS_PER_CHAR_MAX;
 use sha2::{Digest, Sha256};
 
 use expectation::Restriction::IsReserved;
@@ -37,7 +37,7 @@ pub const EXECUTOR_TOPICS_MAX: usize = 64;
 /// The prefix of the ids, topics and executor names that are reserved for the server.
 pub const INTERNAL_NAME_PREFIX: &str = "bosingak.";
 /// The prefixes of the ids that the server generates for callers' work: occurrences of series, and debounced calls.
-const GENERATED_ID_PREFIXES: [&str; 2] = [domain::series::WORK_ID_PREFIX, "bosingak.debounce."];
+const GENERATED_ID_PREFIXES: [&str; 2] = [business::series::WORK_ID_PREFIX, "bosingak.debounce."];
 
 /// Returns whether a trigger is a caller's work, and not that of a gift, an order or the server.
 pub fn is_application_trigger(id: &str) -> bool {

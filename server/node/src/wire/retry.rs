@@ -44,8 +44,8 @@ impl Error {
             Error::DiskLow { .. } | Error::DiskShareUsed { .. } => (RetryHorizon::Indefinitely, ms(5_000)),
             Error::BusinessRefused { refusal, .. } => match refusal.reason() {
                 // The command's triggers did not fit into its log entry or the partition.
-                domain::Reason::NoRoomForTriggers => (RetryHorizon::ForSeconds, ms(50)),
-                domain::Reason::TerminalLocked => (RetryHorizon::Indefinitely, ms(refusal.lock_remaining_ms)),
+                business::Reason::NoRoomForTriggers => (RetryHorizon::ForSeconds, ms(50)),
+                business::Reason::TerminalLocked => (RetryHorizon::Indefinitely, ms(refusal.lock_remaining_ms)),
                 _ => return None,
             },
             // The status has its own delay, and reaches the client unchanged.

@@ -3,7 +3,7 @@
 //! An entry's `number` is unique, and grows in the order of storage. Its `subject` is the target of the audited call,
 //! and its `key_id` names the caller's API key.
 
-use domain::audit::{self, AuditBusiness, Entry};
+use business::audit::{self, AuditBusiness, Entry};
 use node::error::Error;
 use node::leadership::proposer::TurnOwner;
 use node::validate::Violations;

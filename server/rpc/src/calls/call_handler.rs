@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use node::Node;
 use node::call::CallContext;
 use node::error::Error;
-use node::sharing::turns::Reader;
+use node::fairness::turns::Reader;
 use prost::Message;
 use proto::calls::{Call, Request};
 use scheduler::record::EVERY_NAMESPACE;
@@ -151,7 +151,7 @@ impl CallHandler {
     }
 }
 
-/// Returns whether a call reads in [turns](node::sharing::turns). Changes, such as a pause, must not wait behind the
+/// Returns whether a call reads in [turns](node::fairness::turns). Changes, such as a pause, must not wait behind the
 /// searches of their namespace, and the status of the cluster must not wait at all.
 fn reads_in_turns(declaration: &Call) -> bool {
     // These calls scan rows too, but may have a request body or a handwritten route.

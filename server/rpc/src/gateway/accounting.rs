@@ -15,7 +15,7 @@ struct NamespaceField {
 impl CheckedCall<'_> {
     /// Counts the call, or each item of a batch. A call about the whole cluster belongs to no namespace.
     pub(super) fn count(self, message: &Bytes) {
-        let count = |namespace: &str| self.gateway.node.sharing().count_call(namespace, self.call.forwarded);
+        let count = |namespace: &str| self.gateway.node.fairness().count_call(namespace, self.call.forwarded);
         let has_namespace_field = matches!(self.handler.namespace_of_request(&Bytes::new()), Ok(Some(_)));
         if let Some(namespaces) = self.gateway.hooks.namespaces_of_batch(self.handler.declaration, message) {
             namespaces.iter().for_each(|namespace| count(namespace));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use node::call::CallContext;
 use node::error::Error;
-use node::sharing::Pool;
+use node::fairness::Pool;
 use tokio_util::task::TaskTracker;
 
 use super::Problem;
@@ -29,7 +29,7 @@ pub struct HttpState<H = ()> {
 impl HttpState {
     /// Returns the shared state, without a handler.
     pub fn new(gateway: Arc<Gateway>, websocket_tasks: TaskTracker) -> HttpState {
-        let watch_permits = Pool::new(gateway.node.sharing(), WATCHES_MAX);
+        let watch_permits = Pool::new(gateway.node.fairness(), WATCHES_MAX);
         HttpState { handler: (), gateway, watch_permits, websocket_tasks }
     }
 

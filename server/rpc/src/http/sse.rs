@@ -8,7 +8,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::stream::{self, BoxStream, Stream, StreamExt};
 use node::error::Error;
-use node::sharing::{Owner, Permit};
+use node::fairness::{Owner, Permit};
 
 use super::{HttpState, Problem, WATCHES_MAX};
 use crate::auth::caller::Caller;

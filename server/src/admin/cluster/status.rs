@@ -102,7 +102,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
                 node::health::warnings::about_drained_nodes(&survey),
                 node::health::placement::warnings(&self.node, &survey),
                 scrub::overdue_warnings(&unscrubbed_nodes, self.node.current_time()),
-                scheduling::topic_warnings(&self.node).await,
+                services::topic_warnings(&self.node).await,
                 node::health::warnings::for_cluster(&self.node),
             ]
             .concat(),

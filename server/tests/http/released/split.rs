@@ -111,7 +111,7 @@ async fn limits_are_divided_calendars_are_copied_and_old_watches_are_stale() {
     assert_eq!(shares.iter().map(|(rate, _)| rate).sum::<u64>(), 100_000, "{shares:?}");
     assert_eq!(shares.iter().map(|(_, concurrency)| concurrency).sum::<u32>(), 20, "{shares:?}");
     let versions = each_partition(&root.join("split"), |rows| {
-        domain::calendar::get_or_empty(rows, "default", "office").expect("readable").version
+        business::calendar::get_or_empty(rows, "default", "office").expect("readable").version
     });
     // Partition 1 may have been stopped before it had copied the calendar.
     assert_eq!(versions.into_iter().step_by(2).collect::<Vec<_>>(), [1; 4]);

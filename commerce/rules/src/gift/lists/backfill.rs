@@ -3,7 +3,7 @@
 //! One command cannot rewrite all gifts. So each command handles the next few, in all namespaces, and stores where the
 //! pass has got to.
 
-use domain::{Business, CommandOutcome, Context, stored};
+use business::{Business, CommandOutcome, Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};

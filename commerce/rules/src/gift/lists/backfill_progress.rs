@@ -1,8 +1,8 @@
 //! The progress of the one-time [passes](super::backfill) that bring a partition's older gifts up to date with a
 //! feature level, such as by adding them to a new index. Queries use an index only after its pass is complete.
 
+use business::stored;
 use bytes::Bytes;
-use domain::stored;
 use scheduler::store::{Read, StoreError};
 
 use crate::base::keys;

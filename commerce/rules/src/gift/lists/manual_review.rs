@@ -1,6 +1,6 @@
 //! The list of gifts that need manual review ("attention" in the API).
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use crate::base::keys;

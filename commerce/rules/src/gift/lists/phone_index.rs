@@ -6,7 +6,7 @@
 //! gifts of a partition, queries read all gifts. Either way they return gifts in the order of their ids, so a page
 //! token stays valid.
 
-use domain::{Context, stored};
+use business::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 

@@ -1,6 +1,6 @@
 //! Queries for gifts. A gift's *secrets* are its link (the recipient's secret URL) and its redemption code.
 
-use domain::stored;
+use business::stored;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 

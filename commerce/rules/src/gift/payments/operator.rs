@@ -1,7 +1,7 @@
 //! Operators' decisions about the payment of a gift. The gift records who decided what, and recognizes duplicate
 //! requests.
 
-use domain::{CommandOutcome, Context, Refusal};
+use business::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 

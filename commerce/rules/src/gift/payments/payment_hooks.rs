@@ -1,6 +1,6 @@
 //! The callbacks through which the shared [`payment`] module reads and updates the gift that a payment is for.
 
-use domain::{CommandOutcome, Context};
+use business::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
 

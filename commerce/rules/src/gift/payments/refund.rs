@@ -1,6 +1,6 @@
 //! Refunds of gifts.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use crate::gift::record::Gift;

@@ -2,7 +2,7 @@
 //! erasure therefore only marks them. Each time that a marked gift is saved, the personal data that it no longer needs
 //! is overwritten ([`redaction`](super::redaction)).
 
-use domain::{Context, Refusal};
+use business::{Context, Refusal};
 use scheduler::domain::DomainError;
 
 use crate::base::apply_rules::ApplyRule;

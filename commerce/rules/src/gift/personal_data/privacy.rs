@@ -3,7 +3,7 @@
 //! The leader searches for the gifts outside the log and proposes their ids, so no log entry holds a phone number or an
 //! email address.
 
-use domain::{Business, CommandOutcome, Context};
+use business::{Business, CommandOutcome, Context};
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_0_3;
 

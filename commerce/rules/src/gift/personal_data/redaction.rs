@@ -6,7 +6,7 @@
 //! gift no longer needs it. A gift has *ended* when its state is final; a failed gift that was paid must be refunded
 //! first.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use crate::base::apply_rules::ApplyRule;

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, RangeInclusive};
 
+use business::{Context, Refusal, stored};
 use bytes::Bytes;
-use domain::{Context, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};

@@ -1,7 +1,7 @@
 //! Announces a prepared gift that was sent: schedules its sender's notification and its seller's event. Until the gift
 //! is settled, the record of that notification is in its [`UnsettledGift`] row. Needs feature level 6.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 

@@ -36,7 +36,7 @@ pub use search::{gifts_to_prepare, list_prepared, list_unsettled, upcoming_burst
 pub(super) use transitions::merge_into_gift_row;
 pub(crate) use transitions::try_record_first_send;
 
-use domain::{Business, CommandOutcome, Context, Refusal};
+use business::{Business, CommandOutcome, Context, Refusal};
 
 use super::{GiftSecrets, HashedAndEncryptedSecret, SendTurn};
 use crate::base::keys;

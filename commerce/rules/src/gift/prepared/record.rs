@@ -1,7 +1,7 @@
 //! The stored rows of a prepared gift. They exist until it is *settled*, which merges them into the gift's own rows.
 
+use business::stored;
 use bytes::Bytes;
-use domain::stored;
 use scheduler::store::{Read, StoreError};
 
 use crate::base::keys;

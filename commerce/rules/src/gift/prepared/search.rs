@@ -1,7 +1,7 @@
 //! Searches for gifts to prepare, for prepared gifts, and for those to settle. To *settle* a prepared gift is to merge
 //! its second row into its main row.
 
-use domain::stored;
+use business::stored;
 use scheduler::lane::{LaneId, Position};
 use scheduler::read;
 use scheduler::store::{Read, StoreError};

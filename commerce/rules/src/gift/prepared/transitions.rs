@@ -3,8 +3,8 @@
 //! A prepared gift has two rows: its own `Gift`, and a `PreparedGift`. To *settle* it is to merge the prepared row into
 //! its own.
 
-use domain::text::truncate;
-use domain::{Context, stored};
+use business::text::truncate;
+use business::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::time::{Delay, Timestamp};

@@ -5,7 +5,7 @@
 //! page is not recorded, because scanners and previews fetch links too. Instead, the holder is assumed to be able to
 //! open every message that has not failed.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use crate::base::apply_rules::ApplyRule;

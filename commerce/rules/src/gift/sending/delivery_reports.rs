@@ -8,7 +8,7 @@
 //! If the provider or the seller's account there caused the failure, the channel is not given up. The link is sent
 //! again, for up to a day.
 
-use domain::{CommandOutcome, Context};
+use business::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 
 use super::send::PROVIDER_OUTAGE_WAIT_MAX;

@@ -6,7 +6,7 @@
 //! - **The use of the link**, the gift's secret URL. A recipient who accepts or transfers the gift must have received
 //!   it.
 
-use domain::{CommandOutcome, Context};
+use business::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 
 use super::outcomes::mark_sent;

@@ -1,7 +1,7 @@
 //! The three ways in which the sending of a gift ends (SENT, SEND_UNKNOWN and FAILED), and their counters.
 
-use domain::Context;
-use domain::text::truncate;
+use business::Context;
+use business::text::truncate;
 use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;

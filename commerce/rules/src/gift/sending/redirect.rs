@@ -3,7 +3,7 @@
 //! - An edit changes the recipient, if the link (the gift's secret URL) was not delivered.
 //! - Support corrects the phone number, even if the link has reached a stranger.
 
-use domain::{Context, Refusal};
+use business::{Context, Refusal};
 use scheduler::domain::DomainError;
 
 use super::arrival;

@@ -1,7 +1,7 @@
 //! Applies what a provider, an executor or an operator found out about a gift's message after the send attempt.
 
-use domain::text::truncate;
-use domain::{CommandOutcome, Context, Refusal};
+use business::text::truncate;
+use business::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 
 use super::outcomes::{fail_and_refund, mark_sent};

@@ -20,8 +20,8 @@
 //! round 2   turn 3   SMS         accepted                Sent
 //! ```
 
-use domain::text::truncate;
-use domain::{CommandOutcome, Context, Refusal};
+use business::text::truncate;
+use business::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::time::{Delay, Timestamp};

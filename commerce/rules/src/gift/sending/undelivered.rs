@@ -7,7 +7,7 @@
 //!
 //! A *lost* link is a different problem: a restore from a backup has made it unusable.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use super::arrival;

@@ -2,7 +2,7 @@
 //!
 //! The row of a [prepared] gift can be out of date, so commands load gifts through this file.
 
-use domain::{Context, Refusal};
+use business::{Context, Refusal};
 use scheduler::domain::DomainError;
 
 use crate::base::keys;

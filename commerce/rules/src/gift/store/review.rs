@@ -1,6 +1,6 @@
 //! Hands a gift over to the operators when automatic handling cannot continue.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use crate::base::keys;

@@ -1,6 +1,6 @@
 //! Changes and saves the row of a gift.
 
-use domain::{Context, Refusal};
+use business::{Context, Refusal};
 use scheduler::domain::DomainError;
 
 use super::seller_events;

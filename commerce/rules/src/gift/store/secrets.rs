@@ -1,6 +1,6 @@
 //! The indexes that lead to a gift from the hash of its link (the recipient's secret URL) or of its code.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use crate::base::keys;

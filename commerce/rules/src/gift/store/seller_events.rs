@@ -1,6 +1,6 @@
 //! Reports the changes of a gift to the seller. Each event is a trigger in the topic that the gift's product names.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use crate::base::event::{self, SellerEvent};

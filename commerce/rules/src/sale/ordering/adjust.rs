@@ -2,7 +2,7 @@
 //!
 //! A *gift card* is a voucher with a balance. The second argument of `Refusal::invalid` is the expected value.
 
-use domain::{CommandOutcome, Context, Detail, Refusal};
+use business::{CommandOutcome, Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 

@@ -1,7 +1,7 @@
 //! Orders that the seller's executor approves or rejects. Their units stay reserved meanwhile, until the hold expires.
 
-use domain::text::truncate;
-use domain::{CommandOutcome, Context};
+use business::text::truncate;
+use business::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 

@@ -1,7 +1,7 @@
 //! Cancels an order or some of its units: revokes their vouchers, frees the units and starts the refund. A quote
 //! lists the units to cancel, with the refund for each.
 
-use domain::{CommandOutcome, Context, Detail, Refusal};
+use business::{CommandOutcome, Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 
 use super::order_record::{Order, OrderState};

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use domain::{CommandOutcome, Context};
+use business::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;

@@ -4,7 +4,7 @@
 //! between, the counters still include the expired order. The checks here correct for that: a user's newest order no
 //! longer counts toward the limit, and a new order can *take over* its seats.
 
-use domain::{CommandOutcome, Context, Detail, Refusal, stored};
+use business::{CommandOutcome, Context, Detail, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::Generation;

@@ -1,6 +1,6 @@
 //! Starts the payment of an order.
 
-use domain::{CommandOutcome, Context, Detail, Refusal};
+use business::{CommandOutcome, Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 

@@ -3,7 +3,7 @@
 //! A *hold* reserves the units of a pending order until a deadline. In the ledger, captured money starts in the account
 //! `Held`. It moves to `Delivered` when the order completes, or to `InTransit` for a refund.
 
-use domain::{CommandOutcome, Context, Refusal};
+use business::{CommandOutcome, Context, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 

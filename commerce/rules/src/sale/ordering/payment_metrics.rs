@@ -1,6 +1,6 @@
 //! Metrics about the payments of orders.
 
-use domain::{Context, stored};
+use business::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 

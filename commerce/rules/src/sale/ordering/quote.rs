@@ -1,6 +1,6 @@
 //! Calculates which units a cancellation takes and how much it refunds.
 
-use domain::{Detail, Refusal};
+use business::{Detail, Refusal};
 use scheduler::time::Timestamp;
 
 use super::order_record::{Order, OrderState, VoucherState};

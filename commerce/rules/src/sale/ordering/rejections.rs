@@ -1,7 +1,7 @@
 //! Reports rejected orders to the seller, with an event. The leader rejects orders without writing a log entry for
 //! each, and proposes summaries, the [tallies](super::tally). Each tally causes at most one event.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use crate::base::event::{self, SellerEvent};

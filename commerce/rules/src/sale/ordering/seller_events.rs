@@ -1,7 +1,7 @@
 //! Reports the changes of an order to the seller. Each *event* is a trigger with a JSON payload, in the topic that the
 //! order's item names.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use super::order_record::{Order, OrderState};

@@ -3,7 +3,7 @@
 //! The leader answers rejections and duplicates directly, and proposes their counts once a second, as *tallies*.
 //! Tallies are numbered within the leader's term, so one that is proposed again counts once.
 
-use domain::{CommandOutcome, Context};
+use business::{CommandOutcome, Context};
 use scheduler::domain::DomainError;
 
 use super::rejections::{self, RejectedOrder};

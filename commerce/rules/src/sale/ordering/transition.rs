@@ -1,6 +1,6 @@
 //! State changes of an order, with their effects on the counters of its item and its user.
 
-use domain::{Context, Detail, Refusal};
+use business::{Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 
 use super::order_record::{BuyerUnits, EVENTS_MAX, Event, Order, OrderState};

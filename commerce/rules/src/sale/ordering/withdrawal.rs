@@ -4,7 +4,7 @@
 //! *withdrawn*: deleted, so that the order fails and its units are free. Only the leader's dispatcher knows what it has
 //! delivered, so apply cannot decide this.
 
-use domain::stored;
+use business::stored;
 use scheduler::dispatcher::Withdrawal;
 use scheduler::read;
 use scheduler::store::{Read, StoreError};

@@ -4,7 +4,7 @@
 //! ([`Item::storage_name`]). Any two items have the same seats or none in common, so their free seats can be calculated
 //! from their counts of sold and held units.
 
-use domain::Refusal;
+use business::Refusal;
 
 use super::seat_map::SeatBlock;
 use crate::sale::command::ItemWithCounts;

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use domain::{Detail, Refusal};
+use business::{Detail, Refusal};
 
 use super::show::share_show_and_seats;
 use crate::sale::command::ItemWithCounts;

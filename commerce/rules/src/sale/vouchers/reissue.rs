@@ -3,7 +3,7 @@
 //! A voucher's *holder* is the user who has it now. The order still belongs to its buyer, with its payment, and still
 //! counts toward the buyer's limit. Another holder finds the order through a row in the index of that user's orders.
 
-use domain::{CommandOutcome, Context, Detail, Refusal};
+use business::{CommandOutcome, Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 

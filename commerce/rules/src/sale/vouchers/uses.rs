@@ -4,8 +4,8 @@
 //! The voucher holds its newest uses. From feature level 3 on, older ones are *archived*: they move to rows of their
 //! own, so that every request id stays known.
 
+use business::{Context, stored};
 use bytes::Bytes;
-use domain::{Context, stored};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 

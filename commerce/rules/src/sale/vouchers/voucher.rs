@@ -3,8 +3,8 @@
 //!
 //! To *return* a use is to undo it. The return names the use by its request id or its number.
 
+use business::{CommandOutcome, Context, Detail, Refusal};
 use bytes::Bytes;
-use domain::{CommandOutcome, Context, Detail, Refusal};
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};

@@ -5,7 +5,7 @@
 //! passes it or its user joins again, and an empty block has no row. While [`Queue::leavers_to_skip`] is 0, admission
 //! reads nothing.
 
-use domain::Context;
+use business::Context;
 use scheduler::domain::DomainError;
 
 use super::line_record::{Place, Queue};

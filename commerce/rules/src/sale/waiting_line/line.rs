@@ -8,7 +8,7 @@
 //! A place's *position* is 1 if it gets the next offer of its queue, and 0 if it has had its offer or does not wait. A
 //! user who has entered is *active*, and may order.
 
-use domain::{CommandOutcome, Context, Detail, Refusal, stored};
+use business::{CommandOutcome, Context, Detail, Refusal, stored};
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::store::{Read, StoreError};

@@ -1,6 +1,7 @@
 //! The names of all commands about gifts. The patterns have no wildcards, so a new command does not compile until it
 //! has a name here. The test then fails until the command succeeds in a run.
 
+use business::{Business, BusinessCommand, audit, calendar, debounce, series};
 use commerce_rules::gift::prepared::{self, PreparedGiftBusiness};
 use commerce_rules::gift::{
     FeatureLevel4MigrationBusiness, GiftPrivacyBusiness, GiftSupportBusiness, IndexBackfillBusiness, PrivacyAction,
@@ -9,7 +10,6 @@ use commerce_rules::gift::{
 use commerce_rules::recovery::{self, BackupRestoreBusiness};
 use commerce_rules::users::{self, UserBusiness};
 use commerce_rules::{CommandKind, sale, wallet};
-use domain::{Business, BusinessCommand, audit, calendar, debounce, series};
 use prost::Message;
 
 use crate::world::*;
@@ -156,7 +156,7 @@ pub fn check_businesses() {
         debounce::DebounceBusiness::ID_IN_LOG,
         series::SeriesBusiness::ID_IN_LOG,
         calendar::CalendarBusiness::ID_IN_LOG,
-        domain::shifts::BulkShiftBusiness::ID_IN_LOG,
+        business::shifts::BulkShiftBusiness::ID_IN_LOG,
         commerce_rules::provider_errors::ProviderErrorBusiness::ID_IN_LOG,
     ];
     for number in (1..100).filter(|number| !unrelated.contains(number)) {

@@ -1,5 +1,6 @@
 //! The actions of senders, recipients and shops.
 
+use business::BusinessCommand;
 use bytes::Bytes;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{
@@ -7,7 +8,6 @@ use commerce_rules::gift::{
 };
 use commerce_rules::product::PutProduct;
 use commerce_rules::shop::{AddTerminal, CountAttempt, ForgetAttempt, PutShop, RevokeTerminal, UnlockTerminal};
-use domain::BusinessCommand;
 use scheduler::command::LocalTime;
 use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5, LEVEL_0_8};
 

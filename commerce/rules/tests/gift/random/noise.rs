@@ -1,6 +1,7 @@
 //! Commands that no honest caller sends. The model cannot predict them, so they go to a copy of the partition, where
 //! they must not halt the replica or break an invariant.
 
+use business::BusinessCommand;
 use bytes::Bytes;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::prepared::{self, Prepare};
@@ -12,7 +13,6 @@ use commerce_rules::gift::{
 use commerce_rules::notification::NotificationReport;
 use commerce_rules::payment::{ResolvePayment, ResolveRefund, RetryRefund, SettlePayment, SettleRefund};
 use commerce_rules::recovery::{self, BackupRestoreBusiness};
-use domain::BusinessCommand;
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
 
 use super::run::Run;

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use business::{Business, BusinessCommand, Refusal};
 use bytes::Bytes;
 use commerce_rules::gift::{self, Gift};
 use commerce_rules::ledger::Report;
 use commerce_rules::{CommandKind, Reply};
-use domain::{Business, BusinessCommand, Refusal};
 use scheduler::memory::MemoryStore;
 use scheduler::reply::Reply as Answer;
 

@@ -1,5 +1,6 @@
 //! The actions of support, of operators, and of the leader's background tasks.
 
+use business::BusinessCommand;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::prepared::{self, Prepare, PreparedGiftBusiness};
 use commerce_rules::gift::{
@@ -10,7 +11,6 @@ use commerce_rules::notification::NotificationKind;
 use commerce_rules::payment::{RefundState, ResolvePayment, ResolveRefund, RetryRefund};
 use commerce_rules::recovery::{self, BackupRestoreBusiness};
 use commerce_rules::triggers::{self, Purpose};
-use domain::BusinessCommand;
 use scheduler::command::{CommandKind as Asked, Requeue};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_4;

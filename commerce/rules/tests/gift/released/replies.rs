@@ -87,8 +87,8 @@ fn rejection(refusal: &Refusal) -> String {
         Refusal::Link { id, .. } => format!("link {id}"),
         Refusal::Operation { index, refusal } => format!("operation {index} {}", rejection(refusal)),
         Refusal::Business(bytes) => {
-            let refusal = domain::Refusal::decode(bytes.clone()).expect("a rejection by a domain");
-            hex(&domain::Refusal { expected: String::new(), ..refusal }.encode_to_vec())
+            let refusal = business::Refusal::decode(bytes.clone()).expect("a rejection by a domain");
+            hex(&business::Refusal { expected: String::new(), ..refusal }.encode_to_vec())
         }
         other => panic!("no golden log had this rejection so far: {other:?}"),
     }

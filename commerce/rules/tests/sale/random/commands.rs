@@ -1,12 +1,12 @@
 //! The commands that the test must reach. A new variant does not compile until it is listed here, and then the test
 //! fails until a step makes it take effect.
 
+use business::{Business, BusinessCommand};
 use commerce_rules::payment::{Outcome, RefundOutcome};
 use commerce_rules::sale::{LineAction, SaleBusiness};
 use commerce_rules::users::UserBusiness;
 use commerce_rules::wallet::WalletBusiness;
 use commerce_rules::{CommandKind as Asked, sale, users, wallet};
-use domain::{Business, BusinessCommand};
 use prost::Message;
 
 /// Defines the names of the variants in `drawn`, and a function that returns the name of a value.

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use business::BusinessCommand;
 use commerce_rules::recovery::{self, BackupRestoreBusiness};
 use commerce_rules::{AllBusinesses, CommandKind as Asked};
-use domain::BusinessCommand;
 use scheduler::command::TopicSettings;
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;

@@ -1,10 +1,10 @@
 //! The steps that change a user's wallet or account, and erasure.
 
+use business::BusinessCommand;
 use bytes::Bytes;
 use commerce_rules::CommandKind as Asked;
 use commerce_rules::users::{self, Block, CommandKind, LogIn, PasswordHash, Session, SignUp, UserBusiness};
 use commerce_rules::wallet::{self, WalletBusiness};
-use domain::BusinessCommand;
 
 use super::model::USERS;
 use super::run::Run;

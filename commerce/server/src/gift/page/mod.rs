@@ -232,7 +232,7 @@ impl PageState {
         let ask = async |message, call| self.gifts.handle_or_forward_to_leader(message, call).await;
         let response = rpc::calls::answer_within_deadline(R::CALL.name, message, call, ask).await?;
         // Anyone can send a link. Only the response proves that it belongs to the namespace.
-        self.gifts.node.sharing().count_direct_call(&namespace);
+        self.gifts.node.fairness().count_direct_call(&namespace);
         Ok(response)
     }
 

@@ -7,8 +7,8 @@ mod adjust;
 mod cancel;
 mod pay;
 
+use business::{CommandOutcome, Reason};
 use commerce_rules::sale::{self, CommandKind, Order, OrderEvaluation, PlaceOrder};
-use domain::{CommandOutcome, Reason};
 use node::admission::NamespaceAdmission;
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};

@@ -1,9 +1,9 @@
 //! Voucher codes. The node that proposes an order generates them, and they are looked up by their keyed hashes.
 
+use business::CommandOutcome;
 use commerce_rules::product::CodeForm;
 use commerce_rules::sale::{CommandKind, Order};
 use commerce_rules::secret::HashedAndEncryptedSecret;
-use domain::CommandOutcome;
 use node::error::Error;
 use node::replica::routing;
 use node::security::gift_vault::GiftVault;

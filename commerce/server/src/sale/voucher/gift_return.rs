@@ -1,10 +1,10 @@
 //! Handles `ReturnVoucher` for the code of a gift: it undoes the gift's redemption. So a shop's cash register can void
 //! a purchase with the same call, whether the code was that of a voucher or of a gift.
 
+use business::Reason;
 use commerce_rules::gift::{State, UndoRedemption, UndoRedemptionBusiness};
 use commerce_rules::product::CodeForm;
 use commerce_rules::sale::ReturnVoucher;
-use domain::Reason;
 use node::error::{Error, not_found};
 use proto::sale::v1::{self, VoucherState};
 use rpc::calls::LeaderContext;

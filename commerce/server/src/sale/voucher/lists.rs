@@ -1,9 +1,9 @@
 //! Lists the uses of a voucher, and the usable vouchers of a user.
 
+use business::stored;
 use bytes::Bytes;
 use commerce_rules::keys;
 use commerce_rules::sale::{self, Order, Sale, VoucherState, VoucherUse};
-use domain::stored;
 use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::validate::Violations;

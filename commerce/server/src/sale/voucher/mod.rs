@@ -6,9 +6,9 @@ mod gift_return;
 pub(crate) mod lists;
 pub(super) mod reissue;
 
+use business::{Detail, Reason, Refusal};
 use bytes::Bytes;
 use commerce_rules::sale::{self, Answer, CommandKind, ReturnVoucher, UseVoucher};
-use domain::{Detail, Reason, Refusal};
 use node::error::{Error, not_found};
 use node::security::api_keys::SHOP_CHARS_MAX;
 use node::validate::Violations;

@@ -1,6 +1,6 @@
 //! The actions that change a single trigger, and the conditions under which the API accepts each.
 
-use commerce_rules::triggers::{self as business, OwningRecordKind};
+use commerce_rules::triggers::{self as commerce_triggers, OwningRecordKind};
 use node::error::Error;
 use node::validate::{INTERNAL_NAME_PREFIX, is_application_trigger};
 use proto::v1::{
@@ -94,12 +94,12 @@ impl TriggerAction {
                 !id.starts_with(INTERNAL_NAME_PREFIX)
             }
             TriggerAction::Requeue if OwningRecordKind::from_trigger_id(id).is_some() => {
-                business::check_dead_letter_requeue(id).is_ok()
+                commerce_triggers::check_dead_letter_requeue(id).is_ok()
             }
             TriggerAction::DropDeadLetter if OwningRecordKind::from_trigger_id(id).is_some() => {
-                business::check_dead_letter_drop(id).is_ok()
+                commerce_triggers::check_dead_letter_drop(id).is_ok()
             }
-            TriggerAction::DropDeadLetter if domain::series::series_id_of_timer(id).is_some() => true,
+            TriggerAction::DropDeadLetter if business::series::series_id_of_timer(id).is_some() => true,
             _ => is_application_trigger(id),
         }
     }
@@ -190,7 +190,7 @@ impl TriggerAction {
 /// Returns the link to the gift, order or sale that a trigger belongs to.
 pub fn owning_record_link(cx: &Cx, id: &str) -> Option<Link> {
     // The subject is a gift id, `SALE=ORDER`, or `SALE=` for a sale.
-    let subject = business::parse_id(id)?.subject;
+    let subject = commerce_triggers::parse_id(id)?.subject;
     match commerce_rules::subject::parse_sale_and_order(&subject) {
         None => cx.link_if_permitted(tr!(cx, "선물 {subject}", "Gift {subject}"), "gift", &[("id", &subject)]),
         Some((sale, "")) => cx.link_if_permitted(tr!(cx, "판매 {sale}", "Sale {sale}"), "sale", &[("id", sale)]),

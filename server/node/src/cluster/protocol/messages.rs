@@ -9,8 +9,8 @@ use prost::Message;
 use scheduler::shares;
 use scheduler::time::Timestamp;
 
+use crate::fairness::UsageSummary;
 use crate::replica::disk::LargestKind;
-use crate::sharing::UsageSummary;
 
 /// The encoding of a body.
 pub trait WireFormat: Sized {

@@ -91,7 +91,7 @@ impl DispatchLoop {
             }
             DispatchEvent::ReportOutcomes(session, executor, outcomes) => {
                 // The leader's internal executor has the name of its topic.
-                if *executor == *domain::triggers::INTERNAL_TOPIC {
+                if *executor == *business::triggers::INTERNAL_TOPIC {
                     self.withdraw_obsolete_triggers(&outcomes)?;
                     self.postpone_retries_of_debounce_rounds(now, &outcomes)?;
                 }
@@ -266,7 +266,7 @@ impl DispatchLoop {
         let snapshot = self.store()?.snapshot();
         let rows = StoreReadAdapter(&snapshot);
         for ReportedOutcome { lease, .. } in outcomes {
-            if let Some(id) = domain::debounce::trigger_awaited_by_timer(&rows, &lease.namespace, &lease.id)?
+            if let Some(id) = business::debounce::trigger_awaited_by_timer(&rows, &lease.namespace, &lease.id)?
                 && let Some(generation) = read::generation_of_fired_retry(&rows, &lease.namespace, &id)?
             {
                 let trigger = TriggerGeneration { namespace: lease.namespace.to_string(), id, generation };

@@ -69,11 +69,11 @@ use super::late_triggers::LateTriggers;
 use super::leader_clock::LeaderClock;
 use super::proposer::Proposer;
 use super::targets::LatenessTargets;
+use crate::fairness::DispatchStep;
 use crate::metrics::lateness::LatenessHistogram;
 use crate::replica::feed::PublishedState;
 use crate::replica::machine::{PartitionMachine, StoreReadAdapter};
 use crate::security::payload_keys::Keyring;
-use crate::sharing::DispatchStep;
 use crate::time::clock::{duration_to_delay, sleep_until_or_forever};
 use inputs::{DecidedProposal, InputChannels, PendingProposals};
 use messages::StopRequest;
@@ -241,7 +241,7 @@ impl DispatchLoop {
             return self.halt_after_read_error(error).await;
         }
         let mut inputs = InputChannels { entries, pending_proposals: FuturesUnordered::new(), events };
-        let mut step = DispatchStep::begin(self.context.proposer.sharing(), Duration::ZERO).await;
+        let mut step = DispatchStep::begin(self.context.proposer.fairness(), Duration::ZERO).await;
         loop {
             let may_send = self.has_leader_lease();
             let readiness_changes_at = match self.serve_executors(&mut inputs.pending_proposals) {
@@ -276,7 +276,7 @@ impl DispatchLoop {
                 Ok(batch) => batch,
                 Err(reason) => return reason,
             };
-            step = DispatchStep::begin(self.context.proposer.sharing(), step_took).await;
+            step = DispatchStep::begin(self.context.proposer.fairness(), step_took).await;
             if let Err(error) = self.handle_entries(batch.entries) {
                 return self.halt_after_read_error(error).await;
             }

@@ -34,10 +34,10 @@ use super::common_level::CommonFeatureLevel;
 use super::leader_clock::LeaderClock;
 use crate::config::ProposerConfig;
 use crate::error::Error;
+use crate::fairness::{Fairness, Usage};
 use crate::replica::disk::DiskSpaceMonitor;
 use crate::replica::feed::PublishedState;
 use crate::replica::machine::PartitionMachine;
-use crate::sharing::{Sharing, Usage};
 use crate::validate::SERVER_INTERNAL_NAMESPACE;
 use reply::ReplyTo;
 
@@ -49,7 +49,7 @@ struct Shared {
     partition: u32,
     config: ProposerConfig,
     disk: DiskSpaceMonitor,
-    sharing: Sharing,
+    fairness: Fairness,
     rounds: Arc<SharedProposalRounds>,
     state: Mutex<ProposerState>,
     wake: Notify,
@@ -112,7 +112,7 @@ impl Proposer {
         partition: u32,
         config: ProposerConfig,
         disk: DiskSpaceMonitor,
-        sharing: Sharing,
+        fairness: Fairness,
         rounds: Arc<SharedProposalRounds>,
     ) -> Proposer {
         let ProposerConfig { entry_bytes_max, entries_in_flight_max: in_flight_max, queue_bytes_max } = config;
@@ -123,7 +123,7 @@ impl Proposer {
             clock_hold_reason: None,
             last_timestamp: Timestamp::MIN,
         });
-        Proposer(Arc::new(Shared { partition, config, disk, sharing, rounds, state, wake: Notify::new() }))
+        Proposer(Arc::new(Shared { partition, config, disk, fairness, rounds, state, wake: Notify::new() }))
     }
 
     /// Queues a client's command.
@@ -183,8 +183,8 @@ impl Proposer {
     }
 
     /// Returns the namespaces that use this node.
-    pub fn sharing(&self) -> &Sharing {
-        &self.0.sharing
+    pub fn fairness(&self) -> &Fairness {
+        &self.0.fairness
     }
 
     /// Returns the rounds of this node.
@@ -195,7 +195,7 @@ impl Proposer {
     fn propose_for_client(&self, owner: TurnOwner<'_>, commands: EncodedCommands, reply: ReplyTo) -> Result<(), Error> {
         if commands.adds_data() {
             let namespace = owner.namespace().unwrap_or(SERVER_INTERNAL_NAMESPACE);
-            self.0.disk.admit(&self.0.sharing, namespace, commands.encoded_len())?;
+            self.0.disk.admit(&self.0.fairness, namespace, commands.encoded_len())?;
         }
         self.enqueue(owner, commands, reply)
     }
@@ -223,12 +223,12 @@ impl Proposer {
             if commands.has_relative_due_time() {
                 state.check_clock_not_held()?;
             }
-            state.queue.set_node_shared(self.0.sharing.is_shared());
+            state.queue.set_node_shared(self.0.fairness.is_shared());
             if state.queue.lacks_room_for(owner, &commands)
                 || (!reply.is_internal() && state.queue.would_take_last_room(owner, &commands))
             {
                 if let Some(namespace) = owner.namespace() {
-                    self.0.sharing.account(namespace).add(Usage::Rejections, commands.count() as u64);
+                    self.0.fairness.account(namespace).add(Usage::Rejections, commands.count() as u64);
                 }
                 crate::metrics::increment(crate::metrics::OVERLOADED);
                 return Err(Error::Overloaded {
@@ -373,10 +373,10 @@ impl Proposer {
     fn record_usage(&self, batch: &[QueuedCommands<ReplyTo>]) {
         for turn in batch.chunk_by(|one, next| one.namespace == next.namespace) {
             let Some(namespace) = &turn[0].namespace else { continue };
-            let account = self.0.sharing.account(namespace);
+            let account = self.0.fairness.account(namespace);
             account.add(Usage::Commands, turn.iter().map(|group| group.commands.count() as u64).sum());
             account.add(Usage::WrittenBytes, turn.iter().map(|group| group.commands.encoded_len() as u64).sum());
-            if self.0.sharing.is_shared() {
+            if self.0.fairness.is_shared() {
                 account.add_time(Usage::WaitTime, turn[0].turn_wait);
             }
         }

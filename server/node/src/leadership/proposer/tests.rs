@@ -13,7 +13,7 @@ fn cancel(id: &str) -> CommandKind {
 fn proposer(queue_bytes_max: usize) -> Proposer {
     let config = ProposerConfig { entry_bytes_max: 1_024, entries_in_flight_max: 3, queue_bytes_max };
     let rounds = SharedProposalRounds::start(&tokio::runtime::Handle::current());
-    Proposer::new(7, config, DiskSpaceMonitor::new(0), Sharing::default(), rounds)
+    Proposer::new(7, config, DiskSpaceMonitor::new(0), Fairness::default(), rounds)
 }
 
 /// Returns a command of about 400 bytes.
@@ -42,7 +42,7 @@ fn next(proposer: &Proposer) -> Option<Vec<QueuedCommands<ReplyTo>>> {
 #[tokio::test(start_paused = true)]
 async fn a_stuck_partition_delays_another_by_one_short_hold() {
     let stuck = proposer(1 << 20);
-    let other = Proposer::new(8, stuck.0.config, DiskSpaceMonitor::new(0), Sharing::default(), stuck.0.rounds.clone());
+    let other = Proposer::new(8, stuck.0.config, DiskSpaceMonitor::new(0), Fairness::default(), stuck.0.rounds.clone());
     for (proposer, proposed_at_ms) in [(&stuck, 0), (&other, 1)] {
         proposer.start_leading();
         assert!(proposer.next_batch(proposer.0.rounds.now(), 0).is_none());
@@ -118,10 +118,10 @@ async fn only_on_a_shared_node_does_a_flood_leave_room_in_the_queue() {
     let bytes = EncodedCommands::from_command(schedule_in("noisy")).encoded_len();
     for (is_shared, flood_len) in [(false, 160), (true, 150)] {
         let proposer = proposer(160 * bytes);
-        proposer.0.sharing.set_shared(is_shared);
+        proposer.0.fairness.set_shared(is_shared);
         proposer.start_leading();
         assert_eq!(flood(&proposer, "noisy").len(), flood_len);
-        assert_eq!(proposer.0.sharing.account("noisy").total(Usage::Rejections), 1);
+        assert_eq!(proposer.0.fairness.account("noisy").total(Usage::Rejections), 1);
         assert_eq!(proposer.propose(schedule_in("quiet")).is_ok(), is_shared);
         assert_eq!(proposer.propose_internal(schedule_in("noisy")).is_ok(), is_shared);
     }
@@ -131,8 +131,8 @@ async fn only_on_a_shared_node_does_a_flood_leave_room_in_the_queue() {
 async fn a_pause_and_another_namespace_overtake_a_flood() {
     let config = ProposerConfig { entry_bytes_max: 256 << 10, entries_in_flight_max: 3, queue_bytes_max: 1 << 20 };
     let rounds = SharedProposalRounds::start(&tokio::runtime::Handle::current());
-    let proposer = Proposer::new(7, config, DiskSpaceMonitor::new(0), Sharing::default(), rounds);
-    proposer.0.sharing.set_shared(true);
+    let proposer = Proposer::new(7, config, DiskSpaceMonitor::new(0), Fairness::default(), rounds);
+    proposer.0.fairness.set_shared(true);
     proposer.start_leading();
     let _flood = flood(&proposer, "noisy");
     let _quiet = proposer.propose(schedule_in("quiet")).expect("queued");
@@ -145,7 +145,7 @@ async fn a_pause_and_another_namespace_overtake_a_flood() {
     assert_eq!(namespaces_of(&batch), [vec![None], vec![Some("noisy"); turn], vec![Some("quiet")]].concat());
     proposer.record_usage(&batch);
     for (namespace, commands) in [("noisy", turn), ("quiet", 1)] {
-        let account = proposer.0.sharing.account(namespace);
+        let account = proposer.0.fairness.account(namespace);
         let used = [Usage::Commands, Usage::WrittenBytes].map(|usage| account.total(usage) as usize);
         assert_eq!(used, [commands, commands * bytes], "{namespace}");
     }

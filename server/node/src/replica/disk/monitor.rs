@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::StoredBytes;
 use crate::error::Error;
-use crate::sharing::{Sharing, Usage};
+use crate::fairness::{Fairness, Usage};
 
 /// The bytes that may reach this disk for each byte of a command that this node admits: in the log, in a row, and in
 /// the row of a retry or a dead letter. Each other leader sends as much again, and three nodes may share a disk. The
@@ -129,13 +129,13 @@ impl DiskSpaceMonitor {
     }
 
     /// Checks that a namespace may add commands of this size. It may not take the last room of a shared disk.
-    pub fn admit(&self, sharing: &Sharing, namespace: &str, bytes: usize) -> Result<(), Error> {
+    pub fn admit(&self, fairness: &Fairness, namespace: &str, bytes: usize) -> Result<(), Error> {
         self.require_free_space()?;
         if !self.is_shared() {
             return Ok(());
         }
         let admission = self.admit_to_shared_disk(namespace, bytes as u64);
-        admission.inspect_err(|_| sharing.account(namespace).add(Usage::Rejections, 1))
+        admission.inspect_err(|_| fairness.account(namespace).add(Usage::Rejections, 1))
     }
 
     fn admit_to_shared_disk(&self, namespace: &str, bytes: u64) -> Result<(), Error> {
@@ -216,12 +216,12 @@ mod tests {
 
     /// Lets the namespace `noisy` write all that is admitted to a fake disk. A command takes `copies` times its size on
     /// each of the nodes that share the disk. Returns the used bytes.
-    fn fill(disk: &DiskSpaceMonitor, sharing: &Sharing, nodes: u64, copies: u64) -> u64 {
+    fn fill(disk: &DiskSpaceMonitor, fairness: &Fairness, nodes: u64, copies: u64) -> u64 {
         let mut used = 0;
         for _ in 0..200 {
             disk.set_free_bytes((MIN_BYTES + ROOM_BYTES).saturating_sub(used));
             set_stored(disk, used / nodes, MIB);
-            let admitted = (0..1_000).take_while(|_| disk.admit(sharing, "noisy", 64 << 10).is_ok()).count();
+            let admitted = (0..1_000).take_while(|_| disk.admit(fairness, "noisy", 64 << 10).is_ok()).count();
             used += admitted as u64 * (64 << 10) * copies * nodes;
         }
         used
@@ -232,18 +232,18 @@ mod tests {
     fn a_flood_leaves_room_for_other_namespaces() {
         for (nodes, copies) in [(1, 1), (1, 9), (3, 9)] {
             let disk = shared_disk();
-            let sharing = Sharing::default();
-            fill(&disk, &sharing, nodes, copies);
-            assert!(matches!(disk.admit(&sharing, "noisy", 1), Err(Error::DiskShareUsed { .. })), "{disk:?}");
+            let fairness = Fairness::default();
+            fill(&disk, &fairness, nodes, copies);
+            assert!(matches!(disk.admit(&fairness, "noisy", 1), Err(Error::DiskShareUsed { .. })), "{disk:?}");
             assert!(disk.has_used_share("noisy") && !disk.has_used_share("quiet") && disk.is_space_scarce());
             for other in ["quiet", "new"] {
-                disk.admit(&sharing, other, 1 << 20).unwrap();
-                assert_eq!(sharing.account(other).total(Usage::Rejections), 0);
+                disk.admit(&fairness, other, 1 << 20).unwrap();
+                assert_eq!(fairness.account(other).total(Usage::Rejections), 0);
             }
-            assert!(sharing.account("noisy").total(Usage::Rejections) > 0);
+            assert!(fairness.account("noisy").total(Usage::Rejections) > 0);
 
             disk.set_free_bytes(MIN_BYTES + 10 * ROOM_BYTES);
-            assert!(disk.admit(&sharing, "noisy", 1 << 20).is_ok() && !disk.is_space_scarce());
+            assert!(disk.admit(&fairness, "noisy", 1 << 20).is_ok() && !disk.is_space_scarce());
         }
     }
 
@@ -251,11 +251,11 @@ mod tests {
     fn other_namespaces_can_write_while_all_rows_of_a_flood_are_copied() {
         for nodes in [1, 3] {
             let disk = shared_disk();
-            let sharing = Sharing::default();
-            let used = fill(&disk, &sharing, nodes, 1);
+            let fairness = Fairness::default();
+            let used = fill(&disk, &fairness, nodes, 1);
             disk.set_free_bytes(disk.free_bytes().saturating_sub(used));
             set_stored(&disk, 2 * used / nodes, MIB);
-            disk.admit(&sharing, "quiet", 1 << 20).unwrap();
+            disk.admit(&fairness, "quiet", 1 << 20).unwrap();
         }
     }
 
@@ -273,21 +273,21 @@ mod tests {
     #[test]
     fn a_rate_that_is_too_high_for_the_room_is_only_slowed() {
         let disk = shared_disk();
-        let sharing = Sharing::default();
+        let fairness = Fairness::default();
         disk.set_free_bytes(MIN_BYTES + ROOM_BYTES);
-        let first_error = (0..ROOM_BYTES / MIB).find_map(|_| disk.admit(&sharing, "noisy", 1 << 20).err());
+        let first_error = (0..ROOM_BYTES / MIB).find_map(|_| disk.admit(&fairness, "noisy", 1 << 20).err());
         assert!(matches!(first_error, Some(Error::Overloaded { .. })), "{first_error:?}");
         disk.set_free_bytes(MIN_BYTES + ROOM_BYTES);
-        disk.admit(&sharing, "noisy", 1 << 20).unwrap();
+        disk.admit(&fairness, "noisy", 1 << 20).unwrap();
     }
 
     #[test]
     fn a_namespace_alone_gets_all_the_room() {
         let disk = DiskSpaceMonitor::new(MIN_BYTES);
-        let sharing = Sharing::default();
-        assert!(fill(&disk, &sharing, 1, 1) >= ROOM_BYTES);
-        assert!(matches!(disk.admit(&sharing, "noisy", 1), Err(Error::DiskLow { .. })));
-        assert_eq!(sharing.account("noisy").total(Usage::Rejections), 0);
+        let fairness = Fairness::default();
+        assert!(fill(&disk, &fairness, 1, 1) >= ROOM_BYTES);
+        assert!(matches!(disk.admit(&fairness, "noisy", 1), Err(Error::DiskLow { .. })));
+        assert_eq!(fairness.account("noisy").total(Usage::Rejections), 0);
     }
 
     #[test]

@@ -112,7 +112,7 @@ impl StoredBytes {
         let has_rows = |tag: &u8| store.approximate_bytes(&(vec![*tag]..vec![*tag, u8::MAX])) > 0;
         for tag in (keys::FIRST_DOMAIN_TABLE_TAG..=u8::MAX).filter(has_rows) {
             for namespace in &namespaces {
-                let (from, to) = domain::keys::namespace_range(tag, namespace);
+                let (from, to) = business::keys::namespace_range(tag, namespace);
                 attribute(namespace, DataKind::BusinessRecords, "", store.approximate_bytes(&(from..to)));
             }
         }

@@ -185,13 +185,13 @@ pub fn reason_of_status_proto(status: &pb::Status) -> Option<String> {
 }
 
 /// Returns the message of a business rejection, followed by the timestamps in its details.
-fn business_rejection_text(refusal: &domain::Refusal) -> String {
+fn business_rejection_text(refusal: &business::Refusal) -> String {
     // A detail is either a timestamp (`at`) or, if that is 0, a text.
     let timestamps = refusal.details.iter().filter(|detail| detail.at != 0);
     timestamps.fold(refusal.to_string(), |text, detail| format!("{text}, {} {}", detail.name, format_detail(detail)))
 }
 
-fn format_detail(detail: &domain::Detail) -> String {
+fn format_detail(detail: &business::Detail) -> String {
     if detail.at == 0 {
         detail.text.clone()
     } else {
@@ -200,8 +200,8 @@ fn format_detail(detail: &domain::Detail) -> String {
 }
 
 /// Adds the details of a business's rejection, and returns its public reason.
-fn add_business_rejection_details(refusal: domain::Refusal, details: &mut ErrorDetails) -> Reason {
-    use domain::Reason as DomainReason;
+fn add_business_rejection_details(refusal: business::Refusal, details: &mut ErrorDetails) -> Reason {
+    use business::Reason as DomainReason;
     let add_states = |details: &mut ErrorDetails| {
         let (state, wanted) = refusal.current_and_target_state_names();
         details.add_metadata("state", state);

@@ -90,7 +90,7 @@ fn reasons_are_a_closed_list() {
 #[test]
 fn each_error_has_its_code_reason_and_details() {
     let refused = |refusal| Error::Refused { partition: 2, refusal };
-    let of_domain = |refusal| Error::BusinessRefused { partition: 2, refusal };
+    let of_business = |refusal| Error::BusinessRefused { partition: 2, refusal };
     let cases = [
         (Error::invalid("when", "set"), Code::InvalidArgument, "INVALID_FIELD"),
         (refused(Refusal::NotFound), Code::NotFound, "NOT_FOUND"),
@@ -110,22 +110,26 @@ fn each_error_has_its_code_reason_and_details() {
         (refused(Refusal::StaleTopicVersion { given: 1, found: 2 }), Code::Aborted, "TOPIC_VERSION_STALE"),
         (refused(Refusal::TooManyTopics { max: 3 }), Code::FailedPrecondition, "TOO_MANY_TOPICS"),
         (refused(Refusal::Business(Default::default())), Code::FailedPrecondition, "DOMAIN_REFUSED"),
-        (of_domain(domain::Refusal::invalid("message", "less")), Code::InvalidArgument, "INVALID_FIELD"),
-        (of_domain(domain::Refusal::not_found("gift")), Code::NotFound, "NOT_FOUND"),
-        (of_domain(domain::Refusal::already_exists("gift")), Code::AlreadyExists, "ALREADY_EXISTS"),
-        (of_domain(domain::Refusal::wrong_state(6, 9)), Code::FailedPrecondition, "WRONG_STATE"),
+        (of_business(business::Refusal::invalid("message", "less")), Code::InvalidArgument, "INVALID_FIELD"),
+        (of_business(business::Refusal::not_found("gift")), Code::NotFound, "NOT_FOUND"),
+        (of_business(business::Refusal::already_exists("gift")), Code::AlreadyExists, "ALREADY_EXISTS"),
+        (of_business(business::Refusal::wrong_state(6, 9)), Code::FailedPrecondition, "WRONG_STATE"),
         (
-            of_domain(domain::Refusal::no_review_needed("refund", "DONE", "REQUESTED")),
+            of_business(business::Refusal::no_review_needed("refund", "DONE", "REQUESTED")),
             Code::FailedPrecondition,
             "WRONG_STATE",
         ),
-        (of_domain(domain::Refusal::too_late(4, 6, "once")), Code::FailedPrecondition, "TOO_LATE"),
-        (of_domain(domain::Refusal::version_mismatch(7)), Code::Aborted, "VERSION_MISMATCH"),
-        (of_domain(domain::Refusal::stale_link_or_nonce("link")), Code::FailedPrecondition, "STALE_LINK"),
-        (of_domain(domain::Refusal::secret_collision("code")), Code::FailedPrecondition, "DOMAIN_REFUSED"),
-        (of_domain(domain::Refusal::terminal_not_authenticated()), Code::Unauthenticated, "TERMINAL_NOT_AUTHENTICATED"),
+        (of_business(business::Refusal::too_late(4, 6, "once")), Code::FailedPrecondition, "TOO_LATE"),
+        (of_business(business::Refusal::version_mismatch(7)), Code::Aborted, "VERSION_MISMATCH"),
+        (of_business(business::Refusal::stale_link_or_nonce("link")), Code::FailedPrecondition, "STALE_LINK"),
+        (of_business(business::Refusal::secret_collision("code")), Code::FailedPrecondition, "DOMAIN_REFUSED"),
         (
-            of_domain(domain::Refusal::terminal_locked(Timestamp::MAX, Timestamp::MIN)),
+            of_business(business::Refusal::terminal_not_authenticated()),
+            Code::Unauthenticated,
+            "TERMINAL_NOT_AUTHENTICATED",
+        ),
+        (
+            of_business(business::Refusal::terminal_locked(Timestamp::MAX, Timestamp::MIN)),
             Code::ResourceExhausted,
             "TERMINAL_LOCKED",
         ),
@@ -153,11 +157,15 @@ fn each_error_has_its_code_reason_and_details() {
         (Error::ClockHeld { reason: "x".into() }, Code::Unavailable, "CLOCK_HELD"),
         (Error::UpgradeUnfinished { partition: 0 }, Code::Unavailable, "UPGRADE_UNFINISHED"),
         (
-            of_domain(domain::Refusal::from_public_reason("SOLD_OUT", "none left", [])),
+            of_business(business::Refusal::from_public_reason("SOLD_OUT", "none left", [])),
             Code::FailedPrecondition,
             "SOLD_OUT",
         ),
-        (of_domain(domain::Refusal::from_public_reason("NEWER", "x", [])), Code::FailedPrecondition, "DOMAIN_REFUSED"),
+        (
+            of_business(business::Refusal::from_public_reason("NEWER", "x", [])),
+            Code::FailedPrecondition,
+            "DOMAIN_REFUSED",
+        ),
         (Error::UnknownNode { node: 4 }, Code::NotFound, "UNKNOWN_NODE"),
         (Error::MembershipBusy { reason: "x".into() }, Code::Aborted, "MEMBERSHIP_BUSY"),
         (Error::ShuttingDown, Code::Unavailable, "SHUTTING_DOWN"),
@@ -182,14 +190,14 @@ fn every_error_fits_into_trailers_and_a_thousand_into_a_response() {
         let one = |index| Violation { field: format!("days[{index}]"), description: description.into() };
         Error::Invalid((0..2_000).map(one).collect())
     };
-    let of_domain = |refusal| Error::BusinessRefused { partition: 2, refusal };
+    let of_business = |refusal| Error::BusinessRefused { partition: 2, refusal };
     for (error, start, end) in [
         (Error::invalid("zone", &long), "zone: begin", "end"),
         (Error::invalid(&long, "no such field"), "begin", "end: no such field"),
         (many(&"가".repeat(30)), "days[0]: 가", "가; and 1984 more"),
         (many(""), "days[0]: ; days[1]", " more"),
         (Error::NoSuchCall { what: long.clone() }, "there is no begin", "end"),
-        (of_domain(domain::Refusal::invalid(&long, &long)), "", ""),
+        (of_business(business::Refusal::invalid(&long, &long)), "", ""),
     ] {
         let item = to_status_proto(error.clone());
         assert!(item.message.starts_with(start) && item.message.ends_with(end), "{}", item.message);

@@ -1,6 +1,7 @@
 //! Generates the calls about gifts. Senders reserve, change and cancel; recipients accept and transfer; shops redeem;
 //! the seller resends and refunds.
 
+use business::{Business as _, BusinessCommand, Refusal};
 use bytes::Bytes;
 use checkers::gifts::history::{self, Outcome, Request, State};
 use client::Error;
@@ -10,7 +11,6 @@ use commerce_rules::gift::{
 use commerce_rules::payment::PaymentAuthorization as Payment;
 use commerce_rules::product::Product;
 use commerce_rules::{Command, CommandKind, Reply};
-use domain::{Business as _, BusinessCommand, Refusal};
 use prost::Message as _;
 use scheduler::command::{Business, CommandKind as Proposed};
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
@@ -275,12 +275,12 @@ fn done(request: &Request, reply: Reply) -> (Outcome, Option<Bytes>) {
 }
 
 /// Returns the protocol's name of a rejection reason.
-fn name(reason: domain::Reason) -> String {
+fn name(reason: business::Reason) -> String {
     match reason {
-        domain::Reason::TooLate => "TOO_LATE",
-        domain::Reason::WrongState => "WRONG_STATE",
-        domain::Reason::NotFound => "NOT_FOUND",
-        domain::Reason::StaleLink => "STALE",
+        business::Reason::TooLate => "TOO_LATE",
+        business::Reason::WrongState => "WRONG_STATE",
+        business::Reason::NotFound => "NOT_FOUND",
+        business::Reason::StaleLink => "STALE",
         _ => "REFUSED",
     }
     .to_owned()

@@ -3,7 +3,7 @@
 //!
 //! - Real: the business domains, composed with the state machine as in the server.
 //! - Reimplemented in a smaller form: the server's generation of links and codes, the node's session for internal
-//!   triggers, and the rules of `executor/src/business` ([`executors`], [`sending`], [`paying`]).
+//!   triggers, and the rules of `commerce/handlers/src` ([`executors`], [`sending`], [`paying`]).
 //! - Simulated: the payment provider and three classes of message provider ([`provider`]). A request may be lost before
 //!   or after it takes effect, or may arrive after the executor has timed out. Each seed selects the
 //!   providers that the [`shop`] has.

@@ -1,5 +1,5 @@
 //! Captures, queries and refunds payments, by the rules of
-//! `executor/src/business/{confirm,query,refund,refund_part}.rs`.
+//! `commerce/handlers/src/payment`.
 
 use commerce_rules::CommandKind;
 use commerce_rules::payment::{Outcome as Paid, PayWork, RefundOutcome, RefundWork, SettlePayment, SettleRefund};

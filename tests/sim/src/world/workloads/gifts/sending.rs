@@ -1,4 +1,4 @@
-//! Sends gifts and looks up sends with an unknown outcome, by the rules of `executor/src/business/{send,find}.rs`.
+//! Sends gifts and looks up sends with an unknown outcome, by the rules of `commerce/handlers/src/gift`.
 //!
 //! A *turn* is the cluster's permission for one send attempt.
 

@@ -3,7 +3,7 @@
 //! Every second gift is prepared as soon as it is paid, so that edits and cancellations meet prepared gifts. Settling
 //! is slow, so that recipients meet unsettled ones.
 
-use ::domain::BusinessCommand;
+use business::BusinessCommand;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::prepared::{self, BATCH_GIFTS_MAX, Command, Prepare, PreparedGift, PreparedGiftBusiness};
 use commerce_rules::gift::{self, State};

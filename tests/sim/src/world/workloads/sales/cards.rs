@@ -1,9 +1,9 @@
 //! Shops and operators that use, return and refund gift cards, and repeat their requests.
 
+use business::{CommandOutcome, Refusal};
 use bytes::Bytes;
 use checkers::sales::{CardAction, CardCall, CardOutcome};
 use commerce_rules::sale::{Answer, CommandKind, Order, RefundOrder, ReturnVoucher, UseVoucher, Voucher};
-use domain::{CommandOutcome, Refusal};
 
 use super::Asked;
 use super::shop::SHOP;

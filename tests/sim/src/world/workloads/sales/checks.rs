@@ -1,8 +1,8 @@
 //! Records what callers and payers saw of the sales, and runs their checkers.
 
+use business::Refusal;
 use checkers::sales::{self, Seen, Snapshot};
 use commerce_rules::{Reply, keys, ledger, sale, subject, wallet};
-use domain::Refusal;
 use prost::Message as _;
 use proto::payment::v1::Balance;
 use proto::sale::v1;

@@ -1,6 +1,7 @@
 //! Generates the calls of the concert's users and seller. They decide by the rows of any replica, which may be far
 //! behind.
 
+use business::BusinessCommand;
 use bytes::Bytes;
 use commerce_rules::sale::{
     self, CancelOrder, ChangePlaceInLine, CommandKind, Item, LineAction, LineSettings, Order, OrderState, PayOrder,
@@ -8,7 +9,6 @@ use commerce_rules::sale::{
 };
 use commerce_rules::secret::HashedAndEncryptedSecret;
 use commerce_rules::{payment, wallet};
-use domain::BusinessCommand;
 use scheduler::command::{Business, CommandKind as Proposed};
 use scheduler::store::Read;
 use scheduler::upgrade::LEVEL_0_3;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use business::BusinessCommand;
 use commerce_rules::wallet::{self, Movement, MovementKind};
 use commerce_rules::{payment, sale};
-use domain::BusinessCommand;
 use scheduler::command::{Business, CommandKind as Proposed};
 
 use super::shop::{BUYERS, SHOP, buyer};

@@ -1,0 +1,4 @@
+//! Tests the adapters over real sockets, against fake providers.
+
+mod messages;
+mod payments;
