@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
+import clusters
 import nodes
 import rows
 from rows import Report, Row
@@ -70,7 +71,7 @@ def measure(row: Row, programs: Path, data: Path, log: Path) -> Report:
     if side != "bosingak":
         with redis(data, log.with_suffix(".redis.txt")) as address:
             return run_steps(program, side, address, log)
-    with nodes.cluster(programs / "bosingakd", data, log.with_suffix(".nodes.txt")) as cluster:
+    with clusters.started(programs / "bosingakd", data, log.with_suffix(".nodes.txt")) as cluster:
         return run_steps(program, side, ",".join(cluster.clients), log) | {"rss_bytes_max": cluster.rss_bytes_max()}
 
 
@@ -98,7 +99,7 @@ def redis(data: Path, log: Path) -> Iterator[str]:
     """Starts an empty Redis, and yields its address."""
     if not shutil.which("redis-server"):
         raise RuntimeError("Redis is not installed (Debian: redis-server)")
-    [address] = nodes.free_addresses(1)
+    address = nodes.reserve_address()
     host, port = address.split(":")
     options = ["--bind", host, "--port", port, "--save", "", "--appendonly", "yes", "--appendfsync", "always"]
     # A rewrite of its log would compete with the worker for the processor.
@@ -109,7 +110,7 @@ def redis(data: Path, log: Path) -> Iterator[str]:
         subprocess.Popen(["redis-server", *options], cwd=folder, stdout=output, stderr=output) as server,
     ):
         try:
-            deadline = time.monotonic() + nodes.READY_SECONDS
+            deadline = time.monotonic() + clusters.READY_SECONDS
             while "Ready to accept connections" not in log.read_text(errors="replace"):
                 if time.monotonic() > deadline or server.poll() is not None:
                     raise RuntimeError(f"Redis did not become ready, see {log.name}")

@@ -21,6 +21,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 
+import clusters
 import java_table
 import nodes
 import postgres
@@ -79,7 +80,7 @@ def database(data: Path, password: str) -> Iterator[str]:
     with tempfile.TemporaryDirectory(dir=data) as folder:
         server = postgres.Server(Path(folder))
         server.run("initdb", "--auth-local=trust", "--auth-host=scram-sha-256", "--encoding=UTF8", "--no-sync")
-        [address] = nodes.free_addresses(1)
+        address = nodes.reserve_address()
         host, port = address.split(":")
         options = f"--options=-h {host} -p {port} -k {folder} -N 200"
         server.run("pg_ctl", "start", "--log=log", options)
@@ -100,9 +101,11 @@ def measure(row: Row, given: argparse.Namespace, class_path: str, data: Path, de
     password = secrets.token_hex()
     with ExitStack() as stack:
         properties = [f"-D{name}={value}" for name, value in row.settings.items()]
-        cluster = nodes.Cluster([], [])
+        cluster = clusters.Cluster([], [])
         if row.scenario != "db-scheduler":
-            cluster = stack.enter_context(nodes.cluster(given.programs / "bosingakd", data, Path(f"{stem}.nodes.txt")))
+            cluster = stack.enter_context(
+                clusters.started(given.programs / "bosingakd", data, Path(f"{stem}.nodes.txt"))
+            )
             properties.append(f"-Dnodes={','.join(cluster.clients)}")
         if row.scenario in ("db-scheduler", "outbox"):
             properties.append(f"-Ddatabase={stack.enter_context(database(data, password))}")

@@ -11,7 +11,7 @@ from pathlib import Path
 from statistics import quantiles
 from typing import Any
 
-import nodes
+import clusters
 import rows
 from rows import LightLoad, Report
 
@@ -59,7 +59,7 @@ async def connect(address: str) -> AsyncIterator[Callable[[str, Json], Awaitable
         writer.close()
 
 
-async def schedule_batch(cluster: nodes.Cluster, items: list[Json]) -> None:
+async def schedule_batch(cluster: clusters.Cluster, items: list[Json]) -> None:
     async with connect(cluster.clients[0]) as post:
         response = await post("batch/schedule", {"items": items})
     if problems := [result["problem"] for result in response["results"] if "problem" in result]:
@@ -73,7 +73,7 @@ def success(delivery: Json) -> Json:
 class Jobs:
     """The jobs of one run. It fails if one is delivered early or twice, or is not completed."""
 
-    def __init__(self, cluster: nodes.Cluster, topics: int) -> None:
+    def __init__(self, cluster: clusters.Cluster, topics: int) -> None:
         self.cluster = cluster
         self.topics = [f"topic-{number}" for number in range(topics)]
         # The due time of each job that has not been delivered, by its id.
@@ -109,7 +109,7 @@ class Jobs:
         worker = {"executor": f"worker-{number}"}
         # Real workers do not renew their polls at the same moment.
         wait_ms = random.randint(1, POLL_WAIT_MS)
-        async with connect(self.cluster.clients[number % nodes.NODES]) as post:
+        async with connect(self.cluster.clients[number % clusters.NODES]) as post:
             while True:
                 polled = await post("work/poll", worker | {"topics": self.topics, "max": 16, "wait": f"{wait_ms}ms"})
                 wait_ms = POLL_WAIT_MS
@@ -134,7 +134,7 @@ class Jobs:
             self.all_completed.set()
 
 
-async def cores_until(cluster: nodes.Cluster, end: float) -> float:
+async def cores_until(cluster: clusters.Cluster, end: float) -> float:
     """Returns the mean number of cores that the nodes use from now until a time."""
     began = time.time()
     if began >= end:
@@ -144,7 +144,7 @@ async def cores_until(cluster: nodes.Cluster, end: float) -> float:
     return (cluster.processor_seconds() - used_before) / (time.time() - began)
 
 
-async def light_load(cluster: nodes.Cluster, load: LightLoad) -> Report:
+async def light_load(cluster: clusters.Cluster, load: LightLoad) -> Report:
     jobs = Jobs(cluster, load.topics)
     warm = time.time() + WARM_UP_SECONDS
     first_due = warm + (IDLE_SECONDS if load.measures_idle else 0)
@@ -159,11 +159,11 @@ async def light_load(cluster: nodes.Cluster, load: LightLoad) -> Report:
     return report | {"lateness_p50_ms": percentiles[49], "lateness_p99_ms": percentiles[98]}
 
 
-async def one_key(cluster: nodes.Cluster) -> Report:
+async def one_key(cluster: clusters.Cluster) -> Report:
     """Measures jobs that are due together, and that one concurrency key lets run one after another."""
     jobs = Jobs(cluster, topics=1)
     due = time.time() + 1
-    async with jobs.workers(nodes.NODES):
+    async with jobs.workers(clusters.NODES):
         await jobs.schedule([due] * KEY_JOBS, key="shop")
     return {"throughput_per_s": KEY_JOBS / (time.time() - due)}
 
@@ -171,8 +171,8 @@ async def one_key(cluster: nodes.Cluster) -> Report:
 def measure(row: rows.Row, programs: Path, data: Path, log: Path) -> Report:
     """Measures `rows.KEY`, or a row of `rows.LIGHT_LOADS`."""
     load = rows.LIGHT_LOADS.get(row)
-    partitions = load.partitions if load else nodes.PARTITIONS
-    with nodes.cluster(programs / "bosingakd", data, log, partitions, divides_cores=load is None) as cluster:
+    partitions = load.partitions if load else clusters.PARTITIONS
+    with clusters.started(programs / "bosingakd", data, log, partitions, divides_cores=load is None) as cluster:
         measurement = light_load(cluster, load) if load else one_key(cluster)
         try:
             report = asyncio.run(asyncio.wait_for(measurement, RUN_SECONDS_MAX))

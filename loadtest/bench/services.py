@@ -23,6 +23,7 @@ from statistics import quantiles
 
 sys.dont_write_bytecode = True
 
+import clusters
 import nodes
 import pollers
 from pollers import JOBS_PER_SECOND, Json
@@ -45,7 +46,7 @@ PATIENCE_SECONDS = 40
 class Fleet:
     """The workers of all services. They survive the loss of a node, so a job may run twice."""
 
-    def __init__(self, cluster: nodes.Cluster, load: Services) -> None:
+    def __init__(self, cluster: clusters.Cluster, load: Services) -> None:
         self.cluster = cluster
         self.load = load
         # The time of each job's first run, by its id.
@@ -69,7 +70,7 @@ class Fleet:
         wait_ms = random.randint(1, POLL_WAIT_MS)
         for node in count(number):
             with suppress(OSError, EOFError, RuntimeError):
-                async with pollers.connect(self.cluster.clients[node % nodes.NODES]) as post:
+                async with pollers.connect(self.cluster.clients[node % clusters.NODES]) as post:
                     while True:
                         if outcomes:
                             await post("work/complete", worker | {"outcomes": outcomes})
@@ -176,7 +177,7 @@ def measure(load: Services, programs: Path, data: Path, log: Path) -> Report:
     # Each worker has a connection.
     _, open_files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (open_files_max, open_files_max))
-    with nodes.cluster(programs / "bosingakd", data, log, divides_cores=False) as cluster:
+    with clusters.started(programs / "bosingakd", data, log, divides_cores=False) as cluster:
         try:
             return asyncio.run(run(Fleet(cluster, load), programs, log))
         except* (OSError, RuntimeError, EOFError) as failures:

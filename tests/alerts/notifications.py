@@ -11,7 +11,8 @@ import tempfile
 import time
 from pathlib import Path
 
-from processes import TOPIC, Cluster, Machine, Monitoring, wait_until
+from nodes import wait_until
+from processes import TOPIC, Cluster, Machine, Monitoring
 
 # The slowest effects fire after 15 minutes.
 FAULT_SECONDS = 17 * 60

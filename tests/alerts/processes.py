@@ -5,21 +5,19 @@ import datetime
 import http.client
 import http.server
 import json
-import os
 import shutil
-import socket
 import struct
 import subprocess
 import threading
 import time
 import urllib.parse
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from nodes import Node, Process, cluster_settings, reserve_address, running, set_flags, wait_until
+
 ROOT = Path(__file__).resolve().parents[2]
 TOPIC = "coupon"
-Process = subprocess.Popen[bytes]
 
 
 def call(address: str, path: str, body: object = None) -> str:
@@ -33,16 +31,6 @@ def call(address: str, path: str, body: object = None) -> str:
     return text
 
 
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 300
-    while time.monotonic() < deadline:
-        with contextlib.suppress(OSError):
-            if condition():
-                return
-        time.sleep(1)
-    raise TimeoutError(f"timed out waiting until {what}")
-
-
 def alertmanager_command() -> list[str]:
     debian_program = shutil.which("prometheus-alertmanager")
     if not debian_program:
@@ -53,57 +41,38 @@ def alertmanager_command() -> list[str]:
 
 
 class Machine(contextlib.ExitStack):
-    """Owns the ports and the processes of a run, and releases them at its end."""
+    """Owns the processes of a run, and kills them at its end."""
 
     def __init__(self, programs: Path, folder: Path) -> None:
         super().__init__()
         self.programs = programs
         self.folder = folder
 
-    def reserve_address(self) -> str:
-        """The socket never listens. It keeps outgoing connections off the port while its server is down."""
-        holder = self.enter_context(socket.socket())
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-        return f"127.0.0.1:{holder.getsockname()[1]}"
-
-    def start(self, name: str, *command: str | Path, **variables: str) -> Process:
-        environment = {key: value for key, value in os.environ.items() if not key.startswith("BOSINGAK")} | variables
-        process = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        # Another process writes the log, so that it does not hang with a node's disk.
-        with (self.folder / f"{name}.log").open("ab") as log:
-            self.enter_context(subprocess.Popen(["cat"], stdin=process.stdout, stdout=log))
-        self.enter_context(process)
-        self.callback(process.kill)
-        return process
+    def start(self, name: str, *command: str | Path) -> Process:
+        return self.enter_context(running(command, self.folder / f"{name}.log"))
 
 
-class Node:
+class FaultyNode(Node):
+    """A node whose disk can hang."""
+
     def __init__(self, machine: Machine, cluster: str, number: int) -> None:
+        super().__init__(number)
         self.machine = machine
-        self.number = number
         self.name = f"{cluster}-{number}"
-        self.addresses = {port: machine.reserve_address() for port in ("client", "peers", "admin")}
         self.delays = machine.folder / f"{self.name}.delays"
         self.delays.touch()
         self.set_disk(hangs=False)
 
-    def start(self, cluster_settings: list[str]) -> None:
+    def start(self, settings: list[str]) -> None:
         folder = self.machine.folder
         library = folder / "disk.so"
         if not library.exists():
             subprocess.run(["cc", "-shared", "-fPIC", "-o", library, ROOT / "tests/chaos/shim/disk.c"], check=True)
         (folder / self.name).mkdir(exist_ok=True)
-        settings = [*cluster_settings, f"node.id={self.number}", f"node.data={folder / self.name}"]
-        settings += [f"listen.{port}={address}" for port, address in self.addresses.items()]
-        self.process = self.machine.start(
-            self.name,
-            self.machine.programs / "bosingakd",
-            "serve",
-            *(f"--set={setting}" for setting in settings),
-            LD_PRELOAD=str(library),
-            BOSINGAK_CHAOS_DISK=str(self.delays),
-        )
+        program = self.machine.programs / "bosingakd"
+        variables = {"LD_PRELOAD": str(library), "BOSINGAK_CHAOS_DISK": str(self.delays)}
+        serving = self.serving(program, folder / self.name, set_flags(settings), folder / f"{self.name}.log", variables)
+        self.process = self.machine.enter_context(serving)
 
     def set_disk(self, *, hangs: bool) -> None:
         delay_ms = 2**64 - 1 if hangs else 0
@@ -115,10 +84,9 @@ class Cluster:
     def __init__(self, machine: Machine, name: str, *, nodes: int, partitions: int) -> None:
         self.machine = machine
         self.name = name
-        self.nodes = [Node(machine, name, number + 1) for number in range(nodes)]
+        self.nodes = [FaultyNode(machine, name, number + 1) for number in range(nodes)]
         self.address = self.nodes[0].addresses["client"]
-        members = ",".join(f"{node.number}={node.addresses['client']}/{node.addresses['peers']}" for node in self.nodes)
-        self.settings = [f"cluster.name={name}", f"cluster.members={members}", f"cluster.partitions={partitions}"]
+        self.settings = [f"cluster.name={name}", *cluster_settings(self.nodes, partitions)]
         for node in self.nodes:
             node.start(self.settings)
         wait_until(f"each node of {name} leads", lambda: self.leaders() == {node.number for node in self.nodes})
@@ -158,7 +126,7 @@ class Monitoring:
     def __init__(self, machine: Machine, clusters: list[Cluster], *, notifies: bool = True) -> None:
         self.machine = machine
         self.notifications: list[dict[str, Any]] = []
-        alertmanager = self.start_alertmanager(self.start_webhook()) if notifies else machine.reserve_address()
+        alertmanager = self.start_alertmanager(self.start_webhook()) if notifies else reserve_address()
         self.prometheus = self.start_prometheus(clusters, alertmanager)
         nodes = sum(len(cluster.nodes) for cluster in clusters)
         wait_until("each node is scraped", lambda: len(self.query("up == 1")) == nodes)
@@ -217,7 +185,7 @@ class Monitoring:
     def start_server(self, name: str, configuration: str, *command: str) -> str:
         file = self.machine.folder / f"{name}.yml"
         file.write_text(configuration)
-        address = self.machine.reserve_address()
+        address = reserve_address()
         self.machine.start(name, *command, f"--config.file={file}", f"--web.listen-address={address}")
         wait_until(f"{name} is ready", lambda: call(address, "/-/ready"))
         return address

@@ -15,7 +15,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from processes import ROOT, TOPIC, Cluster, Machine, Monitoring, Process, wait_until
+from nodes import Process, wait_until
+from processes import ROOT, TOPIC, Cluster, Machine, Monitoring
 
 JOB_SECONDS = 2
 TARGET_SECONDS = 30

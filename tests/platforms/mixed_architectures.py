@@ -10,7 +10,8 @@ import time
 from pathlib import Path
 from typing import Any
 
-from processes import Cluster, Machine, Node, call, wait_until
+from nodes import wait_until
+from processes import Cluster, FaultyNode, Machine, call
 
 JOBS = 50
 PARTITIONS = 3
@@ -38,21 +39,21 @@ def run_jobs(cluster: Cluster, ids: list[str]) -> None:
     assert set(delivered.read_text().split()) == set(ids)
 
 
-def kill(node: Node) -> None:
+def kill(node: FaultyNode) -> None:
     node.process.kill()
     node.process.wait()
 
 
-def stop(node: Node) -> None:
+def stop(node: FaultyNode) -> None:
     node.process.terminate()
     assert node.process.wait(timeout=120) == 0
 
 
-def verify(node: Node, machine: Machine) -> None:
+def verify(node: FaultyNode, machine: Machine) -> None:
     subprocess.run([machine.programs / "bosingakd", "verify", "--data", machine.folder / node.name], check=True)
 
 
-def restart(cluster: Cluster, node: Node, machine: Machine) -> None:
+def restart(cluster: Cluster, node: FaultyNode, machine: Machine) -> None:
     node.machine = machine
     node.start(cluster.settings)
     wait_until(f"{node.name} is ready", lambda: call(node.addresses["admin"], "/readyz"))
@@ -83,7 +84,7 @@ def check_moved_data(name: str, *, writer: Machine, reader: Machine) -> None:
 def check_joined_node(amd64: Machine, arm64: Machine) -> None:
     cluster = Cluster(amd64, "mixed", nodes=2, partitions=PARTITIONS)
     waiting = schedule_jobs(cluster, "before-join")
-    joined = Node(arm64, cluster.name, 3)
+    joined = FaultyNode(arm64, cluster.name, 3)
     joined.start([f"cluster.name={cluster.name}", f"cluster.partitions={PARTITIONS}", "cluster.join=true"])
     endpoints = ["--endpoint", joined.addresses["client"], "--peer-endpoint", joined.addresses["peers"]]
     cluster.run_cli("cluster", "add-node", "3", *endpoints)

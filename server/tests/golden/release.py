@@ -1,13 +1,12 @@
 """Runs the nodes of a release at a chosen time, and reads their logs."""
 
-import os
 import struct
-import subprocess
-import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from datetime import datetime
 from pathlib import Path
+
+import nodes
 
 # The N of recording.N.txt.
 RECORDING = 7
@@ -18,10 +17,7 @@ PORT = 27000 + 100 * RECORDING
 
 
 def until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 30
-    while not condition():
-        assert time.monotonic() < deadline, "timed out"
-        time.sleep(0.05)
+    nodes.wait_until("the nodes have caught up", condition, seconds=30, pause=0.05)
 
 
 def settings(out: Path) -> list[str]:
@@ -40,30 +36,22 @@ def settings(out: Path) -> list[str]:
         f"gift.key_file={out / 'gift.key'}",
         f"payload.key_directory={out / 'payload-keys'}",
     ]
-    return [f"--set={option}" for option in options]
+    return nodes.set_flags(options)
 
 
 def standing_clock(programs: Path, now: str) -> dict[str, str]:
     """Returns an environment in which the system clock stands at `now` (see clock.c)."""
     seconds = int(datetime.fromisoformat(now).timestamp())
-    return {**os.environ, "LD_PRELOAD": str(programs / "clock.so"), "STANDING_CLOCK": str(seconds)}
+    return {**nodes.environment(), "LD_PRELOAD": str(programs / "clock.so"), "STANDING_CLOCK": str(seconds)}
 
 
-@contextmanager
-def running(programs: Path, arguments: list[str], now: str, log: Path) -> Iterator[subprocess.Popen[bytes]]:
+def running(programs: Path, arguments: list[str], now: str, log: Path) -> AbstractContextManager[nodes.Process]:
     """Runs bosingakd on a system clock that stands at `now`, and kills it at the end."""
-    environment = standing_clock(programs, now)
-    with log.open("a") as file:
-        server = subprocess.Popen([programs / "bosingakd", *arguments], env=environment, stdout=file, stderr=file)
-    try:
-        yield server
-    finally:
-        server.kill()
-        server.wait()
+    return nodes.running([programs / "bosingakd", *arguments], log, standing_clock(programs, now))
 
 
 @contextmanager
-def cluster(programs: Path, out: Path, now: str, clock: str = "virtual") -> Iterator[subprocess.Popen[bytes]]:
+def cluster(programs: Path, out: Path, now: str, clock: str = "virtual") -> Iterator[nodes.Process]:
     """Runs all nodes in one process, on the data directories `out/node-N`."""
     ready = out / "ready.json"
     arguments = ["dev", f"--nodes={NODES}", f"--clock={clock}", f"--port={PORT}", f"--data={out}"]

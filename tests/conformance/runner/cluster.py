@@ -1,21 +1,19 @@
 """Three nodes that require TLS, client certificates and API keys, and HTTP calls to them without a client library."""
 
 import asyncio
-import fcntl
 import http.client
 import json
 import shutil
-import socket
 import ssl
 import subprocess
-import tempfile
 import tomllib
+from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 
 import not_found
 from drivers import program
 from failure import PATIENCE, Failure, tail, until
+from nodes import reserve_ports, running, set_flags
 
 NODES = (1, 2, 3)
 SETTINGS = [
@@ -31,12 +29,13 @@ class Cluster:
 
     def __init__(self, directory):
         self._directory = directory
+        # For each running node, the context whose end kills it.
         self._processes = {}
         self._name = "shop"
         # The clocks start in the past, so that they can skip time.
         self._seconds_behind = 3600
-        self._lock, first = reserve_ports()
-        self.ports = {node: first + 3 * node for node in NODES}
+        # `setup` also gives a node the two ports after its client port.
+        self.ports = {node: reserve_ports(3)[0] for node in NODES}
         # Idle connections are reused, because a TLS handshake costs more than a call.
         self._idle = {node: [] for node in NODES}
         self.access = directory / "shop/operator.access"
@@ -53,16 +52,13 @@ class Cluster:
 
     async def close(self):
         await self._kill(list(self._processes))
-        self._lock.close()
 
     async def start(self, nodes):
         """Starts nodes, and waits until every partition has a leader."""
         for node in nodes:
-            options = self._options(node)
-            with self._log(node).open("ab") as log:
-                self._processes[node] = await asyncio.create_subprocess_exec(
-                    program("bosingakd"), "serve", *options, cwd=self._directory, stdout=log, stderr=log
-                )
+            command = [program("bosingakd"), "serve", *self._options(node)]
+            self._processes[node] = ExitStack()
+            self._processes[node].enter_context(running(command, self._log(node), folder=self._directory))
         await self._wait_for_leaders()
 
     async def kill(self, nodes):
@@ -115,7 +111,7 @@ class Cluster:
 
     def _options(self, node):
         settings = [*SETTINGS, f"cluster.name={self._name}", f"clock.behind={self._seconds_behind}s"]
-        return [f"--config=shop/node-{node}/bosingakd.toml", *(f"--set={one}" for one in settings)]
+        return [f"--config=shop/node-{node}/bosingakd.toml", *set_flags(settings)]
 
     async def _run(self, name, *arguments):
         command = [program(name), *arguments]
@@ -127,9 +123,7 @@ class Cluster:
         for node in nodes:
             self._idle[node].clear()
         for process in [self._processes.pop(node) for node in nodes]:
-            if process.returncode is None:
-                process.kill()
-                await process.wait()
+            await asyncio.to_thread(process.close)
 
     async def _wait_for_leaders(self):
         async def check():
@@ -169,19 +163,3 @@ class Cluster:
 
     def _log(self, node):
         return self._directory / f"node-{node}.log"
-
-
-def reserve_ports():
-    """Locks 24 ports as tests/support/harness/src/ports.rs does. Returns the lock file and the first port."""
-    locks = Path(tempfile.gettempdir(), "bosingak-ports")
-    locks.mkdir(exist_ok=True)
-    for block in range(400, 700):
-        first, lock = 12_000 + 24 * block, (locks / str(block)).open("w")
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            for port in range(first, first + 24):
-                socket.create_server(("127.0.0.1", port)).close()
-            return lock, first
-        except OSError:
-            lock.close()
-    raise Failure("no block of free loopback ports")

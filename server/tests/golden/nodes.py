@@ -1,0 +1,1 @@
+../../../tests/support/nodes.py
