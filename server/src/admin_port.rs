@@ -9,6 +9,7 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use node::Node;
 use node::cluster::format_partition_list;
 use node::health::alarms;
+use node::health::sentences::sentence;
 use rpc::listener;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -91,7 +92,7 @@ async fn canary_page(State(state): State<PageState>) -> Response {
     }
     let text: String = overdue
         .into_iter()
-        .map(|(partition, age)| format!("{}\n", alarms::overdue_canary_alarm(partition, age)))
+        .map(|(partition, age)| format!("{}\n", sentence(&alarms::overdue_canary_alarm(partition, age))))
         .collect();
     (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
 }

@@ -308,7 +308,7 @@ fn check_config(file: Option<&str>) -> anyhow::Result<()> {
     values.shadowed_file_warnings().into_iter().for_each(warn);
     preflight::check_network_access(&config)?;
     preflight::check_key_and_certificate_files(&config)?;
-    Tls::load_certificates(&config)?.expiry_warnings().into_iter().for_each(warn);
+    Tls::load_certificates(&config)?.expiry_warnings().into_values().for_each(warn);
     if config.tls.is_some() && values.text("tls.mode")? == "auto" {
         let advice = "set it to \"on\", or to \"migrate\" while a caller or a node has no TLS";
         warn(format!("tls.mode is not set, so plaintext is rejected, unlike in 0.7.0; {advice}"));

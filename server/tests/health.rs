@@ -141,6 +141,14 @@ async fn a_restarted_node_counts_only_when_it_has_caught_up() {
     servers.push(site.start(3).await);
     let is_lag = |alarm: &String| alarm.starts_with("node 3 is catching up") && alarm.contains("behind in partition 0");
     until_alarms(&servers, |alarms| alarms.iter().any(is_lag)).await;
+    // Node 1 has this alarm from the report of node 3.
+    let alarm = until(async || {
+        let alarms = admin(&servers[0]).status(StatusRequest {}).await.ok()?.into_inner().alarm_details;
+        alarms.into_iter().find(|alarm| is_lag(&alarm.text))
+    })
+    .await;
+    assert_eq!((alarm.kind(), alarm.node), (proto::admin::v1::AlarmKind::CatchingUp, 3));
+    assert!(alarm.partitions.contains(&0) && alarm.count > 0, "{alarm:?}");
     let readiness = page(servers[2].addresses().admin, "/readyz").await;
     assert!(readiness.starts_with("HTTP/1.1 503"), "{readiness}");
     let first = servers[0].node();

@@ -19,6 +19,7 @@
 //! - [`limits`]: the declared limits of requests, and their check before decoding.
 //! - `operations`: helpers for trigger requests, and for the operations of `Transact`, the call that applies several
 //!   atomically.
+//! - `alarms`: helpers for the alarms in the status of a cluster.
 //! - `codec`: a faster protobuf [`Codec`] for tonic.
 
 #![allow(
@@ -28,6 +29,7 @@
     reason = "generated code: its documentation is that of the .proto files"
 )]
 
+mod alarms;
 pub mod calls;
 mod codec;
 pub mod limits;

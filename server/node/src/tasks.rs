@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use proto::admin::v1::Alarm;
 use scheduler::record::ALERT_TOPIC;
 use tokio::net::TcpListener;
 
@@ -63,7 +64,7 @@ pub fn open_node(
 
 /// Returns the tasks that must run for as long as the node serves. They log and report `further_alarms` like the
 /// node's own.
-pub fn background_tasks(node: &Node, further_alarms: fn(&Survey) -> Vec<String>) -> Vec<BoxFuture<'static, ()>> {
+pub fn background_tasks(node: &Node, further_alarms: fn(&Survey) -> Vec<Alarm>) -> Vec<BoxFuture<'static, ()>> {
     // Export the counters of met and missed lateness targets as 0, so that Prometheus sees the first burst as an
     // increase.
     node.partitions()

@@ -231,6 +231,8 @@ async fn an_overload_is_a_problem_of_its_namespace_and_not_of_the_nodes() {
         let page = kim.until_shows("tonight", "overload by namespace noisy").await;
         page.assert_shows(&["Not ready: 1 problem"], &["Ready All work", "manual review"]);
         shop.person("tenant").await.open("tonight").await.assert_shows(&[], &["noisy"]);
+        let korean = ["noisy 네임스페이스 때문에", "docs/runbooks/BosingakNamespaceOverloads.md#what-to-do"];
+        kim.until_shows("cluster?lang=ko", korean[0]).await.assert_shows(&korean, &["overload by namespace"]);
     };
     tokio::select! {
         () = keep_rejecting => {}

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use client::Client;
 use proto::admin::v1::{
-    AcceptClockRequest, DrainNodeRequest, ListLateRequest, PartitionStatus, SkipEntryRequest, StatusResponse,
+    AcceptClockRequest, Alarm, DrainNodeRequest, ListLateRequest, PartitionStatus, SkipEntryRequest, StatusResponse,
     TransferLeaderRequest, UnpinLeaderRequest,
 };
 
@@ -198,12 +198,16 @@ fn count_led_partitions(partitions: &[PartitionStatus], node: u64) -> usize {
 async fn run_status(context: &mut Context) -> Result<u8, Failure> {
     let (status, others) = tokio::join!(context.client.cluster_status(), status_at_each_address(&context.client));
     let mut status = status?;
-    status.alarms.splice(..0, second_cluster_alarm(&status, &others));
+    let mut alarms = Alarm::from_texts_and_details(&status.alarms, &status.alarm_details);
+    if let Some(text) = second_cluster_alarm(&status, &others) {
+        alarms.insert(0, Alarm { text, ..Alarm::default() });
+    }
     // Text output merges and omits repetitions. JSON keeps the complete lists, for scripts.
     let is_brief = !context.out.is_json();
     if is_brief {
-        status.alarms = merge_partition_alarms(&status.alarms);
+        alarms = merge_partition_alarms(&alarms);
     }
+    set_alarms(&mut status, alarms);
     // Scripts use the exit code to check the health of the nodes. So it ignores a backlog of triggers, and
     // `review_alarms`, which are about overloads, manual reviews and failing providers.
     let code = if problem_summary(&status).is_empty() { 0 } else { EXIT_PARTIAL_OR_UNHEALTHY };
@@ -222,9 +226,16 @@ async fn run_status(context: &mut Context) -> Result<u8, Failure> {
         return Ok(code);
     }
     let findings: Vec<_> = backlog::verdict_findings(verdict).into_iter().chain(findings).collect();
-    status.alarms.append(&mut status.review_alarms);
+    let review_alarms = Alarm::from_texts_and_details(&status.review_alarms, &status.review_alarm_details);
+    let all_alarms = [status.alarm_details.clone(), review_alarms].concat();
+    set_alarms(&mut status, all_alarms);
     print_status(&mut context.out, &status, &findings)?;
     Ok(code)
+}
+
+fn set_alarms(status: &mut StatusResponse, alarms: Vec<Alarm>) {
+    status.alarms = alarms.iter().map(|alarm| alarm.text.clone()).collect();
+    status.alarm_details = alarms;
 }
 
 /// Prints the health, the alarms, the findings about the work, and the tables of nodes, partitions and executors.
@@ -240,9 +251,12 @@ fn print_status(out: &mut Output, status: &StatusResponse, findings: &[backlog::
     let node = status.node;
     let version = escape_controls(&status.version);
     out.write_line(&format!("cluster {cluster}: {health} (as node {node} sees it, version {version})"))?;
-    for alarm in &status.alarms {
-        let line = out.in_red(&format!("! {}", escape_controls(alarm)));
+    for alarm in &status.alarm_details {
+        let line = out.in_red(&format!("! {}", escape_controls(&alarm.text)));
         out.write_line(&line)?;
+        if !alarm.runbook.is_empty() {
+            out.write_line(&format!("  see {}", escape_controls(&alarm.runbook)))?;
+        }
     }
     if status.not_member {
         return Ok(());
@@ -285,21 +299,30 @@ fn print_status(out: &mut Output, status: &StatusResponse, findings: &[backlog::
 }
 
 /// Merges the alarms that differ only in the number of their partition.
-fn merge_partition_alarms(alarms: &[String]) -> Vec<String> {
-    let mut groups: Vec<(_, &String, Vec<&str>)> = Vec::new();
+fn merge_partition_alarms(alarms: &[Alarm]) -> Vec<Alarm> {
+    let mut groups: Vec<(&Alarm, Vec<String>)> = Vec::new();
     for alarm in alarms {
-        let (before, rest) = alarm.split_once("partition ").unwrap_or((alarm, ""));
-        let (number, after) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
-        match groups.iter_mut().find(|(template, ..)| *template == (before, after) && !number.is_empty()) {
-            Some((.., other_partitions)) => other_partitions.push(number),
-            None => groups.push(((before, after), alarm, Vec::new())),
+        match groups.iter_mut().find(|(first, _)| differ_only_in_partition(first, alarm)) {
+            Some((_, other_partitions)) => other_partitions.push(alarm.partitions[0].to_string()),
+            None => groups.push((alarm, Vec::new())),
         }
     }
-    let lines = groups.into_iter().map(|(_, first, other_partitions)| match other_partitions.len() {
-        0 => first.clone(),
-        count => format!("{first} (and {}: {})", plural(count, "more partition"), other_partitions.join(", ")),
-    });
-    lines.collect()
+    let mut merged = Vec::new();
+    for (first, other_partitions) in groups {
+        let mut alarm = first.clone();
+        if !other_partitions.is_empty() {
+            let more = plural(other_partitions.len(), "more partition");
+            alarm.text += &format!(" (and {more}: {})", other_partitions.join(", "));
+        }
+        merged.push(alarm);
+    }
+    merged
+}
+
+/// Returns whether two alarms are about one partition each, and are otherwise the same.
+fn differ_only_in_partition(one: &Alarm, other: &Alarm) -> bool {
+    let rest = |alarm: &Alarm| Alarm { partitions: Vec::new(), text: String::new(), ..alarm.clone() };
+    one.partitions.len() == 1 && other.partitions.len() == 1 && rest(one) == rest(other)
 }
 
 /// Returns the status at each address that responds in time, if there are several addresses.
@@ -491,7 +514,7 @@ fn canary_cell(partition: &PartitionStatus) -> String {
 
 #[cfg(test)]
 mod tests {
-    use proto::admin::v1::NodeStatus;
+    use proto::admin::v1::{AlarmKind, NodeStatus};
 
     use super::*;
 
@@ -513,17 +536,25 @@ mod tests {
 
     #[test]
     fn an_alarm_of_several_partitions_is_one_line() {
+        let of = |kind, partition, detail: &str| Alarm {
+            partitions: vec![partition],
+            detail: detail.into(),
+            text: format!("about {partition}"),
+            ..Alarm::new(kind)
+        };
+        // A node of 0.7.0 sends only texts.
+        let only_text = |text: &str| Alarm { text: text.into(), ..Alarm::default() };
         let alarms = [
-            "partition 0 has no leader",
-            "node 2 is unreachable",
-            "node 3 is unreachable",
-            "node 1: partition 1 halted at index 7",
-            "node 1: partition 2 halted at index 9",
-            "partition 3 has no leader",
-            "partition 12 has no leader",
+            of(AlarmKind::NoLeader, 0, ""),
+            only_text("partition 4 has no leader"),
+            only_text("partition 5 has no leader"),
+            of(AlarmKind::Halted, 1, "at index 7"),
+            of(AlarmKind::Halted, 2, "at index 9"),
+            of(AlarmKind::NoLeader, 3, ""),
+            of(AlarmKind::NoLeader, 12, ""),
         ];
-        let merged = merge_partition_alarms(&alarms.map(String::from));
-        assert_eq!(merged[0], "partition 0 has no leader (and 2 more partitions: 3, 12)");
+        let merged = merge_partition_alarms(&alarms);
+        assert_eq!(merged[0].text, "about 0 (and 2 more partitions: 3, 12)");
         assert_eq!(merged[1..], alarms[1..5]);
     }
 

@@ -199,6 +199,8 @@ fn cluster_status_is_one_screen_with_the_worst_first() {
     let output = run(&["cluster", "status"]);
     let stdout = text(&output.stdout);
     assert!(stdout.starts_with("cluster demo: 2 alarms"), "{stdout}");
+    let alarms = "! node 3 is unreachable\n  see docs/runbooks/BosingakMembersDown.md#what-to-do\n! orders need";
+    assert!(stdout.contains(alarms), "{stdout}");
     for expected in ["! node 3 is unreachable", "UNREACHABLE", "99/100", "3:12", "OVERDUE:41s", "e-1"] {
         assert!(stdout.contains(expected), "{expected}: {stdout}");
     }

@@ -10,6 +10,7 @@ use node::health::report::Survey;
 use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
 use node::time::clock::sleep_until_process_wide_tick;
+use proto::admin::v1::{Alarm, AlarmKind};
 
 use super::{link_base, provider_errors};
 
@@ -21,7 +22,7 @@ const NAMESPACES_MAX: usize = 64;
 
 /// Returns an alarm for each list and namespace, with its number of records in the whole cluster, and those about
 /// providers. `survey` has the health reports of all nodes.
-pub fn alarms(survey: &Survey) -> Vec<String> {
+pub fn alarms(survey: &Survey) -> Vec<Alarm> {
     let mut totals: BTreeMap<_, u64> = BTreeMap::new();
     for report in survey.values().flatten() {
         let lists = [(ReviewList::Gifts, &report.gifts_in_review), (ReviewList::Orders, &report.orders_in_review)];
@@ -35,14 +36,12 @@ pub fn alarms(survey: &Survey) -> Vec<String> {
     provider_errors::alarms(survey).chain(reviews).collect()
 }
 
-fn alarm(list: ReviewList, namespace: &str, count: u64) -> String {
-    let (records, command) = match list {
-        ReviewList::Gifts => ("gifts", "gift attention"),
-        ReviewList::Orders => ("orders", "order list --attention"),
+fn alarm(list: ReviewList, namespace: &str, count: u64) -> Alarm {
+    let kind = match list {
+        ReviewList::Gifts => AlarmKind::GiftsInReview,
+        ReviewList::Orders => AlarmKind::OrdersInReview,
     };
-    format!(
-        "{records} of namespace {namespace} need manual review: {count} waiting; run `bosingak -n {namespace} {command}`"
-    )
+    Alarm { namespace: namespace.to_owned(), count, ..Alarm::new(kind) }
 }
 
 /// Keeps the counts for this node's health report current, because a report must not wait for the disk.
@@ -91,6 +90,7 @@ fn count_by_namespace(list: ReviewList, led_replicas: &[Replica]) -> BTreeMap<St
 #[cfg(test)]
 mod tests {
     use node::health::report::HealthReport;
+    use node::health::sentences::sentence;
 
     use super::*;
 
@@ -101,6 +101,6 @@ mod tests {
         let survey = Survey::from([(1, Ok(report(10))), (2, Ok(report(20)))]);
         let text =
             "orders of namespace shop need manual review: 30 waiting; run `bosingak -n shop order list --attention`";
-        assert_eq!(alarms(&survey), [text]);
+        assert_eq!(Vec::from_iter(alarms(&survey).iter().map(sentence)), [text]);
     }
 }

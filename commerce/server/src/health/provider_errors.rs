@@ -9,6 +9,7 @@ use node::error::Error;
 use node::health::report::{self, ProviderError, Survey};
 use node::metrics::gauges::MetricsPage;
 use node::partition::Replica;
+use proto::admin::v1::{Alarm, AlarmKind};
 use scheduler::read;
 use scheduler::reply::TriggerStatus;
 use scheduler::time::{Delay, Timestamp};
@@ -100,12 +101,12 @@ fn pending_retry_at(node: &Node, error: &ProviderError, recent_until: Timestamp)
     trigger.retry_at.filter(|_| trigger.state == TriggerStatus::Retrying && trigger.receipt.decided_at <= recent_until)
 }
 
-pub(super) fn alarms(survey: &Survey) -> impl Iterator<Item = String> {
-    report::provider_errors(survey).map(|ProviderError { namespace, provider, code, .. }| {
-        format!(
-            "provider {provider} fails for namespace {namespace}: {code}; check the account's balance, limits \
-             and settings (runbook BosingakProviderFails)"
-        )
+pub(super) fn alarms(survey: &Survey) -> impl Iterator<Item = Alarm> {
+    report::provider_errors(survey).map(|error| Alarm {
+        namespace: error.namespace.clone(),
+        subject: error.provider.clone(),
+        detail: error.code.clone(),
+        ..Alarm::new(AlarmKind::ProviderFails)
     })
 }
 

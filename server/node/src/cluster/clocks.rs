@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use leader::time_rules::CLOCK_AGREEMENT_TOLERANCE;
 use parking_lot::Mutex;
+use proto::admin::v1::{Alarm, AlarmKind};
 
 /// A difference counts only if this many samples in a row show it. One sample can be off because of a slow response.
 const CONSECUTIVE_SAMPLES: usize = 3;
@@ -28,7 +29,7 @@ struct OffsetSamples {
 pub struct ClockComparison {
     /// The nodes that a majority contradicts.
     pub nodes_with_wrong_clock: Vec<u64>,
-    pub alarms: Vec<String>,
+    pub alarms: Vec<Alarm>,
 }
 
 impl ClockOffsets {
@@ -67,33 +68,28 @@ impl OffsetSamples {
 /// Finds the wrong clocks. `offsets` has each node's id, and how many milliseconds its clock is ahead of this node's.
 fn compare(offsets: &[(u64, i64)], member_count: usize) -> ClockComparison {
     let agree = |a: i64, b: i64| a.abs_diff(b) <= CLOCK_AGREEMENT_TOLERANCE.as_millis();
+    let difference = |a: i64, b: i64| Duration::from_millis(a.abs_diff(b)).try_into().ok();
     let has_majority = |ms: i64| offsets.iter().filter(|(_, other)| agree(ms, *other)).count() * 2 > member_count;
     let mut comparison = ClockComparison::default();
     if let Some(&(_, majority_ms)) = offsets.iter().find(|(_, ms)| has_majority(*ms)) {
         for &(node, ms) in offsets.iter().filter(|(_, ms)| !has_majority(*ms) && !agree(*ms, majority_ms)) {
-            let difference = format_rounded(ms.abs_diff(majority_ms));
-            let direction = if ms > majority_ms { "ahead of" } else { "behind" };
+            let duration = difference(ms, majority_ms);
+            let kind = if ms > majority_ms { AlarmKind::ClockAhead } else { AlarmKind::ClockBehind };
             comparison.nodes_with_wrong_clock.push(node);
-            comparison.alarms.push(format!("the clock of node {node} is {difference} {direction} the majority"));
+            comparison.alarms.push(Alarm { node, duration, ..Alarm::new(kind) });
         }
     } else if let Some(&(slowest_node, slowest_ms)) = offsets.iter().min_by_key(|(_, ms)| *ms)
         && let Some(&(fastest_node, fastest_ms)) = offsets.iter().max_by_key(|(_, ms)| *ms)
         && !agree(slowest_ms, fastest_ms)
     {
-        let difference = format_rounded(fastest_ms.abs_diff(slowest_ms));
-        let alarm = format!(
-            "the clock of node {slowest_node} is {difference} behind node {fastest_node}, and no majority of clocks agrees"
-        );
-        comparison.alarms.push(alarm);
+        comparison.alarms.push(Alarm {
+            node: slowest_node,
+            other_node: fastest_node,
+            duration: difference(fastest_ms, slowest_ms),
+            ..Alarm::new(AlarmKind::ClocksDisagree)
+        });
     }
     comparison
-}
-
-/// Formats a duration, rounded to a unit that suits it.
-fn format_rounded(ms: u64) -> String {
-    let units = [(86_400_000, "days"), (3_600_000, "h"), (60_000, "min"), (1_000, "s")];
-    let (unit_ms, name) = units.into_iter().find(|(unit_ms, _)| ms >= 2 * unit_ms).unwrap_or((1, "ms"));
-    format!("{} {name}", ms.saturating_add(unit_ms / 2) / unit_ms)
 }
 
 #[cfg(test)]
@@ -107,7 +103,8 @@ mod tests {
         for offsets in [[(1, 0), (2, 7), (3, -300 * DAY)], [(1, 300 * DAY), (2, 300 * DAY + 7), (3, 0)]] {
             let verdict = compare(&offsets, 3);
             assert_eq!(verdict.nodes_with_wrong_clock, [3]);
-            assert_eq!(verdict.alarms, ["the clock of node 3 is 300 days behind the majority"]);
+            let duration = Duration::from_millis(300 * DAY as u64).try_into().ok();
+            assert_eq!(verdict.alarms, [Alarm { node: 3, duration, ..Alarm::new(AlarmKind::ClockBehind) }]);
         }
         assert_eq!(compare(&[(1, 0), (2, 400), (3, -90)], 3), ClockComparison::default());
     }
@@ -116,7 +113,11 @@ mod tests {
     fn without_a_majority_no_node_is_blamed() {
         let verdict = compare(&[(1, 0), (2, 900)], 3);
         assert!(verdict.nodes_with_wrong_clock.is_empty());
-        assert_eq!(verdict.alarms, ["the clock of node 1 is 900 ms behind node 2, and no majority of clocks agrees"]);
+        let duration = Duration::from_millis(900).try_into().ok();
+        assert_eq!(
+            verdict.alarms,
+            [Alarm { node: 1, other_node: 2, duration, ..Alarm::new(AlarmKind::ClocksDisagree) }]
+        );
         assert_eq!(compare(&[(1, 0)], 3), ClockComparison::default());
     }
 

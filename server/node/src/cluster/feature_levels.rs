@@ -47,10 +47,9 @@ impl PeerLevels {
         self.0.lock().values().any(|reported| (PREVIOUS_RELEASE_LEVEL..level).contains(&reported.level))
     }
 
-    /// Returns the alarm for a node that is running an outdated build.
-    pub fn outdated_build_alarm(&self, node: u64) -> Option<String> {
-        self.describe_if_outdated(node)
-            .map(|problem| format!("{problem}. Stop node {node}, and start it with this release"))
+    /// Returns the reason for rejecting a node that is running an outdated build.
+    fn rejection_if_outdated(&self, node: u64) -> Option<String> {
+        Some(outdated_build_advice(node, self.level_if_outdated(node)?))
     }
 
     /// Returns the reason why a node cannot join a cluster that writes at `level`. Returns `None` also if the node does
@@ -63,7 +62,7 @@ impl PeerLevels {
     ) -> Option<String> {
         let node = member.node;
         let Ok(reply) = GET_FEATURE_LEVEL.ask_at_address(raft, member, &(), POLL_INTERVAL).await else {
-            return self.outdated_build_alarm(node);
+            return self.rejection_if_outdated(node);
         };
         let supported = Some(self.record(node, reply)).filter(|supported| *supported < level)?;
         Some(format!(
@@ -72,15 +71,10 @@ impl PeerLevels {
         ))
     }
 
-    /// Describes the problem of a node that is running an outdated build.
-    fn describe_if_outdated(&self, node: u64) -> Option<String> {
+    /// Returns the feature level of a node that is running an outdated build.
+    pub fn level_if_outdated(&self, node: u64) -> Option<u32> {
         let ReportedLevel { level, reported_at: at } = *self.0.lock().get(&node)?;
-        (level < PREVIOUS_RELEASE_LEVEL && at.elapsed() < OUTDATED_REPORT_LIFETIME).then(|| {
-            format!(
-                "node {node} runs a release older than {RELEASE_PREVIOUS} (feature level {level}), which cannot be in \
-                 one cluster with this release"
-            )
-        })
+        (level < PREVIOUS_RELEASE_LEVEL && at.elapsed() < OUTDATED_REPORT_LIFETIME).then_some(level)
     }
 
     /// Returns the reason why this node must stop: another member is outdated, and the cluster has not been upgraded
@@ -90,7 +84,7 @@ impl PeerLevels {
     /// The cluster also counts as upgraded if a majority of its nodes is. They are about to raise the level, or have
     /// done so while this node was down.
     fn reason_to_stop(&self, others: &[u64], level_in_force: u32) -> Option<String> {
-        let problem = others.iter().find_map(|node| self.describe_if_outdated(*node))?;
+        let problem = others.iter().find_map(|&node| Some(describe_outdated(node, self.level_if_outdated(node)?)))?;
         let upgraded = 1 + others.iter().filter(|node| self.reported_by(**node) > Some(PREVIOUS_RELEASE_LEVEL)).count();
         let is_cluster_upgraded = level_in_force >= PREVIOUS_RELEASE_LEVEL || upgraded * 2 > others.len() + 1;
         (!is_cluster_upgraded).then(|| {
@@ -131,13 +125,26 @@ impl HandshakeCheck for PeerLevels {
         if self.record(node, level) >= PREVIOUS_RELEASE_LEVEL {
             Ok(())
         } else {
-            Err(self.outdated_build_alarm(node).unwrap_or_default())
+            Err(self.rejection_if_outdated(node).unwrap_or_default())
         }
     }
 
     fn check_sender(&self, node: u64) -> Result<(), String> {
-        self.outdated_build_alarm(node).map_or(Ok(()), Err)
+        self.rejection_if_outdated(node).map_or(Ok(()), Err)
     }
+}
+
+/// Describes the problem of a node that is running an outdated build.
+fn describe_outdated(node: u64, level: u32) -> String {
+    format!(
+        "node {node} runs a release older than {RELEASE_PREVIOUS} (feature level {level}), which cannot be in one \
+         cluster with this release"
+    )
+}
+
+/// Describes that problem, and its remedy.
+pub fn outdated_build_advice(node: u64, level: u32) -> String {
+    format!("{}. Stop node {node}, and start it with this release", describe_outdated(node, level))
 }
 
 /// Polls the other nodes until dropped, and sets the common level of each partition that this node leads. Stops the

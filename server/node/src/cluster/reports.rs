@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use proto::admin::v1::Alarm;
 use scheduler::time::Timestamp;
 
 use super::protocol::{ProviderError, WarningAndConfigReport};
@@ -27,7 +28,7 @@ pub struct ReportTable {
     /// Whether this node stores gifts, and `gift.link_base` is not set.
     pub has_gifts_without_link_base: bool,
     /// The alarm about each member whose client port has failed this node's latest probe.
-    pub forwarding_alarms: BTreeMap<u64, String>,
+    pub forwarding_alarms: BTreeMap<u64, Alarm>,
     /// The number of gifts that need manual review, by namespace, for this node's health report.
     pub gifts_in_review: BTreeMap<String, u64>,
     pub orders_in_review: BTreeMap<String, u64>,

@@ -1,7 +1,5 @@
-//! Builds the texts of alarms. Status, metrics and health checks use the same functions to decide whether a partition
-//! has a leader and whether a node is reachable.
-//!
-//! The words before the colon identify an alarm in the log, so details that change belong after it.
+//! Finds the alarms of the nodes and partitions. Status, metrics and health checks use the same functions to decide
+//! whether a partition has a leader and whether a node is reachable.
 //!
 //! `has_partial_placement` means that the cluster has a configured number of replicas per partition, so a node stores
 //! only some partitions. Otherwise every node should store all of them. `groups` has the status of each partition's
@@ -10,25 +8,32 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use proto::admin::v1::{Alarm, AlarmKind};
+
 use super::report::{HealthReport, MissingReport, Survey, group_statuses, unreachable_members};
+use super::sentences::sentence;
 use crate::cluster::fitness::UnfitCause;
-use crate::cluster::{add_node_cli_command, format_partition_list, replace_node_cli_command};
+use crate::cluster::{add_node_cli_command, replace_node_cli_command};
+use crate::error::Error;
 use crate::node::{Node, PEER_SILENCE_MAX};
 
 /// Returns the alarm for a partition whose canary has not completed in time.
-pub fn overdue_canary_alarm(partition: u32, age: Duration) -> String {
-    format!("partition {partition} may not be firing: no canary has completed for {} s", age.as_secs())
+pub fn overdue_canary_alarm(partition: u32, age: Duration) -> Alarm {
+    // In whole seconds, the alarms of partitions that have stopped together are equal, and the CLI merges them.
+    let duration = Duration::from_secs(age.as_secs()).try_into().ok();
+    Alarm { partitions: vec![partition], duration, ..Alarm::new(AlarmKind::CanaryOverdue) }
 }
 
-/// Returns the alarms that this node knows without asking another, worst first.
+/// Returns the sentences of the alarms that this node knows without asking another, worst first.
 pub fn without_asking_peers(node: &Node) -> Vec<String> {
-    from_survey(node, &Survey::from([(node.raft().id(), Ok(HealthReport::collect(node)))]))
+    let survey = Survey::from([(node.raft().id(), Ok(HealthReport::collect(node)))]);
+    from_survey(node, &survey).iter().map(sentence).collect()
 }
 
 /// Returns the alarms of all nodes in a survey, worst first.
-pub fn from_survey(node: &Node, survey: &Survey) -> Vec<String> {
+pub fn from_survey(node: &Node, survey: &Survey) -> Vec<Alarm> {
     if !node.is_cluster_member() {
-        return vec![crate::error::Error::NotMember.to_string()];
+        return vec![Alarm { node: node.raft().id(), ..Alarm::new(AlarmKind::NotMember) }];
     }
     let mut alarms = Vec::new();
     let mut groups = group_statuses(node, survey);
@@ -56,7 +61,7 @@ pub fn from_survey(node: &Node, survey: &Survey) -> Vec<String> {
     // The shares of a topic's rate or concurrency limit can be stuck while a partition has no leader.
     alarms.extend(super::topic_limits::stalled_by_limits_alarm(node, &groups));
     if !has_partial_placement {
-        alarms.extend(missing_replicas_alarm(&groups));
+        alarms.extend(missing_replicas_alarm(node.raft().id(), &groups));
     }
     alarms.extend(members.iter().filter_map(|member| unfit_alarm(node, member.node, &unreachable)));
     alarms.extend(unreachable.iter().map(|id| unreachable_alarm(node, *id)));
@@ -68,7 +73,7 @@ pub fn from_survey(node: &Node, survey: &Survey) -> Vec<String> {
         match report {
             Ok(report) => alarms.extend(reported_alarms(&groups, &unreachable, *id, report)),
             Err(MissingReport::BadResponse(reason)) => {
-                alarms.push(format!("node {id} did not report its health: {reason}"))
+                alarms.push(Alarm { node: *id, detail: reason.clone(), ..Alarm::new(AlarmKind::NoReport) })
             }
             Err(MissingReport::Unreachable) => {}
         }
@@ -76,104 +81,106 @@ pub fn from_survey(node: &Node, survey: &Survey) -> Vec<String> {
     alarms.extend(node.compare_clocks().alarms);
     // When the keys of two nodes differ, both report it, so one node's list is enough. The list of a node without
     // keys is empty.
-    let own_first = survey.get(&node.raft().id()).into_iter().chain(survey.values()).flatten();
-    let key_alarms = own_first.map(|report| &report.key_alarms).find(|texts| !texts.is_empty());
-    alarms.extend(key_alarms.into_iter().flatten().cloned());
+    let mut own_first = survey.get(&node.raft().id()).into_iter().chain(survey.values()).flatten();
+    if let Some(report) = own_first.find(|report| !report.key_alarms.is_empty()) {
+        alarms.extend(Alarm::from_texts_and_details(&report.key_alarms, &report.key_alarm_details));
+    }
     let is_drained = |member: &raft::Member| matches!(survey.get(&member.node), Some(Ok(report)) if report.drained);
     if !members.is_empty() && members.iter().all(is_drained) {
-        alarms.push("all nodes are drained, so none is ready; run `bosingak cluster undrain NODE`".into());
+        alarms.push(Alarm::new(AlarmKind::AllDrained));
     }
     alarms
 }
 
 /// Returns the alarm for a member that is unfit to serve, unless another alarm names the cause.
-fn unfit_alarm(node: &Node, id: u64, unreachable: &[u64]) -> Option<String> {
-    match node.fitness().unfit_cause_of(id)? {
-        UnfitCause::Network if unreachable.contains(&id) => None,
-        UnfitCause::ConnectionToPeer(other) => Some(format!(
-            "the link between nodes {} and {} is slow or broken: node {id} stands aside until it works again",
-            id.min(other),
-            id.max(other)
-        )),
-        cause => Some(format!("node {id} is unfit to serve: {cause}")),
-    }
+fn unfit_alarm(node: &Node, id: u64, unreachable: &[u64]) -> Option<Alarm> {
+    let alarm = match node.fitness().unfit_cause_of(id)? {
+        UnfitCause::Network if unreachable.contains(&id) => return None,
+        UnfitCause::Network => Alarm::new(AlarmKind::UnfitNetwork),
+        UnfitCause::ConnectionToPeer(other_node) => Alarm { other_node, ..Alarm::new(AlarmKind::BadLink) },
+        UnfitCause::CutOff => Alarm::new(AlarmKind::UnfitCutOff),
+        UnfitCause::Disk => Alarm::new(AlarmKind::UnfitDisk),
+        UnfitCause::Clock => Alarm::new(AlarmKind::UnfitClock),
+    };
+    Some(Alarm { node: id, ..alarm })
 }
 
 /// Returns the alarm for an unreachable member, with the reason if it runs but cannot work with this node.
-fn unreachable_alarm(node: &Node, id: u64) -> String {
-    let subject = match node.fitness().unfit_cause_of(id) {
-        Some(UnfitCause::Network) => format!("node {id} is unreachable"),
+fn unreachable_alarm(node: &Node, id: u64) -> Alarm {
+    if let Some(level) = node.cluster().feature_levels.level_if_outdated(id) {
+        return Alarm { node: id, count: level.into(), ..Alarm::new(AlarmKind::OutdatedBuild) };
+    }
+    let other_node = match node.fitness().unfit_cause_of(id) {
+        Some(UnfitCause::Network) => 0,
         // Until the other nodes confirm it, the fault may be that of this node or of the connection between the two.
-        _ => format!("node {id} is unreachable from node {}", node.raft().id()),
+        _ => node.raft().id(),
     };
-    node.cluster().feature_levels.outdated_build_alarm(id).unwrap_or_else(|| {
-        match node.raft().connection_rejection_reason(id) {
-            Some(reason) => format!("{subject}: its address rejects connections with \"{reason}\""),
-            None => subject,
-        }
-    })
+    let detail = node.raft().connection_rejection_reason(id).unwrap_or_default();
+    Alarm { node: id, other_node, detail, ..Alarm::new(AlarmKind::Unreachable) }
 }
 
 /// Returns the alarms that only this node can know: about its replicas, disk and clock, and the partitions it leads.
-pub fn local_alarms(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u64]) -> Vec<String> {
-    let mut alarms: Vec<String> = groups.iter().filter_map(replica_alarm).collect();
-    if let Err(error) = node.disk().require_free_space() {
-        alarms.push(format!("writes are refused: {error}"));
+pub fn local_alarms(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u64]) -> Vec<Alarm> {
+    let mut alarms: Vec<Alarm> = groups.iter().filter_map(replica_alarm).collect();
+    if let Err(Error::DiskLow { free_bytes, min_bytes }) = node.disk().require_free_space() {
+        alarms.push(Alarm { count: free_bytes, total: min_bytes, ..Alarm::new(AlarmKind::DiskLow) });
     }
     alarms.extend(super::missing_keys::alarm(node));
     if node.cluster().warning_reports.lock().has_gifts_without_link_base {
-        alarms.push("gift.link_base is not set, so gifts and their links wait; set it, and restart the node".into());
+        alarms.push(Alarm::new(AlarmKind::NoLinkBase));
     }
-    if node.has_hung_disk() && node.fitness().own_unfit_cause() != Some(UnfitCause::Disk) {
-        alarms.push(UnfitCause::Disk.to_string());
+    // The alarm about an unfit disk also explains a hung disk, and the lag.
+    let has_unfit_disk = node.fitness().own_unfit_cause() == Some(UnfitCause::Disk);
+    if node.has_hung_disk() && !has_unfit_disk {
+        alarms.push(Alarm::new(AlarmKind::DiskHangs));
     }
     for partition in node.partitions() {
-        if let Some(alarm_text) = partition.clock_alarm() {
-            alarms.push(format!("clock of partition {}: {alarm_text}", partition.number()));
+        if let Some(detail) = partition.clock_alarm() {
+            alarms.push(Alarm { partitions: vec![partition.number()], detail, ..Alarm::new(AlarmKind::ClockHeld) });
         }
     }
-    let alarms = alarms.into_iter().map(|text| format!("node {}: {text}", node.raft().id()));
-    // The alarm about an unfit disk also explains the lag.
-    let lag_alarm = catching_up_alarm(node.raft().id(), groups)
-        .filter(|_| node.fitness().own_unfit_cause() != Some(UnfitCause::Disk));
-    let alarms = alarms.chain(lag_alarm).chain(super::forwarding::alarms(node, unreachable));
+    if !has_unfit_disk {
+        alarms.extend(catching_up_alarm(groups));
+    }
+    alarms.extend(super::forwarding::alarms(node, unreachable));
+    // All alarms so far are about this node.
+    for alarm in &mut alarms {
+        alarm.node = node.raft().id();
+    }
+
     // The alarm about an unfit node also explains the silence between it and the others.
     let is_explained =
         |id: &u64| unreachable.contains(id) || !node.fitness().is_fit() || node.fitness().unfit_cause_of(*id).is_some();
     let nodes_with_alarm: Vec<u64> =
         node.raft().members().iter().map(|member| member.node).filter(is_explained).collect();
-    alarms.chain(silent_replica_alarms(groups, &nodes_with_alarm)).collect()
+    alarms.extend(silent_replica_alarms(groups, &nodes_with_alarm));
+    alarms
 }
 
 /// Returns the alarm for a node whose replicas are behind their leaders.
-fn catching_up_alarm(node: u64, groups: &[raft::GroupStatus]) -> Option<String> {
+fn catching_up_alarm(groups: &[raft::GroupStatus]) -> Option<Alarm> {
     let (partitions, entries): (Vec<u32>, Vec<u64>) = groups
         .iter()
         .filter(|group| group.has_live_leader)
         .filter_map(|group| Some((group.partition, group.entries_behind_if_catching_up?)))
         .unzip();
-    let state = match entries.iter().sum::<u64>() {
-        0 => "does not know the commit index yet".to_owned(),
-        1 => "is 1 entry behind".to_owned(),
-        entries => format!("is {entries} entries behind"),
-    };
-    let list = format_partition_list(&partitions);
-    (!partitions.is_empty()).then(|| format!("node {node} is catching up: it {state} in {list}. Stop no other node"))
+    let count = entries.iter().sum();
+    (!partitions.is_empty()).then(|| Alarm { partitions, count, ..Alarm::new(AlarmKind::CatchingUp) })
 }
 
 /// Returns the alarms in a node's report, and alarms about the nodes and leaders that it cannot reach although this
 /// node can.
-fn reported_alarms(groups: &[raft::GroupStatus], unreachable: &[u64], node: u64, report: &HealthReport) -> Vec<String> {
-    let mut alarms = report.alarms.clone();
+fn reported_alarms(groups: &[raft::GroupStatus], unreachable: &[u64], node: u64, report: &HealthReport) -> Vec<Alarm> {
+    let mut alarms = Alarm::from_texts_and_details(&report.alarms, &report.alarm_details);
     let cut_off = report.unreachable_nodes.iter().filter(|other| !unreachable.contains(other));
-    alarms.extend(cut_off.map(|other| format!("node {node} cannot reach node {other}")));
+    alarms.extend(cut_off.map(|&other_node| Alarm { node, other_node, ..Alarm::new(AlarmKind::CannotReach) }));
     let lacks_leader = |partition: &u32| {
         report.replica(*partition).is_some_and(|replica| replica.is_running_voter && !replica.has_live_leader)
     };
     let partitions: Vec<u32> =
         groups.iter().filter(|group| group.has_live_leader).map(|group| group.partition).filter(lacks_leader).collect();
     if !partitions.is_empty() {
-        alarms.push(format!("node {node} has no contact with the leader of {}", format_partition_list(&partitions)));
+        alarms.push(Alarm { node, partitions, ..Alarm::new(AlarmKind::NoLeaderContact) });
     }
     alarms
 }
@@ -194,7 +201,7 @@ fn cannot_vote_alarm(
     member: &raft::Member,
     report: Option<&HealthReport>,
     has_partial_placement: bool,
-) -> Option<String> {
+) -> Option<Alarm> {
     let node = member.node;
     let mut lost = report.map(|report| partitions_with_lost_replica(groups, node, report)).unwrap_or_default();
     if has_partial_placement && !report.is_some_and(HealthReport::has_no_data) {
@@ -203,64 +210,59 @@ fn cannot_vote_alarm(
         lost.clear();
     }
     if !lost.is_empty() {
-        let lost = format_partition_list(&lost);
-        let command = replace_node_cli_command(member);
-        return Some(format!("node {node} cannot vote: it has no data of {lost}. Run {command}"));
+        let detail = replace_node_cli_command(member);
+        return Some(Alarm { node, partitions: lost, detail, ..Alarm::new(AlarmKind::DataLost) });
     }
     let known_groups = groups.iter().filter(|group| !group.replicas.is_empty());
     let groups_without_vote =
         known_groups.filter(|group| !group.replicas.iter().any(|replica| replica.node == node && replica.is_voter));
     let partitions: Vec<u32> = groups_without_vote.map(|group| group.partition).collect();
-    (!has_partial_placement && !partitions.is_empty()).then(|| {
-        let partitions = format_partition_list(&partitions);
-        let add = add_node_cli_command(member);
-        format!("node {node} cannot vote in {partitions}. Unless a change is in progress, run {add} or remove the node")
+    (!has_partial_placement && !partitions.is_empty()).then(|| Alarm {
+        node,
+        partitions,
+        detail: add_node_cli_command(member),
+        ..Alarm::new(AlarmKind::NoVote)
     })
 }
 
 /// Returns the alarm for a partition without a leader. It mentions a lost majority. With `has_partial_placement`, it
 /// also covers the partitions of other nodes.
-fn no_leader_alarm(status: &raft::GroupStatus, unreachable: &[u64], has_partial_placement: bool) -> Option<String> {
+fn no_leader_alarm(status: &raft::GroupStatus, unreachable: &[u64], has_partial_placement: bool) -> Option<Alarm> {
     let is_elsewhere = has_partial_placement && status.health == raft::Health::NoReplica;
     if status.has_live_leader || !(is_elsewhere || status.health == raft::Health::Running) {
         return None;
     }
-    let partition = status.partition;
+    let mut alarm = Alarm { partitions: vec![status.partition], ..Alarm::new(AlarmKind::NoLeader) };
     let voters = super::report::voters(status);
     let unreachable_voters = voters.iter().filter(|voter| unreachable.contains(voter)).count();
-    Some(match unreachable_voters * 2 >= voters.len() && unreachable_voters > 0 {
-        true => format!(
-            "partition {partition} has no leader: {unreachable_voters} of its {} voters are unreachable",
-            voters.len()
-        ),
-        false => format!("partition {partition} has no leader"),
-    })
+    if unreachable_voters * 2 >= voters.len() {
+        alarm.count = unreachable_voters as u64;
+        alarm.total = voters.len() as u64;
+    }
+    Some(alarm)
 }
 
 /// Returns the alarm for a replica on this node that is halted, or is being *rebuilt*: reopened after its Raft task
 /// died.
-fn replica_alarm(status: &raft::GroupStatus) -> Option<String> {
-    let partition = status.partition;
+fn replica_alarm(status: &raft::GroupStatus) -> Option<Alarm> {
+    let partitions = vec![status.partition];
     match &status.health {
-        raft::Health::Halted(reason) => Some(format!("partition {partition} halted on this node: {reason}")),
-        raft::Health::Rebuilding => Some(format!("partition {partition} is being rebuilt on this node")),
+        raft::Health::Halted(reason) => {
+            Some(Alarm { partitions, detail: reason.clone(), ..Alarm::new(AlarmKind::Halted) })
+        }
+        raft::Health::Rebuilding => Some(Alarm { partitions, ..Alarm::new(AlarmKind::Rebuilding) }),
         _ => None,
     }
 }
 
 /// Returns the alarm for partitions that have no replica on this node.
-fn missing_replicas_alarm(groups: &[raft::GroupStatus]) -> Option<String> {
-    let missing_partitions: Vec<String> = groups
-        .iter()
-        .filter(|status| status.health == raft::Health::NoReplica)
-        .map(|status| status.partition.to_string())
-        .collect();
-    match missing_partitions.len() {
+fn missing_replicas_alarm(node: u64, groups: &[raft::GroupStatus]) -> Option<Alarm> {
+    let missing = groups.iter().filter(|status| status.health == raft::Health::NoReplica);
+    let partitions: Vec<u32> = missing.map(|status| status.partition).collect();
+    match partitions.len() {
         0 => None,
-        all if all == groups.len() => {
-            Some("this node is a member of no partition: it is starting, is waiting to be added, or was removed".into())
-        }
-        _ => Some(format!("this node is not a member of partitions {}", missing_partitions.join(", "))),
+        all if all == groups.len() => Some(Alarm { node, ..Alarm::new(AlarmKind::NoReplicas) }),
+        _ => Some(Alarm { node, partitions, ..Alarm::new(AlarmKind::MissingReplicas) }),
     }
 }
 
@@ -268,7 +270,7 @@ fn missing_replicas_alarm(groups: &[raft::GroupStatus]) -> Option<String> {
 ///
 /// Only an established leader may blame a follower. One without a majority may be cut off itself, and one that is just
 /// taking over has not asked its followers yet.
-fn silent_replica_alarms(groups: &[raft::GroupStatus], excluded_nodes: &[u64]) -> Vec<String> {
+fn silent_replica_alarms(groups: &[raft::GroupStatus], excluded_nodes: &[u64]) -> Vec<Alarm> {
     let mut by_node: BTreeMap<u64, (Duration, Vec<u32>)> = BTreeMap::new();
     for group in groups.iter().filter(|group| group.leadership.we_lead && group.has_live_leader) {
         for replica in group.replicas.iter().filter(|replica| !excluded_nodes.contains(&replica.node)) {
@@ -280,16 +282,26 @@ fn silent_replica_alarms(groups: &[raft::GroupStatus], excluded_nodes: &[u64]) -
             partitions.push(group.partition);
         }
     }
-    let describe = |(node, (silence, partitions)): (u64, (Duration, Vec<u32>))| {
-        format!("node {node} is silent for {} s in {}", silence.as_secs(), format_partition_list(&partitions))
-    };
-    by_node.into_iter().map(describe).collect()
+    let mut alarms = Vec::new();
+    for (node, (silence, partitions)) in by_node {
+        let duration = Duration::from_secs(silence.as_secs()).try_into().ok();
+        alarms.push(Alarm { node, partitions, duration, ..Alarm::new(AlarmKind::Silent) });
+    }
+    alarms
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::health::report::ReplicaReport;
+
+    fn text(alarm: Option<Alarm>) -> Option<String> {
+        alarm.as_ref().map(sentence)
+    }
+
+    fn texts(alarms: Vec<Alarm>) -> Vec<String> {
+        alarms.iter().map(sentence).collect()
+    }
 
     fn group(partition: u32, health: raft::Health, led: bool) -> raft::GroupStatus {
         let replica = |node| raft::ReplicaStatus {
@@ -321,14 +333,15 @@ mod tests {
     #[test]
     fn no_leader() {
         use raft::Health::{Halted, Running};
-        let said = |health, led, unreachable: &[u64]| no_leader_alarm(&group(7, health, led), unreachable, false);
+        let said = |health, led, unreachable: &[u64]| text(no_leader_alarm(&group(7, health, led), unreachable, false));
         assert_eq!(said(Running, true, &[2, 3]), None);
         assert_eq!(said(Running, false, &[]).unwrap(), "partition 7 has no leader");
         assert_eq!(said(Running, false, &[2, 4]).unwrap(), "partition 7 has no leader");
         let lost = said(Running, false, &[2, 3, 4]).unwrap();
         assert_eq!(lost, "partition 7 has no leader: 2 of its 3 voters are unreachable");
         assert_eq!(said(Halted("odd".into()), false, &[]), None, "said by the replica's own alarm");
-        let elsewhere = |is_placed| no_leader_alarm(&group(7, raft::Health::NoReplica, false), &[2, 3], is_placed);
+        let elsewhere =
+            |is_placed| text(no_leader_alarm(&group(7, raft::Health::NoReplica, false), &[2, 3], is_placed));
         assert_eq!((elsewhere(false), elsewhere(true)), (None, Some(lost)));
     }
 
@@ -338,7 +351,7 @@ mod tests {
         use raft::Health::{NoReplica, Running};
         let of = |groups: [raft::Health; 2]| {
             let groups: Vec<_> = (0..).zip(groups).map(|(number, health)| group(number, health, true)).collect();
-            missing_replicas_alarm(&groups)
+            text(missing_replicas_alarm(1, &groups))
         };
         assert_eq!(of([Running, Running]), None);
         assert_eq!(of([Running, NoReplica]).unwrap(), "this node is not a member of partitions 1");
@@ -353,9 +366,9 @@ mod tests {
         let report = HealthReport { replicas_by_partition: replicas.into(), ..HealthReport::default() };
         assert_eq!(cannot_vote_alarm(&groups, &member(3), None, false), None);
         assert_eq!(cannot_vote_alarm(&groups, &member(4), None, true), None);
-        let lost = cannot_vote_alarm(&groups, &member(3), Some(&report), false).unwrap();
+        let lost = text(cannot_vote_alarm(&groups, &member(3), Some(&report), false)).unwrap();
         assert!(lost.contains("no data of partition 1") && lost.contains("replace-node 3"), "{lost}");
-        let learner = cannot_vote_alarm(&groups, &member(4), None, false).unwrap();
+        let learner = text(cannot_vote_alarm(&groups, &member(4), None, false)).unwrap();
         assert!(learner.contains("in partitions 0, 1") && learner.contains("add-node 4 --endpoint a:1"), "{learner}");
     }
 
@@ -366,7 +379,14 @@ mod tests {
         let report =
             HealthReport { replicas_by_partition: replicas, unreachable_nodes: vec![3, 4], ..HealthReport::default() };
         let expected = ["node 2 cannot reach node 3", "node 2 has no contact with the leader of partition 0"];
-        assert_eq!(reported_alarms(&groups, &[4], 2, &report), expected);
+        assert_eq!(texts(reported_alarms(&groups, &[4], 2, &report)), expected);
+    }
+
+    #[test]
+    fn a_node_of_the_last_release_reports_only_sentences() {
+        let text = "node 2: partition 1 is being rebuilt on this node".to_owned();
+        let report = HealthReport { alarms: vec![text.clone()], ..HealthReport::default() };
+        assert_eq!(reported_alarms(&[], &[], 2, &report), [Alarm { text, ..Alarm::default() }]);
     }
 
     fn led_group(partition: u32) -> raft::GroupStatus {
@@ -379,15 +399,15 @@ mod tests {
     fn only_an_established_leader_blames_its_followers() {
         let taking_over = group(7, raft::Health::Running, true);
         let cut_off = raft::GroupStatus { has_live_leader: false, ..led_group(8) };
-        let alarms = silent_replica_alarms(&[taking_over, cut_off, led_group(9)], &[3, 4]);
+        let alarms = texts(silent_replica_alarms(&[taking_over, cut_off, led_group(9)], &[3, 4]));
         assert_eq!(alarms, ["node 2 is silent for 4 s in partition 9"]);
     }
 
     #[test]
     fn a_replica_may_be_silent_where_its_node_answers() {
         let groups = [7, 8].map(led_group);
-        let said = silent_replica_alarms(&groups[..1], &[3]);
+        let said = texts(silent_replica_alarms(&groups[..1], &[3]));
         assert_eq!(said, ["node 2 is silent for 4 s in partition 7", "node 4 is silent for 8 s in partition 7"]);
-        assert_eq!(silent_replica_alarms(&groups, &[3, 4]), ["node 2 is silent for 4 s in partitions 7, 8"]);
+        assert_eq!(texts(silent_replica_alarms(&groups, &[3, 4])), ["node 2 is silent for 4 s in partitions 7, 8"]);
     }
 }

@@ -6,6 +6,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use proto::admin::v1::{Alarm, AlarmKind};
 use raft::fitness::Port;
 use tonic::{Code, Status};
 
@@ -32,7 +33,7 @@ impl NodeIdentity {
 }
 
 /// Returns the alarms for the reachable members to which this node cannot forward calls.
-pub(super) fn alarms(node: &Node, unreachable: &[u64]) -> Vec<String> {
+pub(super) fn alarms(node: &Node, unreachable: &[u64]) -> Vec<Alarm> {
     let mut failures = node.cluster().warning_reports.lock().forwarding_alarms.clone();
     failures.retain(|id, _| !unreachable.contains(id) && node.fitness().lock_monitor().is_only_client_port_silent(*id));
     failures.into_values().collect()
@@ -46,12 +47,9 @@ pub(crate) async fn probe_client_port(node: Node, member: raft::Member, round: u
             node.fitness().lock_monitor().record_answer(member.node, Port::Client, round, sent_at.elapsed());
             node.cluster().warning_reports.lock().forwarding_alarms.remove(&member.node)
         }
-        Err(failure) => node
-            .cluster()
-            .warning_reports
-            .lock()
-            .forwarding_alarms
-            .insert(member.node, alarm(node.raft().id(), &member, &failure)),
+        Err(failure) => {
+            node.cluster().warning_reports.lock().forwarding_alarms.insert(member.node, alarm(&member, &failure))
+        }
     };
 }
 
@@ -81,19 +79,13 @@ async fn identify(node: &Node, member: &raft::Member) -> Result<NodeIdentity, St
         .map_err(|error| Error::Internal(format!("cannot decode its response: {error}")).into())
 }
 
-fn alarm(own_id: u64, member: &raft::Member, failure: &Status) -> String {
-    let raft::Member { node, client_endpoint: endpoint, .. } = member;
+fn alarm(member: &raft::Member, failure: &Status) -> Alarm {
     // The outer errors of a failed connection only say "transport error".
     let causes = std::iter::successors(std::error::Error::source(failure), |error| error.source());
-    let reason = causes.last().map_or_else(|| failure.message().to_owned(), ToString::to_string);
-    let remedy = match failure.code() {
-        Code::Unauthenticated | Code::PermissionDenied => {
-            "Give both nodes the same api.keys_file and tls.mode".to_owned()
-        }
-        _ => format!(
-            "Check the firewall and the certificates. If the address is wrong, correct listen.advertise_client of node \
-             {node}, or repeat `bosingak cluster add-node {node}` with the right one"
-        ),
+    let detail = causes.last().map_or_else(|| failure.message().to_owned(), ToString::to_string);
+    let kind = match failure.code() {
+        Code::Unauthenticated | Code::PermissionDenied => AlarmKind::ForwardingDenied,
+        _ => AlarmKind::CannotForward,
     };
-    format!("node {own_id} cannot forward calls to node {node} at {endpoint}: {reason}. {remedy}")
+    Alarm { other_node: member.node, subject: member.client_endpoint.clone(), detail, ..Alarm::new(kind) }
 }

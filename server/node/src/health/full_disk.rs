@@ -1,5 +1,7 @@
 //! The alarm about a namespace that fills a disk. It says which data takes the space, and which command frees it.
 
+use proto::admin::v1::{Alarm, AlarmKind};
+
 use crate::cluster::protocol::OverloadReport;
 use crate::error::Error;
 use crate::replica::disk::{DataKind, DiskSpaceMonitor, LargestKind};
@@ -25,19 +27,22 @@ pub(super) fn collect(disk: &DiskSpaceMonitor) -> OverloadReport {
     }
 }
 
-/// Describes the rejected namespace that stores the most on one disk. The text begins with the word "namespace".
-pub(super) fn describe_cause(reports: &[&OverloadReport]) -> Option<String> {
+/// Returns the alarm about the rejected namespace that stores the most on one disk.
+pub(super) fn alarm(reports: &[&OverloadReport]) -> Option<Alarm> {
     let full_disks = reports.iter().filter(|report| report.full_disk_stored_bytes > 0);
     let fullest = full_disks.max_by_key(|report| report.full_disk_stored_bytes)?;
-    let mut cause = format!(
-        "namespace {}: it stores the most, {} MiB on that disk, and its writes are rejected",
-        fullest.full_disk_namespace,
-        fullest.full_disk_stored_bytes >> 20
-    );
-    if let Some(largest) = &fullest.full_disk_largest_kind {
-        cause += &format!(". {} MiB are {}. {}", largest.bytes >> 20, describe_data(largest), remedy(fullest, largest));
-    }
-    Some(cause)
+    let detail = match &fullest.full_disk_largest_kind {
+        Some(largest) => {
+            format!("{} MiB are {}. {}", largest.bytes >> 20, describe_data(largest), remedy(fullest, largest))
+        }
+        None => String::new(),
+    };
+    Some(Alarm {
+        namespace: fullest.full_disk_namespace.clone(),
+        count: fullest.full_disk_stored_bytes,
+        detail,
+        ..Alarm::new(AlarmKind::NamespaceFillsDisk)
+    })
 }
 
 fn describe_data(largest: &LargestKind) -> String {
@@ -83,6 +88,7 @@ fn remedy(report: &OverloadReport, largest: &LargestKind) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::health::sentences::sentence;
 
     fn alarm_about(kind: Option<DataKind>) -> String {
         let largest = kind.map(|kind| LargestKind { kind: kind.into(), bytes: 180 << 20, topic: "doc".into() });
@@ -93,7 +99,7 @@ mod tests {
             full_disk_watermark_ms: 1_800_000_000_000,
             ..Default::default()
         };
-        describe_cause(&[&report]).unwrap()
+        sentence(&alarm(&[&report]).unwrap())
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The health of the cluster: `report` collects it from all nodes, and `alarms`, `warnings` and `drain` evaluate it.
 //!
+//! - `sentences` has the English text of each kind of alarm, and `runbooks` its section of the manual.
 //! - `drain` checks that the partitions keep committing without a node.
 //! - `placement` warns about badly placed replicas, and `initial_members` about nodes that could bootstrap a second
 //!   cluster. `topic_limits` raises the alarm for limits that can stall a topic while a partition has no leader.
@@ -22,6 +23,8 @@ pub mod overload;
 pub mod placement;
 mod replica_progress;
 pub mod report;
+mod runbooks;
+pub mod sentences;
 mod topic_limits;
 pub mod warnings;
 pub(crate) mod watch;

@@ -9,14 +9,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use proto::admin::v1::{Alarm, AlarmKind};
+
 use super::full_disk;
 use super::report::Survey;
 use crate::cluster::protocol::OverloadReport;
 use crate::fairness::{PERIOD, UsageSummary};
 use crate::node::Node;
-
-/// The start of each alarm about an overload, by which the console finds them in the status.
-pub const OVERLOAD_ALARM_PREFIX: &str = "overload";
 
 /// The recent time that is judged.
 const WINDOW: Duration = Duration::from_secs(10);
@@ -87,15 +86,13 @@ fn is_suspect(usage: &UsageSummary) -> bool {
 }
 
 /// Returns the alarms about the load and the disks of all nodes in a survey.
-pub fn alarms(survey: &Survey) -> Vec<String> {
+pub fn alarms(survey: &Survey) -> Vec<Alarm> {
     let reports: Vec<&OverloadReport> =
         survey.values().flatten().filter_map(|report| report.overload.as_ref()).collect();
-    let disk_alarm =
-        full_disk::describe_cause(&reports).map(|cause| format!("{OVERLOAD_ALARM_PREFIX} of a disk by {cause}"));
-    disk_alarm.into_iter().chain(load_alarm(&reports)).collect()
+    full_disk::alarm(&reports).into_iter().chain(load_alarm(&reports)).collect()
 }
 
-fn load_alarm(reports: &[&OverloadReport]) -> Option<String> {
+fn load_alarm(reports: &[&OverloadReport]) -> Option<Alarm> {
     // Calls count on the node where they arrive, and commands on the leader.
     let mut users: BTreeMap<&str, UsageSummary> = BTreeMap::new();
     let mut total = UsageSummary::default();
@@ -125,17 +122,16 @@ fn load_alarm(reports: &[&OverloadReport]) -> Option<String> {
     let symptoms = symptoms.join(", and ");
 
     let candidates = users.iter().filter(|(_, usage)| is_suspect(usage) || usage.load() >= LARGE_LOAD);
-    Some(match candidates.max_by_key(|(_, usage)| (is_suspect(usage), usage.load())) {
-        Some((namespace, usage)) => format!(
-            "{OVERLOAD_ALARM_PREFIX} by namespace {namespace}: {symptoms}. {}. {}",
-            describe_usage(usage),
-            remedy(namespace, usage)
-        ),
-        None => format!(
-            "{OVERLOAD_ALARM_PREFIX}: {symptoms}, but no namespace has a large load. Check the hosts' other processes, \
-             CPU limits and disks"
-        ),
-    })
+    let mut alarm = Alarm::new(AlarmKind::Overload);
+    if let Some((namespace, usage)) = candidates.max_by_key(|(_, usage)| (is_suspect(usage), usage.load())) {
+        alarm.namespace = (*namespace).to_owned();
+        alarm.detail = format!("{symptoms}. {}. {}", describe_usage(usage), remedy(namespace, usage));
+    } else {
+        alarm.detail = format!(
+            "{symptoms}, but no namespace has a large load. Check the hosts' other processes, CPU limits and disks"
+        );
+    }
+    Some(alarm)
 }
 
 fn describe_usage(usage: &UsageSummary) -> String {
@@ -167,6 +163,7 @@ fn seconds(micros: u64) -> f64 {
 mod tests {
     use super::*;
     use crate::health::report::HealthReport;
+    use crate::health::sentences::sentence;
 
     /// The steps of a window.
     type Steps = Vec<UsageSummary>;
@@ -218,7 +215,7 @@ mod tests {
     fn alarms_of<const NODES: usize>(reports: [OverloadReport; NODES]) -> String {
         let reports = reports.map(Some);
         let survey = (1..).zip(reports.map(|overload| Ok(HealthReport { overload, ..Default::default() }))).collect();
-        alarms(&survey).join("\n")
+        alarms(&survey).iter().map(sentence).collect::<Vec<_>>().join("\n")
     }
 
     #[test]

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::report::{self, Survey};
+use super::warnings::Warning;
 use crate::cluster::format_partition_list;
 use crate::node::Node;
 
 const REBALANCE_ADVICE: &str = "run `bosingak cluster rebalance --apply`";
 
 /// Returns the warnings about the layout of the cluster. `survey` has the health report of each member.
-pub fn warnings(node: &Node, survey: &Survey) -> Vec<String> {
+pub fn warnings(node: &Node, survey: &Survey) -> Vec<Warning> {
     let voters: Vec<_> = report::group_statuses(node, survey).iter().map(report::voters).collect();
     let zone_by_node = survey.keys().map(|member| (*member, node.cluster().layout.zone(*member))).collect();
     layout_warnings(node.cluster().layout.replicas_per_partition(), &voters, &zone_by_node)
@@ -22,7 +23,7 @@ fn layout_warnings(
     replicas: Option<u32>,
     voters: &[Vec<u64>],
     zone_by_node: &BTreeMap<u64, Option<String>>,
-) -> Vec<String> {
+) -> Vec<Warning> {
     let mut warnings = Vec::new();
     // A single node promises no redundancy.
     if zone_by_node.len() <= 1 {
@@ -38,19 +39,21 @@ fn layout_warnings(
     if let Some(replicas) = replicas.map(|count| count as usize) {
         if replicas < 3 && zone_by_node.len() >= 3 {
             let remedy = "run `bosingak cluster rebalance --apply --replicas 3`";
-            warnings.push(format!("the replica count is {replicas}, so losing one node can stop partitions; {remedy}"));
+            let text = format!("the replica count is {replicas}, so losing one node can stop partitions; {remedy}");
+            warnings.push(Warning::about("replica count", text));
         }
         let under_replicated = partitions_where(&|voters| voters.len() < replicas);
         if !under_replicated.is_empty() {
             let remedy = if zone_by_node.len() < replicas { "add a node" } else { REBALANCE_ADVICE };
-            warnings.push(format!(
-                "fewer than {replicas} nodes store {}; {remedy}",
-                format_partition_list(&under_replicated)
-            ));
+            let text =
+                format!("fewer than {replicas} nodes store {}; {remedy}", format_partition_list(&under_replicated));
+            warnings.push(Warning::about("missing replicas", text));
         }
         if voters.iter().all(|voters| !voters.is_empty()) && voters.len() * replicas >= zone_by_node.len() {
             let idle = zone_by_node.keys().filter(|node| !voters.iter().any(|voters| voters.contains(node)));
-            warnings.extend(idle.map(|node| format!("node {node} votes in no partition; {REBALANCE_ADVICE}")));
+            warnings.extend(
+                idle.map(|node| Warning::constant(format!("node {node} votes in no partition; {REBALANCE_ADVICE}"))),
+            );
         }
     }
     let mut by_zone: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
@@ -59,7 +62,9 @@ fn layout_warnings(
     }
     if let Some(nodes_without_zone) = by_zone.remove("").filter(|_| !by_zone.is_empty()) {
         warnings.extend(
-            nodes_without_zone.iter().map(|node| format!("node {node} has no node.zone, although other nodes have")),
+            nodes_without_zone
+                .iter()
+                .map(|node| Warning::constant(format!("node {node} has no node.zone, although other nodes have"))),
         );
     }
     for (zone, nodes) in &by_zone {
@@ -69,7 +74,8 @@ fn layout_warnings(
         });
         if !at_risk.is_empty() {
             let remedy = if by_zone.len() < 3 { "use three zones" } else { REBALANCE_ADVICE };
-            warnings.push(format!("losing zone {zone} would stop {}; {remedy}", format_partition_list(&at_risk)));
+            let text = format!("losing zone {zone} would stop {}; {remedy}", format_partition_list(&at_risk));
+            warnings.push(Warning::about(format!("loss of zone {zone}"), text));
         }
     }
     warnings
@@ -78,10 +84,12 @@ fn layout_warnings(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::health::warnings::texts;
 
     fn of(replicas: Option<u32>, voters: &[&[u64]], zones: &[&str]) -> Vec<String> {
         let voters: Vec<_> = voters.iter().map(|voters| voters.to_vec()).collect();
-        layout_warnings(replicas, &voters, &(1..).zip(zones.iter().map(|zone| Some((*zone).to_owned()))).collect())
+        let zone_by_node = (1..).zip(zones.iter().map(|zone| Some((*zone).to_owned()))).collect();
+        texts(&layout_warnings(replicas, &voters, &zone_by_node))
     }
 
     #[test]

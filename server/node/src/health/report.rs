@@ -7,6 +7,7 @@ use raft::concurrent::join_all;
 use raft::fitness::{UnfitCause, WillingnessToLead};
 
 use super::alarms;
+use super::sentences::sentence;
 use crate::cluster::protocol;
 pub use crate::cluster::protocol::{HealthReport, ProviderError, ReplicaReport};
 use crate::node::Node;
@@ -53,13 +54,16 @@ impl HealthReport {
         let drained = node.cluster().drained_nodes.contains(own_id);
         let mut alarms = alarms::local_alarms(node, &groups, &unreachable);
         alarms.truncate(REPORT_LIST_ITEMS_MAX);
+        let mut key_alarms = super::warnings::key_alarms(node);
+        key_alarms.truncate(REPORT_LIST_ITEMS_MAX);
         // The numbers that need manual review, by namespace.
         let gifts_in_review = node.cluster().warning_reports.lock().gifts_in_review.clone();
         let orders_in_review = node.cluster().warning_reports.lock().orders_in_review.clone();
         let (template_errors, provider_errors) =
             node.cluster().warning_reports.provider_errors().into_iter().partition(|error| error.is_about_template);
         HealthReport {
-            alarms,
+            alarms: alarms.iter().map(sentence).collect(),
+            alarm_details: alarms,
             gifts_in_review,
             orders_in_review,
             provider_errors,
@@ -68,7 +72,8 @@ impl HealthReport {
             unreachable_nodes: unreachable,
             drained,
             reason_not_to_lead: reason_not_to_lead(node),
-            key_alarms: super::warnings::key_alarms(node).into_iter().take(REPORT_LIST_ITEMS_MAX).collect(),
+            key_alarms: key_alarms.iter().map(sentence).collect(),
+            key_alarm_details: key_alarms,
             node: own_id,
             zone: node.config().zone.clone(),
             replication_factor: node.cluster().layout.versioned_replication_factor(),

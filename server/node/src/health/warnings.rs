@@ -5,35 +5,63 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
+use proto::admin::v1::{Alarm, AlarmKind};
 use scheduler::upgrade::LEVEL_0_8;
 use sha2::{Digest, Sha256};
 
-use super::episodes::{EpisodeChanges, EpisodeTracker};
+use super::episodes::{EpisodeChanges, EpisodeTracker, Problem};
 use super::report::Survey;
+use super::sentences::COPY_FILE_ADVICE;
 use crate::cluster::format_noun_with_numbers;
 use crate::cluster::protocol::{self, WarningAndConfigReport};
-use crate::cluster::reports::{HashMismatch, PeerReport};
 use crate::config::Config;
 use crate::node::Node;
 use crate::security::gift_vault::{GiftVault, read_used_fingerprints};
 use crate::security::preflight::{accepts_calls_without_key, exposes_client_or_peer_port, is_client_port_exposed};
 use crate::time::clock::sleep_until_process_wide_tick;
 
-/// The start of each warning about blocked triggers, by which the console finds them in the status.
-pub const BLOCKED_WORK_WARNING_PREFIX: &str = "blocked work: ";
-
-const COPY_FILE_ADVICE: &str = "copy one file to all nodes";
 const EXCHANGE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A warning that is logged when it starts and when it ends.
+#[derive(Clone)]
+pub struct Warning {
+    /// A name that stays the same while the figures in the text change.
+    subject: String,
+    pub text: String,
+}
+
+impl Warning {
+    pub(super) fn about(subject: impl Into<String>, text: String) -> Warning {
+        Warning { subject: subject.into(), text }
+    }
+
+    /// Returns a warning whose text does not change while it lasts.
+    pub(super) fn constant(text: String) -> Warning {
+        Warning::about(text.clone(), text)
+    }
+}
+
+impl Problem for Warning {
+    type Identity = String;
+
+    fn identity(&self) -> String {
+        self.subject.clone()
+    }
+}
+
+pub fn texts(warnings: &[Warning]) -> Vec<String> {
+    warnings.iter().map(|warning| warning.text.clone()).collect()
+}
 
 /// Returns the warnings of all nodes. A warning that several nodes have is listed once.
 pub fn for_cluster(node: &Node) -> Vec<String> {
-    let mut by_node = BTreeMap::from([(node.raft().id(), local_warnings(node))]);
+    let mut by_node = BTreeMap::from([(node.raft().id(), texts(&local_warnings(node)))]);
     by_node.extend(node.cluster().warning_reports.lock().by_peer.iter().map(|(id, peer)| (*id, peer.warnings.clone())));
     let mut by_text: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (id, warnings) in by_node {
         warnings.into_iter().for_each(|text| by_text.entry(text).or_default().push(id.to_string()));
     }
-    let mut all_warnings = about_differences_between_nodes(node);
+    let mut all_warnings = texts(&about_differences_between_nodes(node));
     // Nodes of 0.7.0 would reject the keys file that this warning asks for.
     if node.settings_replica().is_ok_and(|replica| replica.local_replica_feature_level() >= LEVEL_0_8) {
         all_warnings.extend(node.api_keys().default_rights_warning());
@@ -45,18 +73,18 @@ pub fn for_cluster(node: &Node) -> Vec<String> {
 }
 
 /// Returns the warnings that come from comparing the reports of the nodes.
-pub(super) fn about_differences_between_nodes(node: &Node) -> Vec<String> {
-    let mut all_warnings =
-        describe_mismatches(node, COPY_FILE_ADVICE, |peer| vec![("api.keys_file".into(), &peer.api_keys_mismatch)]);
-    all_warnings.extend(tzdb_mismatch_warning(node));
-    all_warnings.extend(super::initial_members::outdated_member_config_warning(node));
-    all_warnings
+pub(super) fn about_differences_between_nodes(node: &Node) -> Vec<Warning> {
+    let mut warnings = api_keys_mismatch_warnings(node);
+    warnings.extend(tzdb_mismatch_warning(node).map(|text| Warning::about("zone data", text)));
+    let outdated_members = super::initial_members::outdated_member_config_warning(node);
+    warnings.extend(outdated_members.map(|text| Warning::about("cluster.members", text)));
+    warnings
 }
 
 /// Logs the warnings that have started or ended. An *episode* is the time for which one warning lasts.
-pub(super) fn log_changes(changes: EpisodeChanges) {
-    changes.started.into_iter().for_each(|text| tracing::warn!("{text}"));
-    changes.ended.into_iter().for_each(|text| tracing::info!("a warning has ended: {text}"));
+pub(super) fn log_changes(changes: EpisodeChanges<Warning>) {
+    changes.started.into_iter().for_each(|warning| tracing::warn!("{}", warning.text));
+    changes.ended.into_iter().for_each(|warning| tracing::info!("a warning has ended: {}", warning.text));
 }
 
 /// Returns a warning for each node that an operator has drained.
@@ -102,34 +130,37 @@ pub fn tzdb_agreement_token(node: &Node) -> Option<u64> {
 
 /// Returns the alarms for nodes whose gift keys or payload keys differ, including keys that are not in use yet. One
 /// node could not decrypt what the other encrypts.
-pub(crate) fn key_alarms(node: &Node) -> Vec<String> {
-    let advice = "install the cluster's file, and restart that node if its first line changes";
-    let mut alarms = describe_mismatches(node, advice, |peer| vec![("gift.key_file".into(), &peer.gift_key_mismatch)]);
-    alarms.extend(describe_mismatches(node, COPY_FILE_ADVICE, |peer| {
-        let mismatches = peer.payload_key_mismatches.iter();
-        mismatches.map(|(name, mismatch)| (format!("the payload key file of namespace {name}"), mismatch)).collect()
-    }));
-    alarms
-}
-
-/// `files_of` returns the name of each compared file, with its state for a peer.
-fn describe_mismatches(
-    node: &Node,
-    advice: &str,
-    files_of: fn(&PeerReport) -> Vec<(String, &HashMismatch)>,
-) -> Vec<String> {
+pub(crate) fn key_alarms(node: &Node) -> Vec<Alarm> {
     let own_id = node.raft().id();
     let now = node.clock().monotonic_time();
     let reports = node.cluster().warning_reports.lock();
-    let mut texts = Vec::new();
-    for (id, peer) in &reports.by_peer {
-        for (file, mismatch) in files_of(peer) {
+    let mut alarms = Vec::new();
+    for (&other_node, peer) in &reports.by_peer {
+        let alarm = |kind| Alarm { node: own_id, other_node, ..Alarm::new(kind) };
+        if peer.gift_key_mismatch.is_old_enough_to_warn(now) {
+            alarms.push(alarm(AlarmKind::GiftKeysDiffer));
+        }
+        for (namespace, mismatch) in &peer.payload_key_mismatches {
             if mismatch.is_old_enough_to_warn(now) {
-                texts.push(format!("{file} differs between node {own_id} and node {id}; {advice}"));
+                alarms.push(Alarm { namespace: namespace.clone(), ..alarm(AlarmKind::PayloadKeysDiffer) });
             }
         }
     }
-    texts
+    alarms
+}
+
+fn api_keys_mismatch_warnings(node: &Node) -> Vec<Warning> {
+    let own_id = node.raft().id();
+    let now = node.clock().monotonic_time();
+    let reports = node.cluster().warning_reports.lock();
+    let mut warnings = Vec::new();
+    for (id, peer) in &reports.by_peer {
+        if peer.api_keys_mismatch.is_old_enough_to_warn(now) {
+            let text = format!("api.keys_file differs between node {own_id} and node {id}; {COPY_FILE_ADVICE}");
+            warnings.push(Warning::constant(text));
+        }
+    }
+    warnings
 }
 
 /// Logs this node's own warnings, and exchanges reports with the other nodes, until dropped.
@@ -140,10 +171,11 @@ pub async fn exchange_with_peers(node: Node) {
         let this = node.clone();
         let report = move || {
             adopt_used_gift_key(&this);
-            own_report(&this)
+            let warnings = local_warnings(&this);
+            (own_report(&this, &warnings), warnings)
         };
-        let Ok(ours) = tokio::task::spawn_blocking(report).await else { return };
-        log_changes(logged.update(&ours.warnings, Instant::now()));
+        let Ok((ours, warnings)) = tokio::task::spawn_blocking(report).await else { return };
+        log_changes(logged.update(&warnings, Instant::now()));
         node.cluster().warning_reports.lock().own_report = Some(ours.clone());
         for (id, theirs) in protocol::GET_WARNINGS.query_all_other_nodes(node.raft(), &(), EXCHANGE_INTERVAL).await {
             node.cluster().warning_reports.record(id, theirs, &ours, node.clock().monotonic_time());
@@ -166,14 +198,14 @@ fn adopt_used_gift_key(node: &Node) {
     }
 }
 
-fn own_report(node: &Node) -> WarningAndConfigReport {
+fn own_report(node: &Node, warnings: &[Warning]) -> WarningAndConfigReport {
     let vault = node.require_commerce_vault().ok();
     WarningAndConfigReport {
         api_keys_hash: node.api_keys().comparison_hash(),
         gift_key_hash: vault.map(GiftVault::comparison_hash).unwrap_or_default(),
         later_gift_key_starts: vault.map(GiftVault::later_key_starts).unwrap_or_default(),
         used_first_gift_key: vault.filter(|vault| vault.is_first_key_used()).map(GiftVault::first_fingerprint),
-        warnings: local_warnings(node),
+        warnings: texts(warnings),
         tzdb_version: node.time_zones().version().to_owned(),
         initial_members: super::initial_members::from_config(node.config()),
         ..payload_keys_report(node)
@@ -196,16 +228,17 @@ fn payload_keys_report(node: &Node) -> WarningAndConfigReport {
     report
 }
 
-fn local_warnings(node: &Node) -> Vec<String> {
-    let mut warnings = about_config(node.config());
-    warnings.extend(about_rejected_files(node));
-    warnings.extend(node.tls().warnings());
-    warnings.extend(node.require_commerce_vault().ok().and_then(GiftVault::warning));
-    warnings.extend(super::missing_keys::gift_key_warning(node));
-    warnings.extend(payload_key_warnings(node));
+fn local_warnings(node: &Node) -> Vec<Warning> {
+    let mut warnings = Vec::from_iter(about_config(node.config()).into_iter().map(Warning::constant));
+    warnings.extend(about_rejected_files(node).into_iter().map(Warning::constant));
+    warnings.extend(node.tls().warnings_by_option().into_iter().map(|(option, text)| Warning::about(option, text)));
+    warnings.extend(node.require_commerce_vault().ok().and_then(GiftVault::warning).map(Warning::constant));
+    warnings.extend(super::missing_keys::gift_key_warning(node).map(Warning::constant));
+    warnings.extend(payload_key_warnings(node).into_iter().map(Warning::constant));
     // Linux adds this to the path of a running program whose file was replaced.
     if std::env::current_exe().is_ok_and(|path| path.to_string_lossy().ends_with(" (deleted)")) {
-        warnings.push("bosingakd was replaced on disk; restart the node to run the new build".into());
+        warnings
+            .push(Warning::constant("bosingakd was replaced on disk; restart the node to run the new build".into()));
     }
     warnings
 }

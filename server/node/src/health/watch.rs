@@ -4,7 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use proto::admin::v1::Alarm;
+
 use super::episodes::EpisodeTracker;
+use super::sentences::sentence;
 use super::{alarms, overload, placement, report, warnings};
 use crate::node::Node;
 use crate::time::clock::sleep_until_process_wide_tick;
@@ -18,8 +21,8 @@ const LOG_AFTER: Duration = Duration::from_secs(5);
 const ALERT_AFTER: Duration = Duration::from_secs(30);
 
 /// Watches the alarms and the warnings about the cluster until dropped.
-pub async fn run(node: Node, further_alarms: fn(&report::Survey) -> Vec<String>) {
-    // The arguments are how long a text must be present to count as started, and absent to count as ended.
+pub async fn run(node: Node, further_alarms: fn(&report::Survey) -> Vec<Alarm>) {
+    // The arguments are how long a problem must be present to count as started, and absent to count as ended.
     let mut logged_alarms = EpisodeTracker::new(LOG_AFTER, LOG_AFTER);
     let mut logged_warnings = EpisodeTracker::new(LOG_AFTER, LOG_AFTER);
     let mut alerted_alarms = EpisodeTracker::new(ALERT_AFTER, LOG_AFTER);
@@ -42,8 +45,8 @@ pub async fn run(node: Node, further_alarms: fn(&report::Survey) -> Vec<String>)
         period = if alarms.is_empty() { QUIET_CHECK_EVERY } else { CHECK_EVERY };
         let now = Instant::now();
         let changes = logged_alarms.update(&alarms, now);
-        changes.started.iter().for_each(|text| tracing::warn!("alarm: {text}"));
-        changes.ended.iter().for_each(|text| tracing::info!("an alarm has ended: {text}"));
+        changes.started.iter().for_each(|alarm| tracing::warn!("alarm: {}", sentence(alarm)));
+        changes.ended.iter().for_each(|alarm| tracing::info!("an alarm has ended: {}", sentence(alarm)));
 
         let layout_warnings =
             if node.is_cluster_member() { placement::warnings(&node, &health_reports_by_node) } else { Vec::new() };
@@ -54,8 +57,12 @@ pub async fn run(node: Node, further_alarms: fn(&report::Survey) -> Vec<String>)
         // A node that has not yet joined the cluster cannot send alerts.
         let is_alerting = node.config().alerts_namespace.is_some() && !node.raft().members().is_empty();
         let lasting = alerted_alarms.update(if is_alerting { &alarms } else { &[] }, now).started;
-        // Alerts are rate-limited by kind. Alarms that differ only in numbers are one kind.
-        let kinds: BTreeMap<_, _> = lasting.iter().map(|text| (text.replace(char::is_numeric, ""), text)).collect();
-        kinds.iter().for_each(|(kind, text)| crate::alerts::raise(kind, text));
+        let by_kind: BTreeMap<_, _> = lasting.iter().map(|alarm| (alert_kind(alarm), alarm)).collect();
+        by_kind.iter().for_each(|(kind, alarm)| crate::alerts::raise(kind, &sentence(alarm)));
     }
+}
+
+/// Returns the key by which alerts are rate-limited. Alarms that differ only in nodes, partitions and figures share it.
+fn alert_kind(alarm: &Alarm) -> String {
+    format!("{} {} {}", alarm.kind().as_str_name(), alarm.namespace, alarm.subject)
 }

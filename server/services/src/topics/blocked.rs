@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use node::cluster::queries::Query;
 use node::error::Error;
-use node::health::warnings::BLOCKED_WORK_WARNING_PREFIX;
 use node::partition::Replica;
 use scheduler::lane::Class;
 use scheduler::read;
@@ -31,15 +30,12 @@ pub(super) fn warnings(partitions: impl Iterator<Item = BlockedWaits>) -> Vec<St
         let hours = past_due_ms / 3_600_000;
         let id = id.replace('\'', r"'\''");
         format!(
-            "{BLOCKED_WORK_WARNING_PREFIX}a trigger of topic {namespace}/{topic} is {hours} hours past its due time; see \
+            "blocked work: a trigger of topic {namespace}/{topic} is {hours} hours past its due time; see \
              `bosingak trigger explain -n {namespace} '{id}'`"
         )
     });
     named
-        .chain(
-            (unnamed_count > 0)
-                .then(|| format!("{BLOCKED_WORK_WARNING_PREFIX}{unnamed_count} more topics have such a trigger")),
-        )
+        .chain((unnamed_count > 0).then(|| format!("blocked work: {unnamed_count} more topics have such a trigger")))
         .collect()
 }
 

@@ -9,7 +9,8 @@ use node::cluster::fitness::UnfitCause;
 use node::concurrent::join_all;
 use node::error::Error;
 use node::health::report::{self, Survey};
-use node::health::{alarms, overload};
+use node::health::sentences::with_texts_and_runbooks;
+use node::health::{alarms, overload, warnings};
 use node::leadership::dispatch::DispatchStatus;
 use node::metrics::lateness;
 use node::partition::backlog::{self, Backlog};
@@ -91,6 +92,9 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
                 Some(cause) => cause.to_string(),
             },
         });
+        let alarm_details = with_texts_and_runbooks(alarms::from_survey(&self.node, &survey));
+        let review_alarm_details =
+            with_texts_and_runbooks([overload::alarms(&survey), manual_review::alarms(&survey)].concat());
         Ok(v1::StatusResponse {
             cluster: self.node.config().cluster_name.clone(),
             cluster_id: self.node.raft().cluster_id().map(|id| format!("{id:016x}")).unwrap_or_default(),
@@ -99,15 +103,17 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             nodes: nodes.collect(),
             partitions,
             warnings: [
-                node::health::warnings::about_drained_nodes(&survey),
-                node::health::placement::warnings(&self.node, &survey),
+                warnings::about_drained_nodes(&survey),
+                warnings::texts(&node::health::placement::warnings(&self.node, &survey)),
                 scrub::overdue_warnings(&unscrubbed_nodes, self.node.current_time()),
                 services::topic_warnings(&self.node).await,
-                node::health::warnings::for_cluster(&self.node),
+                warnings::for_cluster(&self.node),
             ]
             .concat(),
-            alarms: alarms::from_survey(&self.node, &survey),
-            review_alarms: [overload::alarms(&survey), manual_review::alarms(&survey)].concat(),
+            alarms: texts(&alarm_details),
+            alarm_details,
+            review_alarms: texts(&review_alarm_details),
+            review_alarm_details,
             executors,
             remote_executors,
             executor_partitions: executor_list.complete_partitions,
@@ -141,12 +147,15 @@ impl AdminHandler {
             unknown: unknown.iter().map(|field| (*field).to_owned()).collect(),
             ..Default::default()
         });
+        let alarm = v1::Alarm { node: self.node.raft().id(), ..v1::Alarm::new(v1::AlarmKind::NotMember) };
+        let alarm_details = with_texts_and_runbooks(vec![alarm]);
         v1::StatusResponse {
             cluster: self.node.config().cluster_name.clone(),
             node: self.node.raft().id(),
             version: env!("CARGO_PKG_VERSION").into(),
             partitions: partitions.collect(),
-            alarms: vec![Error::NotMember.to_string()],
+            alarms: texts(&alarm_details),
+            alarm_details,
             not_member: true,
             ..Default::default()
         }
@@ -194,6 +203,10 @@ impl AdminHandler {
         }
         partitions
     }
+}
+
+fn texts(alarms: &[v1::Alarm]) -> Vec<String> {
+    alarms.iter().map(|alarm| alarm.text.clone()).collect()
 }
 
 /// Fills in the fields that only the leader knows, if another node leads and has reported them.

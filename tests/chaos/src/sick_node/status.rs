@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use proto::admin::v1::StatusResponse;
+use proto::admin::v1::{Alarm, AlarmKind, StatusResponse};
 
 /// A node, or the link between two nodes with the lower id first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,20 +44,17 @@ pub enum Blame {
 }
 
 impl Blame {
-    /// Parses an alarm. Returns `None` for one that describes only a consequence, such as a missing leader.
-    pub fn of_alarm(alarm: &str) -> Option<Blame> {
-        let words: Vec<&str> = alarm.split([' ', ':', ',', '.', ';']).collect();
-        Some(match words[..] {
-            ["the", "link", "between", "nodes", one, "and", other, ..]
-            | ["node", one, "is", "unreachable", "from", "node", other, ..]
-            | ["node", one, "cannot", "reach", "node", other, ..]
-            | ["node", one, "cannot", "forward", "calls", "to", "node", other, ..] => {
-                Blame::Names(Subject::link(one.parse().ok()?, other.parse().ok()?))
+    /// Returns `None` for an alarm that describes only a consequence, such as a missing leader.
+    pub fn of_alarm(alarm: &Alarm) -> Option<Blame> {
+        use AlarmKind::*;
+        let node = alarm.node as u8;
+        Some(match alarm.kind() {
+            UnfitNetwork | UnfitCutOff | UnfitDisk | UnfitClock => Blame::Names(Subject::Node(node)),
+            Unreachable if alarm.other_node == 0 => Blame::Names(Subject::Node(node)),
+            Unreachable | BadLink | CannotReach | CannotForward | ForwardingDenied => {
+                Blame::Names(Subject::link(node, alarm.other_node as u8))
             }
-            ["node", node, "is", "unfit" | "unreachable", ..] => Blame::Names(Subject::Node(node.parse().ok()?)),
-            ["node", node, "is", "silent", ..] | ["node", node, "did", "not", "report", ..] => {
-                Blame::Suspects(node.parse().ok()?)
-            }
+            Silent | NoReport => Blame::Suspects(node),
             _ => return None,
         })
     }
@@ -74,7 +71,7 @@ impl Blame {
 
 /// Returns the claims of the alarms and of the list of nodes, each with its text.
 pub fn blames(status: &StatusResponse) -> impl Iterator<Item = (Blame, String)> {
-    let alarms = status.alarms.iter().filter_map(|alarm| Some((Blame::of_alarm(alarm)?, alarm.clone())));
+    let alarms = status.alarm_details.iter().filter_map(|alarm| Some((Blame::of_alarm(alarm)?, alarm.text.clone())));
     let unfit = status.nodes.iter().filter(|node| !node.unfit.is_empty()).map(|node| {
         (Blame::Names(Subject::Node(node.node as u8)), format!("node {} is listed as unfit: {}", node.node, node.unfit))
     });

@@ -18,6 +18,8 @@ pub fn status(node: u64) -> StatusResponse {
         cluster_id: String::new(),
         erased_data: Vec::new(),
         review_alarms: Vec::new(),
+        alarm_details: Vec::new(),
+        review_alarm_details: Vec::new(),
         node,
         version: "0.1.0".into(),
         nodes: (1..=3)

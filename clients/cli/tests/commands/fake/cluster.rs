@@ -30,6 +30,8 @@ impl ClusterService for Fake {
             cluster_id: String::new(),
             erased_data: Vec::new(),
             review_alarms: vec!["orders need manual review".into()],
+            // Like a node of 0.7.0, it has only the text of this alarm.
+            review_alarm_details: Vec::new(),
             node: 1,
             version: "0.1.0".into(),
             nodes: vec![node(1, true), node(2, true), node(3, false)],
@@ -53,6 +55,11 @@ impl ClusterService for Fake {
             has_unlisted_executors: None,
             warnings: Vec::new(),
             alarms: vec!["node 3 is unreachable".into()],
+            alarm_details: vec![Alarm {
+                node: 3,
+                runbook: "docs/runbooks/BosingakMembersDown.md#what-to-do".into(),
+                ..Alarm::new(AlarmKind::Unreachable)
+            }],
             copies: vec![ReplicaCopy {
                 from: 1,
                 to: 2,

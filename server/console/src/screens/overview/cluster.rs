@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::SignedDuration;
 use proto::admin::v1::{AuditEntry, ListAuditRequest, NodeStatus, PartitionStatus, StatusRequest, StatusResponse};
 
+use super::alarms::alarm_line;
 use crate::context::Cx;
 use crate::format::{duration_ms, to_proto_time};
 use crate::view::{Block, Cell, Notice, Page, ScreenResult, Section, Tone};
@@ -13,14 +14,14 @@ const AUDIT_PAGE_SIZE: u32 = 200;
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let status = cx.call_cached(StatusRequest {}).await?;
-    // `review_alarms` are about overloads, manual reviews and failing providers.
-    let alarms = [&status.alarms[..], &status.review_alarms].concat();
+    // The review alarms are about overloads, manual reviews and failing providers.
+    let alarms = [&status.alarm_details[..], &status.review_alarm_details].concat();
     let mut notices = vec![match alarms.len() as u64 {
         0 => Notice::new(Tone::Good, cx.t("경보가 없습니다", "There is no alarm"), Vec::<String>::new()),
         count => Notice::new(
             Tone::Bad,
             format!("{}{}", cx.t("경보 ", ""), cx.format_count_with_unit(count, "건", "alarm")),
-            alarms,
+            alarms.iter().map(|alarm| alarm_line(cx, alarm)),
         ),
     }];
     if !status.warnings.is_empty() {

@@ -7,10 +7,10 @@
 
 use input::number::format_with_commas;
 use node::error::Error;
-use node::health::overload::OVERLOAD_ALARM_PREFIX;
-use proto::admin::v1::StatusResponse;
+use proto::admin::v1::{Alarm, AlarmKind, StatusResponse};
 use proto::v1::{Finding, FindingKind, GetVerdictResponse, Peak};
 
+use super::alarms::alarm_line;
 use crate::context::Cx;
 use crate::format::{OptionalTime, duration_ms, from_proto_time, to_proto_time};
 use crate::view::{Block, Cell, Link, Notice, NoticeLine, Section, Tone};
@@ -25,11 +25,13 @@ pub fn verdict_and_peak_sections(
     verdict: Result<GetVerdictResponse, Error>,
     status: Option<&Result<StatusResponse, Error>>,
 ) -> [Section; 2] {
-    let alarms = status.into_iter().flatten().flat_map(|status| {
-        let overloads = status.review_alarms.iter().filter(|alarm| alarm.starts_with(OVERLOAD_ALARM_PREFIX));
-        status.alarms.iter().chain(overloads)
-    });
-    let mut problems: Vec<NoticeLine> = alarms.map(|alarm| NoticeLine::new(alarm.clone(), cluster_link(cx))).collect();
+    let is_overload = |alarm: &&Alarm| matches!(alarm.kind(), AlarmKind::Overload | AlarmKind::NamespaceFillsDisk);
+    let mut problems = Vec::new();
+    if let Some(Ok(status)) = status {
+        for alarm in status.alarm_details.iter().chain(status.review_alarm_details.iter().filter(is_overload)) {
+            problems.push(NoticeLine::new(alarm_line(cx, alarm).text, cluster_link(cx)));
+        }
+    }
     let failed_check = |error: &Error| {
         let why = cx.error_notice(error).title;
         NoticeLine::new(tr!(cx, "확인할 수 없습니다: {why}.", "The check has failed. {why}."), cluster_link(cx))

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
+use proto::admin::v1::Alarm;
 use scheduler::shares;
 use scheduler::time::Timestamp;
 
@@ -31,7 +32,7 @@ impl<M: Message + Default> WireFormat for M {
 /// The health of a node: the facts that only the node itself knows.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct HealthReport {
-    /// The alarms that only this node can detect.
+    /// The sentences of the alarms that only this node can detect.
     #[prost(string, repeated, tag = "1")]
     pub alarms: Vec<String>,
     /// One for each partition, in order.
@@ -81,6 +82,12 @@ pub struct HealthReport {
     pub template_errors: Vec<ProviderError>,
     #[prost(message, optional, tag = "100")]
     pub overload: Option<OverloadReport>,
+    /// The kind and the figures of each of `alarms`. Nodes of 0.7.0 send neither this field nor the next.
+    #[prost(message, repeated, tag = "101")]
+    pub alarm_details: Vec<Alarm>,
+    /// The same for `key_alarms`.
+    #[prost(message, repeated, tag = "102")]
+    pub key_alarm_details: Vec<Alarm>,
 }
 
 /// The signs of an overload on the reporting node, and its largest users.

@@ -5,6 +5,7 @@
 mod certificates;
 mod watched;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -155,28 +156,27 @@ impl Tls {
     }
 
     /// Returns the warnings about expiring certificates and plain connections.
-    pub fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings_by_option(&self) -> BTreeMap<&'static str, String> {
         let mut warnings = self.expiry_warnings();
         if self.certificates.is_some() && self.allows_plain {
             let open: usize = self.plain_counts().iter().map(|(_, count)| count.open_count()).sum();
-            warnings.push(format!(
-                "plain connections are accepted ({open} open); set tls.mode = \"on\" when all callers use TLS"
-            ));
+            let advice = "set tls.mode = \"on\" when all callers use TLS";
+            warnings.insert("tls.mode", format!("plain connections are accepted ({open} open); {advice}"));
         }
         warnings
     }
 
     /// Returns a warning for each file with a certificate that has expired, or expires soon. A file is named by its
     /// configuration option.
-    pub fn expiry_warnings(&self) -> Vec<String> {
+    pub fn expiry_warnings(&self) -> BTreeMap<&'static str, String> {
         let remaining = self.certificates.iter().flat_map(Certificates::seconds_until_expiry);
-        let warning = |(file, seconds): (&str, i64)| match seconds.div_euclid(DAY_SECONDS) {
+        let warning = |file: &str, seconds: i64| match seconds.div_euclid(DAY_SECONDS) {
             ..0 => Some(format!("a certificate in {file} has expired; renew it")),
             0 | 1 => Some(format!("a certificate in {file} expires in less than two days; renew it")),
             days @ 2..EXPIRY_WARNING_DAYS => Some(format!("a certificate in {file} expires in {days} days; renew it")),
             _ => None,
         };
-        remaining.filter_map(warning).collect()
+        remaining.filter_map(|(file, seconds)| Some((file, warning(file, seconds)?))).collect()
     }
 
     /// Writes the metrics of certificates and plain connections.

@@ -5,6 +5,8 @@ mod tests;
 
 use std::time::Duration;
 
+use proto::admin::v1::Alarm;
+
 use super::faults::Expectation;
 use super::history::{History, Sample, Worker};
 use super::status::{self, Blame, Subject};
@@ -222,6 +224,6 @@ impl Judge<'_> {
 
 /// Returns a node that responded without an alarm that names the culprit.
 fn unaware_node(sample: &Sample, culprit: Subject) -> Option<u8> {
-    let names_culprit = |alarm: &String| Blame::of_alarm(alarm) == Some(Blame::Names(culprit));
-    sample.responses().find(|(_, status)| !status.alarms.iter().any(names_culprit)).map(|(node, _)| node)
+    let names_culprit = |alarm: &Alarm| Blame::of_alarm(alarm) == Some(Blame::Names(culprit));
+    sample.responses().find(|(_, status)| !status.alarm_details.iter().any(names_culprit)).map(|(node, _)| node)
 }

@@ -1,5 +1,8 @@
 use std::ops::Range;
 
+use proto::admin::v1::AlarmKind::{
+    self, BadLink, CannotForward, CannotReach, NoLeader, NoReport, Silent, UnfitDisk, Unreachable,
+};
 use proto::admin::v1::{NodeStatus, PartitionStatus, StatusResponse};
 
 use super::Expectation::{MayName, MustName, Undisturbed};
@@ -8,9 +11,12 @@ use crate::sick_node::history::{Job, Write};
 
 const NODE: Subject = Subject::Node(2);
 const LINK: Subject = Subject::Link(1, 2);
-const UNFIT: &str = "node 2 is unfit to serve: its disk hangs";
-const BAD_LINK: &str = "the link between nodes 1 and 2 is slow or broken: no response";
+const UNFIT: Claim = (UnfitDisk, 2, 0);
+const BAD_LINK: Claim = (BadLink, 2, 1);
 const ALL: &[u8] = &[1, 2, 3];
+
+/// The kind of an alarm, its node, and its other node or 0.
+type Claim = (AlarmKind, u64, u64);
 
 fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
@@ -32,8 +38,10 @@ impl History {
         self
     }
 
-    fn alarm(self, during: Range<usize>, nodes: &[u8], alarm: &str) -> History {
-        self.edit(during, nodes, |status| status.as_mut().unwrap().alarms.push(alarm.into()))
+    fn alarm(self, during: Range<usize>, nodes: &[u8], claim: Claim) -> History {
+        let (kind, node, other_node) = claim;
+        let alarm = Alarm { node, other_node, text: format!("{claim:?}"), ..Alarm::new(kind) };
+        self.edit(during, nodes, |status| status.as_mut().unwrap().alarm_details.push(alarm.clone()))
     }
 
     fn silent(self, during: Range<usize>, node: u8) -> History {
@@ -95,7 +103,7 @@ fn every_node_must_name_a_clear_fault_until_it_ends() {
         (quiet().alarm(22..50, ALL, UNFIT), 1),
         (quiet().alarm(22..61, &[1, 2], UNFIT), 3),
         (quiet().alarm(22..61, ALL, BAD_LINK), 1),
-        (quiet().alarm(22..61, ALL, "node 2 is silent for 9 s in partition 1"), 1),
+        (quiet().alarm(22..61, ALL, (Silent, 2, 0)), 1),
     ] {
         assert_eq!(history.judge(MustName(NODE)).violations(), [Violation::NotNamed { observer, subject: NODE }]);
         assert_eq!(history.judge(MayName(NODE)).violations(), []);
@@ -106,21 +114,21 @@ fn every_node_must_name_a_clear_fault_until_it_ends() {
 #[test]
 fn only_the_culprit_may_be_named() {
     for (expectation, alarm, is_wrong) in [
-        (MayName(NODE), "node 1 is unreachable", true),
-        (MayName(NODE), "node 1 is unreachable from node 2", false),
-        (MayName(NODE), "node 3 is silent for 4 s in partition 1", true),
-        (MayName(NODE), "node 3 did not report its health: timeout", true),
-        (MayName(NODE), "node 1 cannot reach node 3", true),
-        (MayName(NODE), "partition 1 has no leader", false),
+        (MayName(NODE), (Unreachable, 1, 0), true),
+        (MayName(NODE), (Unreachable, 1, 2), false),
+        (MayName(NODE), (Silent, 3, 0), true),
+        (MayName(NODE), (NoReport, 3, 0), true),
+        (MayName(NODE), (CannotReach, 1, 3), true),
+        (MayName(NODE), (NoLeader, 0, 0), false),
         (MayName(LINK), UNFIT, true),
-        (MayName(LINK), "node 2 cannot reach node 1", false),
-        (MayName(LINK), "node 2 cannot forward calls to node 3 at 10.77.0.3:7300: timeout", true),
+        (MayName(LINK), (CannotReach, 2, 1), false),
+        (MayName(LINK), (CannotForward, 2, 3), true),
         (Undisturbed, BAD_LINK, true),
     ] {
         let expected =
-            is_wrong.then(|| Violation::WronglyNamed { observer: 2, after: seconds(5), alarm: alarm.into() });
+            is_wrong.then(|| Violation::WronglyNamed { observer: 2, after: seconds(5), alarm: format!("{alarm:?}") });
         let history = quiet().alarm(25..26, &[2], alarm);
-        assert_eq!(history.judge(expectation).violations(), Vec::from_iter(expected), "{alarm}");
+        assert_eq!(history.judge(expectation).violations(), Vec::from_iter(expected), "{alarm:?}");
     }
 }
 
@@ -145,7 +153,7 @@ fn a_harmless_fault_changes_no_leader() {
 
 #[test]
 fn on_a_busy_machine_time_passes_only_while_the_healthy_nodes_respond() {
-    let broken = || quiet().write(Worker::Polling, Some(60), Some(60)).alarm(20..60, &[1], "node 3 is unreachable");
+    let broken = || quiet().write(Worker::Polling, Some(60), Some(60)).alarm(20..60, &[1], (Unreachable, 3, 0));
     assert!(matches!(
         broken().silent(20..60, 2).violations_when_busy(MustName(NODE))[..],
         [Violation::WritePause { .. }, Violation::NotNamed { .. }, Violation::WronglyNamed { .. }]
