@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::Dispatcher;
 use super::lanes::{DeliverySideEffect, LaneState};
-use super::leases::{Lease, LeasePhase};
+use super::leases::Lease;
 use super::proposals::{PendingSuccess, Proposal};
 use super::types::{
     ExecutorLeaseRef, OutcomeReporterId, OutcomeVerdict, ProposalResult, ProposalTicket, ReportedOutcome, RetryHints,
@@ -240,8 +240,7 @@ impl Dispatcher {
             is_rejected && matches!(*command, CommandKind::Complete(_)) && !Withdrawal::is_withdrawal_command(command);
         // A command whose result was lost is proposed again. By then the row may be held for its next attempt,
         // so compare the tokens.
-        let awaits_this_decision =
-            |held: &Lease, token| held.phase == LeasePhase::AwaitingLogDecision && held.token == token;
+        let awaits_this_decision = |held: &Lease, token| !held.is_awaiting_outcome() && held.token == token;
         if let Some((generation, token)) = held
             && self.leases.get(generation).is_some_and(|held| awaits_this_decision(held, token))
         {

@@ -229,7 +229,7 @@ impl Dispatcher {
             return SessionlessWork::default();
         }
         let is_unattended = |lease: &Lease| {
-            lease.is_awaiting_outcome() && lease.is_poll == polled && self.sessions.get(lease.session).is_none()
+            lease.is_awaiting_outcome() && lease.is_poll() == polled && self.sessions.get(lease.session).is_none()
         };
         let generations = self.leases.generations_where(is_unattended);
         let deadline = generations.iter().filter_map(|generation| Some(self.leases.get(*generation)?.deadline)).min();

@@ -111,11 +111,10 @@ impl Dispatcher {
     pub(super) fn close_timed_offers(&mut self, now: Now) {
         for id in self.topics.active_ids_where(|topic| topic.timed_offers.has_unclaimed()) {
             let Some(topic) = self.topics.get_mut(&id) else { continue };
-            let is_unclaimed = |lease: &Lease| lease.is_awaiting_outcome() && lease.is_offer;
             let has_reporting_drain = topic.has_reporting_drain(now.uptime);
             let is_over = |offer: &mut TimedOffer| offer.claim_by.map_or(has_reporting_drain, |end| end <= now.uptime);
             let offers = &mut topic.timed_offers;
-            offers.unclaimed.take_if(|offer| !self.leases.get(offer.position.generation).is_some_and(is_unclaimed));
+            offers.unclaimed.take_if(|offer| !self.leases.get(offer.position.generation).is_some_and(Lease::is_offer));
             match offers.unclaimed.take_if(is_over) {
                 Some(offer) => {
                     offers.begin_pause(now, offer.position);

@@ -10,7 +10,7 @@ use std::collections::BinaryHeap;
 
 use super::{TopicVisit, earlier};
 use crate::dispatcher::lanes::{DeliverySideEffect, LaneState};
-use crate::dispatcher::leases::{Lease, LeasePhase};
+use crate::dispatcher::leases::{HolderKind, Lease, LeaseState};
 use crate::dispatcher::priority::retry_debt_of;
 use crate::dispatcher::types::{Action, Config, Delivery, FiredRow, SessionId, WaitCause};
 use crate::dispatcher::{Dispatcher, Sessions, TopicState};
@@ -299,15 +299,14 @@ impl Dispatcher {
         let new_lease = Lease {
             token,
             session,
-            is_poll: state.is_poll,
+            holder: HolderKind::of_session(state.is_poll),
             process_or_poll_id: state.process_or_poll_id,
-            is_offer,
             latest_claim: row.deadline(&topic.info, self.feature_level).unwrap_or(Timestamp::MAX),
             duration_sent_to_executor: lease_duration,
             started_at: now.uptime,
             delivered_at,
             deadline,
-            phase: LeasePhase::Working,
+            state: LeaseState::of_delivery(is_offer),
             was_counted_as_late: is_late,
             ..Lease::without_session(row.location(topic.lanes[lane_index].id), row.id.clone(), state.executor.clone())
         };

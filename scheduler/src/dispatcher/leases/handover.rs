@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Dispatcher, Lease};
+use super::{Dispatcher, HolderKind, Lease, LeaseState};
 use crate::command::FencingToken;
 use crate::dispatcher::types::{ExecutorLeaseRef, RowLocation, RowSource, SessionId};
 use crate::injected_bugs::{self, Bug};
@@ -143,9 +143,9 @@ impl Dispatcher {
                 token: held.token,
                 attempt: held.attempt,
                 executor: held.executor.to_string(),
-                is_poll: held.is_poll,
+                is_poll: held.is_poll(),
                 process_or_poll_id: held.process_or_poll_id,
-                is_offer: held.is_offer,
+                is_offer: held.is_offer(),
                 duration_sent_to_executor_ms: held.duration_sent_to_executor.as_millis(),
                 elapsed_ms: now.uptime.saturating_since(held.started_at).as_millis(),
                 remaining_ms: held.deadline.saturating_since(now.uptime).as_millis(),
@@ -231,10 +231,15 @@ impl Dispatcher {
     fn restore_lease_state(&mut self, now: Now, lease: &HandedOverLease) {
         let generation = Generation::from_number(lease.generation);
         let Some(held) = self.leases.get_mut(generation) else { return };
-        held.is_unconfirmed = !injected_bugs::is_enabled(Bug::HandoverUsesAttempt);
-        held.outlasts_new_stream = true;
+        held.state = if lease.is_offer {
+            LeaseState::Offered
+        } else if injected_bugs::is_enabled(Bug::HandoverUsesAttempt) {
+            LeaseState::Running
+        } else {
+            LeaseState::Unconfirmed
+        };
+        held.holder = if lease.is_poll { HolderKind::Poll } else { HolderKind::DisplacedStream };
         held.process_or_poll_id = lease.process_or_poll_id;
-        held.is_offer = lease.is_offer;
         held.duration_sent_to_executor = Delay::from_millis(lease.duration_sent_to_executor_ms);
         held.started_at = Uptime::from_millis(now.uptime.as_millis().saturating_sub(lease.elapsed_ms));
         held.delivered_at = lease.delivered_at_ms.map(Timestamp::from_millis);

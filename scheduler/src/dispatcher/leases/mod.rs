@@ -1,11 +1,15 @@
 //! Deliveries in flight: which executor works on which trigger, with which token, and until when.
 //!
-//! ```text
-//!         dispatch             report or expiry                         the log decides
-//! ready ------------> Working ------------------> AwaitingLogDecision -----------------> removed
-//!   ^                  |   ^                        |
-//!   +--- taken back ---+   +--- success rejected ---+
-//! ```
+//! A lease is in one [`LeaseState`]:
+//!
+//! | state | begins with | ends with | if it expires |
+//! |---|---|---|---|
+//! | `Offered` | the delivery of an offer | a claim, or a report | it is taken back |
+//! | `Unconfirmed` | a handover | a renewal, or a report | it is taken back |
+//! | `Running` | any other delivery, a claim, a renewal, or a rejected success | a report | the attempt fails |
+//! | `AwaitingLogDecision` | a report, or a failed attempt | the log's decision | it cannot expire |
+//!
+//! The row of a lease that is taken back is ready for delivery again.
 
 mod handover;
 mod holder;
@@ -14,7 +18,7 @@ mod take_back;
 
 pub use handover::{HandedOverLease, Handover, HandoverEnd};
 pub use holder::{Holding, TriggerGeneration};
-pub(super) use table::{Lease, LeasePhase, Leases};
+pub(super) use table::{HolderKind, Lease, LeaseState, Leases};
 
 use super::Dispatcher;
 use super::lanes::DeliverySideEffect;
@@ -45,7 +49,9 @@ impl Dispatcher {
                     let deadline = self.lease_deadline(now, held.lane, held.started_at, held.duration_sent_to_executor);
                     self.leases.set_deadline(lease.generation, deadline);
                     if let Some(held) = self.leases.get_mut(lease.generation) {
-                        held.is_unconfirmed = false;
+                        if held.state == LeaseState::Unconfirmed {
+                            held.state = LeaseState::Running;
+                        }
                         if lease.progress.is_some() {
                             held.progress.clone_from(&lease.progress);
                         }
@@ -76,14 +82,14 @@ impl Dispatcher {
     /// A claim is part of a lease renewal, so it needs no log entry.
     pub fn claim_offers(&mut self, now: Now, leases: &[ExecutorLeaseRef]) {
         for lease in leases {
-            let Some(offer) = self.leases.find_in_flight(lease, &self.topics).filter(|held| held.is_offer) else {
+            let Some(offer) = self.leases.find_in_flight(lease, &self.topics).filter(|held| held.is_offer()) else {
                 continue;
             };
             if now.time > offer.latest_claim {
                 // An executor may keep an offer for minutes. The row is read again, and then skipped.
                 self.take_back_for_redelivery(now, lease.generation, DeliverySideEffect::NoEffect);
             } else if let Some(held) = self.leases.get_mut(lease.generation) {
-                held.is_offer = false;
+                held.state = LeaseState::Running;
                 held.started_at = now.uptime;
             }
         }
@@ -122,7 +128,7 @@ impl Dispatcher {
             let session = held.map(|held| held.session);
             // An executor whose stream has ended may have crashed, whatever the run time is. One that fetched the work
             // with a single call (a poll) has no stream, and counts as present.
-            let is_executor_present = |held: &Lease| held.is_poll || self.sessions.get(held.session).is_some();
+            let is_executor_present = |held: &Lease| held.is_poll() || self.sessions.get(held.session).is_some();
             let overran = held.is_some_and(|held| {
                 is_executor_present(held) && self.topics.max_run_deadline(held.lane, held.started_at) <= now.uptime
             });
@@ -142,7 +148,11 @@ impl Dispatcher {
     /// Proposes a failed attempt for work in flight whose outcome will never be reported. An offer or an unconfirmed
     /// lease is taken back.
     pub(super) fn fail_lost_attempt(&mut self, now: Now, generation: Generation, loss: LeaseLoss) {
-        if self.leases.get(generation).is_some_and(|held| held.is_offer || held.is_unconfirmed) {
+        if self
+            .leases
+            .get(generation)
+            .is_some_and(|held| matches!(held.state, LeaseState::Offered | LeaseState::Unconfirmed))
+        {
             return self.take_back_for_redelivery(now, generation, DeliverySideEffect::PossibleEffect);
         }
         self.mark_outcome_known(now, generation);
@@ -175,7 +185,7 @@ impl Dispatcher {
         let Some(held) = self.leases.get_mut(generation).filter(|held| held.is_awaiting_outcome()) else {
             return;
         };
-        held.phase = LeasePhase::AwaitingLogDecision;
+        held.state = LeaseState::AwaitingLogDecision;
         let session = held.session;
         if let Some(topic) = self.topics.get_mut(&held.lane.topic()) {
             topic.remove_from_in_flight(held);
@@ -194,11 +204,10 @@ impl Dispatcher {
             return;
         };
         let deadline = self.lease_deadline(now, lane, started, length);
-        let Some(held) = self.leases.get_mut(generation).filter(|held| held.phase == LeasePhase::AwaitingLogDecision)
-        else {
+        let Some(held) = self.leases.get_mut(generation).filter(|held| !held.is_awaiting_outcome()) else {
             return;
         };
-        held.phase = LeasePhase::Working;
+        held.state = LeaseState::Running;
         if let Some(session) = self.sessions.get_mut(held.session) {
             session.in_flight += 1;
         }

@@ -28,19 +28,10 @@ pub struct Lease {
     pub executor: Arc<str>,
     /// The session may be closed, because a lease outlives its session.
     pub session: SessionId,
-    /// Whether a poll received it. An executor that reconnects its stream reports the leases that it holds, but never
-    /// such a lease.
-    pub is_poll: bool,
+    pub holder: HolderKind,
     /// Identifies the executor process or the poll: the
     /// [`Hello::process_or_poll_id`](crate::dispatcher::Hello::process_or_poll_id) of its session.
     pub process_or_poll_id: u64,
-    /// Whether the holder may still be working if a new stream with its name does not list the lease. That is so if
-    /// another process took the name while the stream was open, or if a change of leader ended the stream.
-    pub outlasts_new_stream: bool,
-    /// Whether an earlier leader has [handed it over](super::handover), and its executor has not renewed it since.
-    pub is_unconfirmed: bool,
-    /// Whether it is an [offer](crate::dispatcher::Delivery::is_offer) that has not been claimed.
-    pub is_offer: bool,
     /// The trigger's deadline, after which an offer cannot be claimed.
     pub latest_claim: Timestamp,
     /// The length of the lease that the delivery stated, by which the executor times its extensions. If an earlier
@@ -51,7 +42,7 @@ pub struct Lease {
     /// Unlike `started_at`, this is never reset. It is `None` after a failover, and below feature level 7.
     pub delivered_at: Option<Timestamp>,
     pub deadline: Uptime,
-    pub phase: LeasePhase,
+    pub state: LeaseState,
     /// Whether this was a late first delivery, and has been counted as late.
     pub was_counted_as_late: bool,
     /// The progress that the executor last reported.
@@ -72,39 +63,76 @@ impl Lease {
             token: FencingToken::default(),
             executor,
             session: SessionId::NONE,
-            is_poll: false,
+            holder: HolderKind::Stream,
             process_or_poll_id: 0,
-            outlasts_new_stream: false,
-            is_unconfirmed: false,
-            is_offer: false,
             latest_claim: Timestamp::MAX,
             duration_sent_to_executor: Delay::ZERO,
             started_at: Uptime::MAX,
             delivered_at: None,
             deadline: Uptime::MAX,
-            phase: LeasePhase::AwaitingLogDecision,
+            state: LeaseState::AwaitingLogDecision,
             was_counted_as_late: false,
             progress: None,
         }
     }
 
-    /// Returns whether the executor is working on it.
+    /// Returns whether an executor has it, and has not reported an outcome.
     pub fn is_awaiting_outcome(&self) -> bool {
-        self.phase == LeasePhase::Working
+        self.state != LeaseState::AwaitingLogDecision
     }
 
     /// Like [`is_awaiting_outcome`](Self::is_awaiting_outcome), except for an offer that has not been claimed.
     pub fn is_running(&self) -> bool {
-        self.is_awaiting_outcome() && !self.is_offer
+        matches!(self.state, LeaseState::Unconfirmed | LeaseState::Running)
+    }
+
+    pub fn is_offer(&self) -> bool {
+        self.state == LeaseState::Offered
+    }
+
+    pub fn is_poll(&self) -> bool {
+        self.holder == HolderKind::Poll
     }
 }
 
+/// The states of a lease. The [module above](super) shows their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LeasePhase {
-    /// The executor is working on it.
-    Working,
+pub enum LeaseState {
+    /// It is an [offer](crate::dispatcher::Delivery::is_offer) that has not been claimed. Losing it uses no attempt.
+    Offered,
+    /// An earlier leader has [handed it over](super::handover), and its executor has not renewed it since. The delivery
+    /// may never have arrived, so losing it uses no attempt.
+    Unconfirmed,
+    /// The executor is working on it. Losing it fails the attempt.
+    Running,
     /// Its outcome is known here, but the log has not decided it yet.
     AwaitingLogDecision,
+}
+
+impl LeaseState {
+    /// Returns the state in which a delivery begins.
+    pub fn of_delivery(is_offer: bool) -> LeaseState {
+        if is_offer { LeaseState::Offered } else { LeaseState::Running }
+    }
+}
+
+/// Who holds a lease. An executor that opens a new stream lists its leases, and this decides what it means if one is
+/// missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HolderKind {
+    /// A poll. No stream lists such a lease.
+    Poll,
+    /// A stream. If the next stream with its name does not list the lease, the work is lost.
+    Stream,
+    /// A stream whose process may still be working, whatever the next stream lists: another process took its name while
+    /// it was open, or a change of leader ended it.
+    DisplacedStream,
+}
+
+impl HolderKind {
+    pub fn of_session(is_poll: bool) -> HolderKind {
+        if is_poll { HolderKind::Poll } else { HolderKind::Stream }
+    }
 }
 
 /// All leases, by generation, which is unique within a partition.
@@ -165,7 +193,7 @@ impl Leases {
         self.by_generation
             .values_mut()
             .filter(|held| held.session == session)
-            .for_each(|held| held.outlasts_new_stream = true);
+            .for_each(|held| held.holder = HolderKind::DisplacedStream);
     }
 
     pub fn len(&self) -> usize {
@@ -285,17 +313,14 @@ mod tests {
             token: FencingToken::default(),
             executor: "e".into(),
             session: SessionId(1),
-            is_poll: false,
+            holder: HolderKind::Stream,
             process_or_poll_id: 0,
-            outlasts_new_stream: false,
-            is_unconfirmed: false,
-            is_offer: false,
             latest_claim: Timestamp::MAX,
             duration_sent_to_executor: Delay::ZERO,
             started_at: Uptime::default(),
             delivered_at: None,
             deadline: Uptime::from_millis(deadline),
-            phase: LeasePhase::Working,
+            state: LeaseState::Running,
             was_counted_as_late: false,
             progress: None,
         }

@@ -36,7 +36,7 @@ impl Dispatcher {
         }
         let lost_leases = self.leases.generations_where(|held| {
             held.is_awaiting_outcome()
-                && held.is_poll
+                && held.is_poll()
                 && held.process_or_poll_id != 0
                 && poll_ids.contains(&held.process_or_poll_id)
                 && *held.executor == *executor

@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub(super) use table::{Session, Sessions};
 
 use super::lanes::DeliverySideEffect;
-use super::leases::{Lease, LeaseLoss, LeasePhase, Leases};
+use super::leases::{HolderKind, Lease, LeaseLoss, LeaseState, Leases};
 use super::types::{ExecutorLeaseRef, Hello, RowLocation, RowSource, SessionId, TermStart, WaitCause, Welcome};
 use super::{Dispatcher, ShareTracker};
 use crate::lane::{Generation, TopicId};
@@ -112,14 +112,14 @@ impl Dispatcher {
         listed: &BTreeSet<Generation>,
     ) {
         let lost = self.leases.generations_where(|held| {
-            held.is_awaiting_outcome() && !held.is_poll && held.session != id && held.executor == *executor
+            held.is_awaiting_outcome() && !held.is_poll() && held.session != id && held.executor == *executor
         });
         for generation in lost {
             let is_in_namespace = |held: &Lease| self.topics.namespace_of(held.lane) == Some(namespace);
             let Some(held) = self.leases.get(generation).filter(|held| is_in_namespace(held)) else { continue };
             if instance != 0 && held.process_or_poll_id == instance && !listed.contains(&generation) {
                 self.take_back_for_redelivery(now, generation, DeliverySideEffect::PossibleEffect);
-            } else if !held.outlasts_new_stream {
+            } else if held.holder == HolderKind::Stream {
                 self.fail_lost_attempt(now, generation, LeaseLoss::ExecutorRestarted);
             }
         }
@@ -190,7 +190,7 @@ impl Dispatcher {
             known_lease.map_or((now.uptime, longest), |held| (held.started_at, held.duration_sent_to_executor));
         let lists_offers = is_poll && self.sessions.get(session).is_some_and(|session| session.accepts_offers);
         let in_flight_lease = self.leases.find_in_flight(lease, &self.topics);
-        let is_offer = in_flight_lease.map_or(lists_offers, |held| held.is_offer);
+        let is_offer = in_flight_lease.map_or(lists_offers, Lease::is_offer);
         let delivered_at = in_flight_lease.and_then(|held| held.delivered_at);
         let progress = lease.progress.clone().or_else(|| in_flight_lease?.progress.clone());
         self.remove_lease(now, lease.generation);
@@ -211,14 +211,13 @@ impl Dispatcher {
         let held = Lease {
             token: lease.token,
             session,
-            is_poll,
+            holder: HolderKind::of_session(is_poll),
             process_or_poll_id: instance,
-            is_offer,
             duration_sent_to_executor: lease_duration,
             started_at: started,
             delivered_at,
             deadline,
-            phase: LeasePhase::Working,
+            state: LeaseState::of_delivery(is_offer),
             progress,
             ..Lease::without_session(row, lease.id.clone(), executor.clone())
         };

@@ -218,7 +218,7 @@ impl TopicState {
         let positions = self.lanes.iter().flat_map(|lane| &lane.leased_positions);
         // A row that is withheld from delivery while it is aborted or completed has a lease, but no executor.
         for held in positions.filter_map(|at| leases.get(at.generation)).filter(|held| !held.executor.is_empty()) {
-            has_unlisted |= held.is_poll;
+            has_unlisted |= held.is_poll();
             names.insert(&held.executor);
         }
         share.has_unlisted_executors = has_unlisted || may_be_unlisted || names.len() > EXECUTORS_MAX;
