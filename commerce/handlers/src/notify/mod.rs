@@ -134,8 +134,7 @@ impl Notify {
                 delivery.mark_no_effect();
             }
         })?;
-        // The notice that a gift was withdrawn uses the subject `ExpiresSoon`, but has no link.
-        if subject.needs_gift_url() && link.is_empty() && !notice.withdrawn {
+        if subject.needs_gift_url() && link.is_empty() {
             // The gift has ended or has been transferred, so the notification is obsolete (`moot`).
             return Ok(Told { gift: notice.gift, moot: true, ..Told::default() }.to_outcome());
         }
@@ -168,14 +167,14 @@ impl Notify {
 
     /// Returns the subject of a notification, and its link if it has one.
     async fn subject_and_link(&self, delivery: &Delivery, notice: &Notice) -> Result<(Subject, String), Outcome> {
-        let Some(subject) = Subject::from_notification_kind(notice.news()) else {
+        let Some(subject) = Subject::of_notice(notice) else {
             // An executor of a newer version may know this kind of notification.
             return Err(Outcome::retry(format!(
                 "news: expected a kind of notification that this executor knows, not {}",
                 notice.news
             )));
         };
-        if !subject.needs_gift_url() || notice.withdrawn {
+        if !subject.needs_gift_url() {
             return Ok((subject, String::new()));
         }
         let namespace = delivery.namespace().to_owned();
@@ -216,11 +215,7 @@ impl Notify {
             }
             _ => None,
         };
-        let text = if notice.withdrawn {
-            texts::render_withdrawal(values, language, channel)
-        } else {
-            texts::render(subject, values, language, channel)
-        };
+        let text = texts::render(subject, values, language, channel);
         let text = text.with_seller_name(delivery.seller_name(), channel, &to, link);
         let has_link = !link.is_empty();
         let message = Message {

@@ -93,6 +93,12 @@ pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
             );
             ("A shop's terminal is locked".to_owned(), body, "")
         }
+        Subject::Withdrawn => {
+            let sender = non_empty_or(&values.sender, "someone");
+            let body =
+                format!("The gift from {sender} was withdrawn. Its link and code no longer work.\n\nGift: {product}");
+            ("A gift was withdrawn".to_owned(), body, "")
+        }
     };
     MessageText { title, body, link_label }
 }
@@ -139,17 +145,10 @@ pub(super) fn sms_text(subject: Subject, values: &TextValues) -> MessageText {
             ("Your gift is not reserved", format!("Payment declined: gift for {recipient} not reserved."), "")
         }
         Subject::TerminalLocked => ("A shop's terminal is locked", "A shop's terminal is locked.".to_owned(), ""),
+        Subject::Withdrawn => {
+            let sender = non_empty_or(&values.sender, "someone");
+            ("A gift was withdrawn", format!("{product} from {sender} was withdrawn and cannot be used."), "")
+        }
     };
     MessageText { title: title.to_owned(), body: text, link_label }
-}
-
-/// Returns the text for a recipient whose gift was withdrawn, so that its URL no longer works.
-pub(super) fn withdrawal_text(TextValues { sender, product, .. }: &TextValues, is_short: bool) -> MessageText {
-    let sender = non_empty_or(sender, "someone");
-    let body = if is_short {
-        format!("{product} from {sender} was withdrawn and cannot be used.")
-    } else {
-        format!("The gift from {sender} was withdrawn. Its link and code no longer work.\n\nGift: {product}")
-    };
-    MessageText { title: "A gift was withdrawn".to_owned(), body, link_label: "" }
 }

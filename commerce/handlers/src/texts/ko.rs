@@ -89,6 +89,11 @@ pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
             let body = format!("매장 {shop}, 단말기 {terminal}: 한 시간에 열 번 틀렸습니다.{until}");
             ("매장 단말기가 잠겼습니다".to_owned(), body, "")
         }
+        Subject::Withdrawn => {
+            let body =
+                format!("{sender}의 선물이 취소되었어요. 받으신 링크와 코드는 더 쓸 수 없어요.\n\n상품: {product}");
+            ("선물이 취소되었어요".to_owned(), body, "")
+        }
     };
     MessageText { title, body, link_label }
 }
@@ -134,20 +139,11 @@ pub(super) fn sms_text(subject: Subject, values: &TextValues) -> MessageText {
             ("선물을 예약하지 못했어요", format!("결제가 승인되지 않아 {recipient} 선물이 예약되지 않았어요."), "")
         }
         Subject::TerminalLocked => ("매장 단말기가 잠겼습니다", "매장 단말기가 잠겼습니다.".to_owned(), ""),
+        Subject::Withdrawn => {
+            ("선물이 취소되었어요", format!("{sender}의 선물 {product}, 취소되어 사용할 수 없어요."), "")
+        }
     };
     MessageText { title: title.to_owned(), body: text, link_label }
-}
-
-/// Returns the text for a recipient whose gift was withdrawn, so that its URL no longer works.
-pub(super) fn withdrawal_text(values: &TextValues, is_short: bool) -> MessageText {
-    let sender = sender_and_recipient(values).0;
-    let product = &values.product;
-    let body = if is_short {
-        format!("{sender}의 선물 {product}, 취소되어 사용할 수 없어요.")
-    } else {
-        format!("{sender}의 선물이 취소되었어요. 받으신 링크와 코드는 더 쓸 수 없어요.\n\n상품: {product}")
-    };
-    MessageText { title: "선물이 취소되었어요".to_owned(), body, link_label: "" }
 }
 
 /// Returns the names of the sender and the recipient with the honorific 님. A missing name becomes "someone" or "the

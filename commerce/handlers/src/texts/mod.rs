@@ -14,7 +14,7 @@ pub use templates::{TEMPLATE_FIELDS, TemplateConfig, Templates};
 pub(super) use values::TextValues;
 
 use proto::gift::v1::Channel;
-use proto::notification::v1::News;
+use proto::notification::v1::{News, Notice};
 use providers::address::Address;
 use providers::charset;
 use providers::message::Language;
@@ -25,6 +25,7 @@ const TITLE_SELLER_CHARS_MAX: usize = 20;
 
 /// The kind of a message: the event that it is about. It is not the subject line of an e-mail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
 pub enum Subject {
     /// To the recipient: the gift itself.
     Gift,
@@ -50,11 +51,13 @@ pub enum Subject {
     Declined,
     /// To the operators: a shop's terminal is locked.
     TerminalLocked,
+    /// To a former recipient: the link no longer works.
+    Withdrawn,
 }
 
 impl Subject {
     /// All subjects.
-    pub const ALL: [Subject; 12] = [
+    pub const ALL: [Subject; 13] = [
         Subject::Gift,
         Subject::Reserved,
         Subject::Sent,
@@ -67,6 +70,7 @@ impl Subject {
         Subject::Attention,
         Subject::Declined,
         Subject::TerminalLocked,
+        Subject::Withdrawn,
     ];
 
     /// Returns the name of the subject in the configuration file, such as `gift` or `expires_soon`.
@@ -84,15 +88,17 @@ impl Subject {
             Subject::Attention => "attention",
             Subject::Declined => "declined",
             Subject::TerminalLocked => "terminal_locked",
+            Subject::Withdrawn => "withdrawn",
         }
     }
 
     /// Returns the subject of a notification, or `None` if this build does not know its kind.
-    pub(super) fn from_notification_kind(news: News) -> Option<Self> {
-        Some(match news {
-            // A withdrawal, the notice that a link no longer works, arrives as `ExpiresSoon` with the flag
-            // `Notice::withdrawn`. See `render_withdrawal`.
-            News::Unspecified | News::Withdrawn => return None,
+    pub(super) fn of_notice(notice: &Notice) -> Option<Self> {
+        Some(match notice.news() {
+            News::Unspecified => return None,
+            News::Withdrawn => Subject::Withdrawn,
+            // The cluster sends a withdrawal as a kind that executors of every release know.
+            _ if notice.withdrawn => Subject::Withdrawn,
             News::Reserved => Subject::Reserved,
             News::Sent => Subject::Sent,
             News::Received => Subject::Received,
@@ -170,17 +176,6 @@ pub(super) fn render(subject: Subject, values: &TextValues, language: Language, 
         text.link_label = "";
     }
     text
-}
-
-/// Returns the text for a recipient whose link no longer works. It has no [`Subject`], because that released enum
-/// cannot grow.
-pub(super) fn render_withdrawal(values: &TextValues, language: Language, channel: Channel) -> MessageText {
-    let is_short = matches!(channel, Channel::Sms | Channel::Kakao);
-    let values = if is_short { values.shortened_for_sms(language) } else { values.clone() };
-    match language {
-        Language::Korean => ko::withdrawal_text(&values, is_short),
-        Language::English => en::withdrawal_text(&values, is_short),
-    }
 }
 
 fn non_empty_or<'a>(text: &'a str, otherwise: &'a str) -> &'a str {

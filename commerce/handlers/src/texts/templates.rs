@@ -88,7 +88,8 @@ impl Templates {
 /// Korean template appends an honorific to each name, so the Korean words must read well with one.
 fn default_value(field: &str, subject: Subject, language: Language) -> &'static str {
     // These messages go to the gift's current recipient. `Arrived` announces a gift that was transferred to them.
-    let greets_recipient = matches!(subject, Subject::Gift | Subject::Arrived | Subject::ExpiresSoon);
+    let greets_recipient =
+        matches!(subject, Subject::Gift | Subject::Arrived | Subject::ExpiresSoon | Subject::Withdrawn);
     let (korean, english) = match (field, greets_recipient) {
         ("recipient", true) | ("sender", false) => ("고객", "Customer"),
         ("recipient" | "sender", _) => ("익명", "Someone"),

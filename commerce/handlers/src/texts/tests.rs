@@ -157,12 +157,14 @@ fn operators_read_whether_a_gift_or_an_order_needs_review() {
 #[test]
 fn a_withdrawal_names_the_gift_and_fits_a_text_message() {
     for language in LANGUAGES {
-        let long = render_withdrawal(&TextValues::from_notice(&notice("김보신"), language), language, Channel::Email);
+        let long =
+            render(Subject::Withdrawn, &TextValues::from_notice(&notice("김보신"), language), language, Channel::Email);
         assert!(
             long.body.contains("김보신") && !long.body.contains("SOLAPI") && long.link_label.is_empty(),
             "{long:?}"
         );
-        let short = render_withdrawal(&TextValues::from_notice(&notice("가"), language), language, Channel::Sms);
+        let short =
+            render(Subject::Withdrawn, &TextValues::from_notice(&notice("가"), language), language, Channel::Sms);
         assert!(euc_kr_bytes(&short.body) <= 90, "{short:?}");
     }
 }
