@@ -2,8 +2,8 @@
 //! what the Raft log decided.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
+use std::{fmt, io};
 
 use prost::Message;
 use proto::v1::Receipt;
@@ -24,6 +24,8 @@ pub enum Error {
         endpoint: String,
         /// The transport's error message.
         message: String,
+        /// The cause, if it is known.
+        cause: Option<DisconnectCause>,
     },
     /// No response arrived in time, so the outcome is unknown. Retry with the same ids, or read the current state.
     #[error("no answer within {} ms", after.as_millis())]
@@ -92,9 +94,6 @@ pub enum DisconnectCause {
     /// Another node responded, and reported that the cluster cannot serve the call.
     ClusterOutage,
 }
-
-/// Precedes another node's report in the message of an [`Error::Disconnected`].
-pub(crate) const OUTAGE_REPORT_PREFIX: &str = "; another node reported: ";
 
 macro_rules! reasons {
     ($($name:ident $text:literal $doc:literal)*) => {
@@ -223,12 +222,10 @@ impl Error {
 
     /// Returns why there is no connection, if that is the error and its cause is known.
     pub fn disconnect_cause(&self) -> Option<DisconnectCause> {
-        // The released variant cannot gain a field, so its message carries the cause.
-        let Error::Disconnected { message, .. } = self else { return None };
-        if message.starts_with(HandshakeError::MESSAGE_PREFIX) {
-            return Some(DisconnectCause::TlsHandshake);
+        match self {
+            Error::Disconnected { cause, .. } => *cause,
+            _ => None,
         }
-        message.contains(OUTAGE_REPORT_PREFIX).then_some(DisconnectCause::ClusterOutage)
     }
 
     /// Returns the details, if the server rejected the call.
@@ -266,7 +263,7 @@ impl Error {
         if status.details().is_empty() && std::error::Error::source(status).is_some() {
             return match status.code() {
                 Code::Cancelled | Code::DeadlineExceeded if is_timeout(status) => Error::TimedOut { after: timeout },
-                _ => Error::Disconnected { endpoint: endpoint.to_owned(), message: root_cause(status) },
+                _ => disconnection(status, endpoint),
             };
         }
         let rpc_status = pb::Status::decode(status.details()).unwrap_or_default();
@@ -389,15 +386,18 @@ fn is_timeout(status: &Status) -> bool {
     false
 }
 
-/// Returns the innermost cause, such as "connection refused". The outer errors only report "transport error".
-fn root_cause(status: &Status) -> String {
-    let mut message = status.message().to_owned();
-    let mut cause = std::error::Error::source(status);
-    while let Some(error) = cause {
-        message = error.to_string();
-        cause = error.source();
+/// Returns the error for a status of the transport. It describes the innermost source, such as "connection refused",
+/// because the outer errors only report "transport error".
+fn disconnection(status: &Status, endpoint: &str) -> Error {
+    let mut innermost: &(dyn std::error::Error + 'static) = status;
+    while let Some(source) = innermost.source() {
+        innermost = source;
     }
-    message
+    // An `io::Error` does not return the error that it wraps as its source.
+    let wrapped = innermost.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+    let is_handshake = wrapped.is_some_and(|error| error.is::<HandshakeError>());
+    let cause = is_handshake.then_some(DisconnectCause::TlsHandshake);
+    Error::Disconnected { endpoint: endpoint.to_owned(), message: innermost.to_string(), cause }
 }
 
 /// Returns the error for an item without a response. Its outcome is unknown, as after a timeout.
@@ -405,6 +405,7 @@ pub(crate) fn unknown_item_outcome_error() -> Error {
     let error = Error::Disconnected {
         endpoint: "the server".to_owned(),
         message: "no result was received for this item".to_owned(),
+        cause: None,
     };
     assert_eq!(error.repeat(), Repeat::MaybeExecuted);
     error
@@ -438,9 +439,10 @@ mod tests {
     fn a_failed_handshake_is_the_cause_of_a_disconnection() {
         let refused = HandshakeError::Refused { name: "a".into(), reason: "expired".into() };
         for failure in [refused, HandshakeError::NoTls("closed".into())] {
-            let error = Error::Disconnected { endpoint: "a:1".into(), message: failure.to_string() };
+            let error = error(&Status::from_error(Box::new(io::Error::from(failure))));
             assert_eq!(error.disconnect_cause(), Some(DisconnectCause::TlsHandshake), "{error}");
         }
+        assert_eq!(error(&Status::from_error(Box::new(io::Error::other("TLS")))).disconnect_cause(), None);
     }
 
     fn error(status: &Status) -> Error {

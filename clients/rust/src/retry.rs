@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use crate::error::{Error, OUTAGE_REPORT_PREFIX, Reason, Repeat};
+use crate::error::{DisconnectCause, Error, Reason, Repeat};
 
 /// An exponential backoff with jitter and an upper bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -175,8 +175,9 @@ impl Attempts {
         match (error_for_all_attempts(self.unknown_outcome_error.as_ref(), last), &self.outage_message) {
             // Add what another node reported. Otherwise a lost partition or a full disk would look like a wrong
             // address.
-            (Error::Disconnected { endpoint, message }, Some(outage_message)) => {
-                Error::Disconnected { endpoint, message: format!("{message}{OUTAGE_REPORT_PREFIX}{outage_message}") }
+            (Error::Disconnected { endpoint, message, cause }, Some(outage_message)) => {
+                let message = format!("{message}; another node reported: {outage_message}");
+                Error::Disconnected { endpoint, message, cause: cause.or(Some(DisconnectCause::ClusterOutage)) }
             }
             // The deadline of the call cut this attempt short.
             (Error::TimedOut { after }, _) if self.attempt_count > 1 && after < self.policy.attempt => {
@@ -237,7 +238,7 @@ pub(crate) fn error_for_all_attempts(unknown: Option<&Error>, last: Error) -> Er
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::{DisconnectCause, Refusal};
+    use crate::error::Refusal;
     use std::collections::BTreeMap;
     use tonic::Code;
 
@@ -251,7 +252,7 @@ mod tests {
     }
 
     fn gone() -> Error {
-        Error::Disconnected { endpoint: "http://a".into(), message: "connection refused".into() }
+        Error::Disconnected { endpoint: "http://a".into(), message: "connection refused".into(), cause: None }
     }
 
     fn begun(repeatable: bool) -> Attempts {
@@ -377,7 +378,7 @@ mod tests {
 
     #[test]
     fn the_error_of_a_call_describes_all_its_attempts() {
-        let dead = Error::Disconnected { endpoint: "b:1".into(), message: "refused".into() };
+        let dead = Error::Disconnected { endpoint: "b:1".into(), message: "refused".into(), cause: None };
         for reason in [Reason::NoQuorum, Reason::DiskLow, Reason::ClockHeld] {
             let expected = format!("no connection to b:1: refused; another node reported: no ({})", reason.as_str());
             let rejection = refused(reason, None, Some(MS));

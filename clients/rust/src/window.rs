@@ -244,7 +244,7 @@ mod tests {
     }
 
     fn gone() -> Error {
-        Error::Disconnected { endpoint: "a".into(), message: "reset".into() }
+        Error::Disconnected { endpoint: "a".into(), message: "reset".into(), cause: None }
     }
 
     fn sent(window: &mut Window<u32>, now: Duration) -> Vec<u32> {

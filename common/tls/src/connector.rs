@@ -38,11 +38,6 @@ pub enum HandshakeError {
     },
 }
 
-impl HandshakeError {
-    /// The start of every message, which identifies this error after a transport has reduced it to text.
-    pub const MESSAGE_PREFIX: &str = "TLS";
-}
-
 impl From<HandshakeError> for io::Error {
     fn from(error: HandshakeError) -> io::Error {
         io::Error::new(io::ErrorKind::InvalidData, error)

@@ -141,7 +141,7 @@ mod tests {
     const S: Duration = Duration::from_secs(1);
 
     fn gone() -> Error {
-        Error::Disconnected { endpoint: "http://a:1".into(), message: "refused".into() }
+        Error::Disconnected { endpoint: "http://a:1".into(), message: "refused".into(), cause: None }
     }
 
     fn denied() -> Error {

@@ -40,6 +40,8 @@ async fn callers_are_verified_and_errors_are_explained() {
     for (builder, said) in refused {
         assert_mentions(status(builder).await.unwrap_err(), said);
     }
+    let untrusted = status(files.operator(&[("ca", Some(&other_ca))])).await.unwrap_err();
+    assert_eq!(untrusted.disconnect_cause(), Some(client::DisconnectCause::TlsHandshake));
 
     // A call that needs no API key needs no client certificate either. This check uses HTTP/1.1.
     let config = rustls::ClientConfig::builder_with_provider(tls::crypto_provider())

@@ -219,7 +219,7 @@ impl StreamDriver {
             Ok(Some(response)) => response,
             Ok(None) => {
                 let message = "the stream ended".to_owned();
-                return self.close(&Error::Disconnected { endpoint, message });
+                return self.close(&Error::Disconnected { endpoint, message, cause: None });
             }
             Err(status) => {
                 let attempt_timeout = self.client.policy.attempt;
@@ -230,7 +230,9 @@ impl StreamDriver {
         let result = match response.result {
             Some(schedule_stream_response::Result::Ok(ok)) => Ok(ok),
             Some(schedule_stream_response::Result::Error(error)) => Err(Error::from_item(&error)),
-            None => Err(Error::Disconnected { endpoint, message: "the response has no result".to_owned() }),
+            None => {
+                Err(Error::Disconnected { endpoint, message: "the response has no result".to_owned(), cause: None })
+            }
         };
         let now = self.client.monotonic_now();
         let rejection = result.as_ref().err();

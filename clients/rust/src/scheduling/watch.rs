@@ -92,7 +92,7 @@ impl Watch {
             // A node ends its streams when it shuts down. Fail over to another node.
             Ok(None) => {
                 let message = "the stream ended".to_owned();
-                Err((endpoint.clone(), Error::Disconnected { endpoint, message }))
+                Err((endpoint.clone(), Error::Disconnected { endpoint, message, cause: None }))
             }
             Err(status) => {
                 // The timeout is zero, because a stream has none.

@@ -425,8 +425,11 @@ impl World {
         if !self.nodes[number].up || self.nodes[number].halted.is_some() {
             // A node that is down refuses the connection. The caller sees that only if the network delivers the
             // refusal.
-            let error =
-                client::Error::Disconnected { endpoint: crate::world::endpoint(number), message: "refused".into() };
+            let error = client::Error::Disconnected {
+                endpoint: crate::world::endpoint(number),
+                message: "refused".into(),
+                cause: None,
+            };
             return self.answer_caller(number, call.caller, call.number, call.attempt, Err(error));
         }
         if matches!(call.ask, Rpc::Leaders) {

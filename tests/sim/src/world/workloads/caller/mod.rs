@@ -234,7 +234,7 @@ impl World {
         let answer = if self.nodes[node].up {
             answer
         } else {
-            Err(Error::Disconnected { endpoint: endpoint(node), message: "reset".into() })
+            Err(Error::Disconnected { endpoint: endpoint(node), message: "reset".into(), cause: None })
         };
         let to = self.caller_address(caller);
         self.send(node, to, || Event::Caller(caller, CallerEvent::Answer(call, attempt, answer.clone())));
