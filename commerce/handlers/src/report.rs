@@ -1,12 +1,13 @@
 //! Decodes the payloads of the server's triggers, and builds the outcomes of their handlers.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use client::{Error, Reason};
 use executor_runtime::{Delivery, Outcome};
 use prost::Message;
 use prost_types::Any;
-use providers::throttling::{is_throttling_error, with_throttled_prefix};
+use providers::TemporaryError;
 use tonic::Code;
 
 use super::origin;
@@ -71,8 +72,10 @@ pub(super) fn outcome_of_cluster_error(delivery: &Delivery, error: &Error) -> Ou
         // A retry would get the same error. An operator can fix any other error while the trigger waits, including a
         // node of another version.
         Some(Code::InvalidArgument | Code::NotFound) => Outcome::fail(error),
-        Some(Code::ResourceExhausted) => retry_or_throttle(delivery, error.retry_after(), with_throttled_prefix(error)),
-        _ => retry_or_throttle(delivery, error.retry_after(), error.to_string()),
+        Some(Code::ResourceExhausted) => {
+            retry_or_throttle(delivery, error.retry_after(), TemporaryError::throttled(error))
+        }
+        _ => retry_or_throttle(delivery, error.retry_after(), error.to_string().into()),
     }
 }
 
@@ -82,19 +85,19 @@ fn wait_for_operator(overdue: Duration) -> Duration {
     (overdue / 10).clamp(Duration::from_secs(10), Duration::from_secs(3_600))
 }
 
-/// Returns the outcome for a temporary failure: a retry, or a *throttle* if the error's text marks it as the other
-/// system's rate limit ([`is_throttling_error`]). Both run the job again later, but only the retry uses an attempt.
-/// `after` is the delay that the other system asks for, and can only lengthen the backoff.
-pub(super) fn retry_or_throttle(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
+/// Returns the outcome for a temporary failure: a retry, or a *throttle* if the other system's rate limit caused it. Both
+/// run the job again later, but only the retry uses an attempt. `after` is the delay that the other system asks for,
+/// and can only lengthen the backoff.
+pub(super) fn retry_or_throttle(delivery: &Delivery, after: Option<Duration>, error: TemporaryError) -> Outcome {
     match after {
-        _ if is_throttling_error(&error) => snooze_for_provider(delivery, after, &error),
+        _ if error.is_throttled => snooze_for_provider(delivery, after, error),
         Some(after) => delivery.retry_at_least(after, error),
         None => Outcome::retry(error),
     }
 }
 
 /// Returns the outcome for work that waits until a provider works again. Like a throttle, that uses no attempt.
-pub(super) fn snooze_for_provider(delivery: &Delivery, after: Option<Duration>, error: &str) -> Outcome {
+pub(super) fn snooze_for_provider(delivery: &Delivery, after: Option<Duration>, error: impl Display) -> Outcome {
     delivery.throttled(Some(after.unwrap_or_default().max(PROVIDER_WAIT_MIN)), error)
 }
 
@@ -180,15 +183,15 @@ mod tests {
         use proto::v1::{SnoozeCause, delivery_outcome::Outcome as Sent};
         let seconds = |delay: Option<prost_types::Duration>| delay.map_or(0, |delay| delay.seconds);
         for (after_s, error, expected) in [
-            (None, "down", ("backoff", 0)),
-            (Some(7), "down", ("at least", 7)),
-            (Some(7), "throttled: HTTP 429", ("throttled", 7)),
-            (Some(0), "throttled: HTTP 429", ("throttled", 1)),
-            (None, "throttled: HTTP 429", ("throttled", 1)),
+            (None, "down".into(), ("backoff", 0)),
+            (Some(7), "throttled: only its text".into(), ("at least", 7)),
+            (Some(7), TemporaryError::throttled("HTTP 429"), ("throttled", 7)),
+            (Some(0), TemporaryError::throttled("HTTP 429"), ("throttled", 1)),
+            (None, TemporaryError::throttled("HTTP 429"), ("throttled", 1)),
         ] {
             let delivery = Delivery::from_proto(proto::v1::Delivery::default());
             let sent =
-                match delivery.report(retry_or_throttle(&delivery, after_s.map(Duration::from_secs), error.into())) {
+                match delivery.report(retry_or_throttle(&delivery, after_s.map(Duration::from_secs), error.clone())) {
                     Sent::Retry(retry) => {
                         (if retry.at_least { "at least" } else { "backoff" }, seconds(retry.retry_after))
                     }

@@ -16,8 +16,8 @@
 //! (KakaoTalk and text messages), [`fcm`] (push notifications), [`smtp`] and [`slack`] implement the second.
 //!
 //! Among the shared parts, `endpoint` is the HTTP client, `address` has the addresses of recipients, and `charset` the
-//! character set of Korean text messages. `rate_limiter` paces calls, while `throttling` marks the error of a call that
-//! a rate limit rejected.
+//! character set of Korean text messages. `rate_limiter` paces calls, and a [`TemporaryError`] shows whether the
+//! provider's own rate limit rejected one.
 //!
 //! Items that are hidden from the documentation are public only for the handlers of commerce.
 
@@ -39,14 +39,14 @@ mod secret;
 pub mod slack;
 pub mod smtp;
 pub mod solapi;
+mod temporary_error;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
-pub mod throttling;
 pub mod toss;
 
 pub use endpoint::EndpointConfig;
 pub use secret::Secret;
+pub use temporary_error::TemporaryError;
 
 /// An invalid setting of an adapter.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::address::Address;
 pub use super::invalid_message::InvalidMessage;
-use super::throttling::{is_throttling_error, with_throttled_prefix};
+use crate::TemporaryError;
 
 /// A provider that delivers messages on one channel.
 pub trait MessageProvider: Send + Sync + 'static {
@@ -311,8 +311,8 @@ pub enum SendOutcome {
     Later {
         /// The delay that the provider asks for.
         after: Option<Duration>,
-        /// A description for operators.
-        error: String,
+        /// The cause.
+        error: TemporaryError,
     },
     /// The message may have been accepted. Call [`MessageProvider::query`] before sending it again.
     Unknown {
@@ -325,12 +325,12 @@ impl SendOutcome {
     /// Returns [`Later`](Self::Later) for a call that exceeded the provider's rate limit, as after HTTP 429. Such a
     /// call does not count against the limit of attempts.
     pub fn throttled(after: Option<Duration>, error: impl Display) -> Self {
-        SendOutcome::Later { after, error: with_throttled_prefix(error) }
+        SendOutcome::Later { after, error: TemporaryError::throttled(error) }
     }
 
     /// Returns whether this outcome was created by [`throttled`](Self::throttled).
     pub fn is_throttled(&self) -> bool {
-        matches!(self, SendOutcome::Later { error, .. } if is_throttling_error(error))
+        matches!(self, SendOutcome::Later { error, .. } if error.is_throttled)
     }
 }
 
@@ -348,8 +348,8 @@ pub enum FindOutcome {
     NotFound,
     /// The provider has no way to look up messages, or the lookup failed.
     CannotTell {
-        /// A description for operators.
-        reason: String,
+        /// The cause.
+        reason: TemporaryError,
     },
 }
 

@@ -18,8 +18,8 @@
 //! | `NotReached`, `Later` | not moved by this call | retry, no earlier than `after` |
 //! | `Unknown` | may have moved | call [`PaymentProvider::query`] until the state is known |
 //!
-//! If a call exceeded the provider's rate limit, the `error` of its `Later`, or of a query's `Unknown`, starts with
-//! `throttled: `. Such a call does not count against the limit of attempts.
+//! If a call exceeded the provider's rate limit, the `error` of its `Later`, or of a query's `Unknown`, is
+//! [`TemporaryError::throttled`]. Such a call does not count against the limit of attempts.
 //!
 //! A provider replays its first response to an idempotency key for days, errors included. So a retry after a stored
 //! error needs a new key. But after `Unknown` the first request may still be in flight, whatever a query shows:
@@ -34,7 +34,7 @@ use std::time::{Duration, SystemTime};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use super::throttling::is_throttling_error;
+use crate::TemporaryError;
 
 /// A provider that captures and refunds payments. Its methods never retry. If the future of a call is dropped, treat
 /// the outcome as `Unknown`.
@@ -70,7 +70,7 @@ pub trait PaymentProvider: Send + Sync + 'static {
     fn refund(&self, request: Cancel, tax_free_won: u64) -> BoxFuture<'static, RefundResponse> {
         let _ = tax_free_won;
         let response = |outcome: CancelOutcome| {
-            let is_stored = matches!(&outcome, CancelOutcome::Later { error, .. } if !is_throttling_error(error));
+            let is_stored = matches!(&outcome, CancelOutcome::Later { error, .. } if !error.is_throttled);
             RefundResponse::new(outcome, is_stored)
         };
         self.cancel(request).map(response).boxed()
@@ -202,8 +202,8 @@ pub enum ConfirmOutcome {
     Later {
         /// The minimum delay before a retry, if the provider gives one.
         after: Option<Duration>,
-        /// A description for operators.
-        error: String,
+        /// The cause.
+        error: TemporaryError,
     },
     /// The payment may have been captured. Find out with [`PaymentProvider::query`].
     Unknown {
@@ -241,8 +241,8 @@ pub enum QueryOutcome {
     NotFound,
     /// The query failed.
     Unknown {
-        /// A description for operators.
-        error: String,
+        /// The cause.
+        error: TemporaryError,
     },
 }
 
@@ -270,8 +270,8 @@ pub enum CancelOutcome {
     Later {
         /// The minimum delay before a retry, if the provider gives one.
         after: Option<Duration>,
-        /// A description for operators.
-        error: String,
+        /// The cause.
+        error: TemporaryError,
     },
     /// The refund may have been made. Find out with [`PaymentProvider::query`].
     Unknown {

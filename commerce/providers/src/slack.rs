@@ -115,7 +115,7 @@ impl Slack {
                 }
                 interpret_response(&response, message)
             }
-            Err(NoResponse::NotReached(error)) => SendOutcome::Later { after: None, error: redact_url(error) },
+            Err(NoResponse::NotReached(error)) => SendOutcome::Later { after: None, error: redact_url(error).into() },
             Err(NoResponse::MayHaveArrived(error)) => SendOutcome::Unknown { error: redact_url(error) },
         }
     }
@@ -145,7 +145,7 @@ impl MessageProvider for Slack {
     }
 
     fn query<'a>(&'a self, _: &'a str, _: &'a Address, _: SystemTime) -> BoxFuture<'a, FindOutcome> {
-        Box::pin(async { FindOutcome::CannotTell { reason: "a Slack webhook cannot look up messages".to_owned() } })
+        Box::pin(async { FindOutcome::CannotTell { reason: "a Slack webhook cannot look up messages".into() } })
     }
 
     /// Treats every error that is not about the text as one about the webhook: it was revoked, or its channel is gone.
@@ -183,7 +183,7 @@ fn interpret_response(response: &HttpResponse, message: &Message) -> SendOutcome
         // Slack returns no message id, so the hash of the idempotency key serves as one.
         200 if text == "ok" => SendOutcome::Accepted { provider_id: tag(&message.idempotency_key) },
         429 => SendOutcome::throttled(after, error),
-        408 | 425 => SendOutcome::Later { after, error },
+        408 | 425 => SendOutcome::Later { after, error: error.into() },
         400..=499 => {
             let code = if is_error_code { text.clone() } else { format!("HTTP {status}") };
             SendOutcome::Rejected { code, message: text }
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn responses_are_classified() {
         let seven = Some(Duration::from_secs(7));
-        let later = |after| SendOutcome::Later { after, error: String::new() };
+        let later = |after| SendOutcome::Later { after, error: Default::default() };
         let rejected = |code: &str| SendOutcome::Rejected { code: code.into(), message: String::new() };
         let unknown = || SendOutcome::Unknown { error: String::new() };
         for (status, after, body, expected) in [

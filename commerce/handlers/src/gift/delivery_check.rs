@@ -29,7 +29,7 @@ pub(super) async fn check(
     work: SendWork,
 ) -> Outcome {
     let Some(provider) = messengers.provider_for_lookup(work.channel()) else {
-        let reason = format!("this executor has no provider for {:?}", work.channel());
+        let reason = format!("this executor has no provider for {:?}", work.channel()).into();
         return outcome_of_status(delivery, work, FindOutcome::CannotTell { reason }.into());
     };
     let mut status = provider.delivery_status(&work.provider_id).await;

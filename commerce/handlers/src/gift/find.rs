@@ -9,6 +9,7 @@ use client::Client;
 use executor_runtime::internal::time_or_epoch;
 use executor_runtime::{Delivery, Outcome};
 use proto::gift::v1::{Channel, GetLinkRequest, SendFound, SendWork, send_found::Kind};
+use providers::TemporaryError;
 use providers::message::FindOutcome;
 
 use super::{delivery_check, turns};
@@ -67,7 +68,7 @@ impl FindGift {
         let report_finding = |kind: Kind, provider_id| {
             SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id, account: false }.to_outcome()
         };
-        let retry_until = |attempts_max: u32, error: String| match delivery.attempt() < attempts_max {
+        let retry_until = |attempts_max: u32, error: TemporaryError| match delivery.attempt() < attempts_max {
             true => Err(report::retry_or_throttle(&delivery, None, error)),
             false => Ok(report_finding(Kind::Unspecified, String::new())),
         };
@@ -80,7 +81,7 @@ impl FindGift {
         let provider = self.messengers.provider_for_lookup(last_attempt.channel());
         let (Some(provider), Some(to)) = (provider, recipient::address(&recipient, last_attempt.channel())) else {
             let error = format!("this executor has no provider or no address for {:?}", last_attempt.channel());
-            return retry_until(ATTEMPTS_WITHOUT_PROVIDER_MAX, error);
+            return retry_until(ATTEMPTS_WITHOUT_PROVIDER_MAX, error.into());
         };
         let first_turn_at = time_or_epoch(last_attempt.begun);
         // The cluster may have granted another turn to send long after the first one, so the listing delay counts from

@@ -94,7 +94,7 @@ impl LostSendFinder {
             {
                 FindOutcome::NotFound | FindOutcome::Found { delivered: Some(false), .. } => {}
                 FindOutcome::Found { provider_id, .. } => return Ok(Some((channel, provider_id))),
-                FindOutcome::CannotTell { reason } => return Err(reason),
+                FindOutcome::CannotTell { reason } => return Err(reason.to_string()),
             }
         }
         Ok(None)

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use executor_runtime::{Delivery, Outcome};
 use proto::gift::v1::Channel;
+use providers::TemporaryError;
 use providers::fcm;
-use providers::throttling::{with_throttled_prefix, without_throttled_prefix};
 
 use crate::report;
 
@@ -59,7 +59,7 @@ impl ChannelFailures {
 
     /// Records that a rate limit ended this delivery.
     pub(super) fn record_throttle(&mut self, channel: Channel, retry_after: Option<Duration>, error: &str) {
-        self.record_temporary_failure(channel, retry_after, without_throttled_prefix(error));
+        self.record_temporary_failure(channel, retry_after, error);
         self.is_throttled = true;
     }
 
@@ -83,10 +83,9 @@ impl ChannelFailures {
             delivery.mark_no_effect();
         }
         let error = if self.is_throttled {
-            // A marker in the error text makes this a throttle, which uses no attempt.
-            with_throttled_prefix(error_list)
+            TemporaryError::throttled(error_list)
         } else {
-            format!("no channel accepted it: {error_list}")
+            format!("no channel accepted it: {error_list}").into()
         };
         report::retry_or_throttle(delivery, self.retry_after, error)
     }

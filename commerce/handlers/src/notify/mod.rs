@@ -300,7 +300,6 @@ impl Notify {
         // `Unregistered` means that the address does not exist, and `Later` that nothing was sent and a retry may
         // succeed.
         let outcome = provider.send(&candidate.message, &|| interrupt_guard.defer_stop_during_call()).await;
-        let is_throttled = outcome.is_throttled();
         if let SendOutcome::Rejected { code, .. } = &outcome {
             self.alarm.raise_if_seller_must_act(delivery, provider, code);
         }
@@ -312,12 +311,12 @@ impl Notify {
             }
             SendOutcome::Rejected { code, message } => failures.record_rejection(channel, &format!("{code} {message}")),
             SendOutcome::Unregistered => failures.record_rejection(channel, "UNREGISTERED"),
-            SendOutcome::Later { after, error } if is_throttled => {
-                failures.record_throttle(channel, after, &error);
+            SendOutcome::Later { after, error } if error.is_throttled => {
+                failures.record_throttle(channel, after, &error.message);
                 return ChannelResult::Stop;
             }
             SendOutcome::Later { after, error } => {
-                failures.record_temporary_failure(channel, after, &error);
+                failures.record_temporary_failure(channel, after, &error.message);
                 if candidate.is_at_most_once() && relies_on_deduplication {
                     return ChannelResult::Stop;
                 }
@@ -353,7 +352,7 @@ impl Notify {
             FindOutcome::CannotTell { reason } if !provider.supports_lookup() => {
                 let id = delivery.id();
                 let provider = provider.name();
-                tracing::warn!(id, provider, error, reason, "a notification has an unknown outcome and counts as sent");
+                tracing::warn!(id, provider, error, %reason, "a notification with an unknown outcome counts as sent");
                 ChannelResult::Sent(*channel, String::new())
             }
             // The message may not be listed yet. The next delivery searches again before it sends.

@@ -7,7 +7,6 @@ use executor_runtime::Delivery;
 use futures::future::join_all;
 use proto::notification::v1::LostPeriod;
 use providers::message::{FindOutcome, Search};
-use providers::throttling::is_throttling_error;
 use tokio::time::Instant;
 
 use super::failures::ChannelFailures;
@@ -80,9 +79,9 @@ fn result_of_searches(
             FindOutcome::Found { provider_id, .. } => return ChannelResult::Sent(candidate.channel, provider_id),
             FindOutcome::CannotTell { reason } if candidate.provider.supports_lookup() => {
                 // `None`: no particular retry delay is requested.
-                match is_throttling_error(&reason) {
-                    true => failures.record_throttle(candidate.channel, None, &reason),
-                    false => failures.record_unknown_outcome(candidate.channel, None, &reason),
+                match reason.is_throttled {
+                    true => failures.record_throttle(candidate.channel, None, &reason.message),
+                    false => failures.record_unknown_outcome(candidate.channel, None, &reason.message),
                 }
                 result = ChannelResult::Stop;
             }

@@ -4,8 +4,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use executor_runtime::{Delivery, Outcome};
 use proto::payment::v1::{PayWork, PaymentOutcome, payment_outcome::Kind};
+use providers::TemporaryError;
 use providers::payment::{CaptureResponse, Captured, Confirm, ConfirmOutcome, PaymentProvider};
-use providers::throttling::is_throttling_error;
 
 use crate::metrics;
 
@@ -81,7 +81,9 @@ fn outcome_of_response(
         }
         ConfirmOutcome::Declined { code, message } => (Kind::Declined, payments::format_error(&code, &message)),
         // `Later`: the provider is busy or throttles. `after` is the delay that it asks for.
-        ConfirmOutcome::Later { after: Some(after), error } if after > CAPTURE_WINDOW => (Kind::Unknown, error),
+        ConfirmOutcome::Later { after: Some(after), error } if after > CAPTURE_WINDOW => {
+            (Kind::Unknown, error.to_string())
+        }
         ConfirmOutcome::Later { after, error } => return retry_confirmation(delivery, after, error),
         // An earlier delivery, even one with the same attempt number, may have reached the provider and captured the
         // payment. After `NOT_REACHED`, nothing would ever query it.
@@ -99,10 +101,10 @@ fn outcome_of_response(
 }
 
 /// Like [`report::retry_or_throttle`], but a throttle uses an attempt once the payment can no longer be captured.
-fn retry_confirmation(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
+fn retry_confirmation(delivery: &Delivery, after: Option<Duration>, error: TemporaryError) -> Outcome {
     match after {
-        _ if is_throttling_error(&error) && !payments::is_past_capture_window(delivery) => {
-            report::snooze_for_provider(delivery, after, &error)
+        _ if error.is_throttled && !payments::is_past_capture_window(delivery) => {
+            report::snooze_for_provider(delivery, after, error)
         }
         Some(after) => delivery.retry_at_least(after, error),
         None => Outcome::retry(error),

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use executor_runtime::{Delivery, Outcome};
 use proto::payment::v1::{PayWork, PaymentOutcome, payment_outcome::Kind};
+use providers::TemporaryError;
 use providers::payment::{Balance, Cancel, Captured, PaymentProvider, QueryOutcome};
-use providers::throttling::{is_throttling_error, with_throttled_prefix};
 
 use super::confirm::captured_report;
 use super::payments::{self, PaymentJobKind, Payments};
@@ -144,16 +144,18 @@ fn outcome_of_response(
             None => (Kind::Declined, "the provider does not know the payment".to_owned()),
         },
         // The payment has waited too long for a result, so even a throttle is now reported as a failed query.
-        QueryOutcome::Unknown { error } if payments::is_past_capture_window(delivery) => (Kind::Unknown, error),
-        QueryOutcome::Unknown { error } if is_throttling_error(&error) => {
+        QueryOutcome::Unknown { error } if payments::is_past_capture_window(delivery) => {
+            (Kind::Unknown, error.to_string())
+        }
+        QueryOutcome::Unknown { error } if error.is_throttled => {
             return report::retry_or_throttle(delivery, response.retry_after, error);
         }
         // The provider asks for a delay, which a report cannot carry. So the error is treated as a throttle, which uses
         // no attempt.
         QueryOutcome::Unknown { error } if response.retry_after.is_some() => {
-            return report::retry_or_throttle(delivery, response.retry_after, with_throttled_prefix(error));
+            return report::retry_or_throttle(delivery, response.retry_after, TemporaryError::throttled(error));
         }
-        QueryOutcome::Unknown { error } => (Kind::Unknown, error),
+        QueryOutcome::Unknown { error } => (Kind::Unknown, error.to_string()),
     };
     PaymentOutcome { payment, kind: kind.into(), error: report::truncate_error(error), ..Default::default() }
         .to_outcome()

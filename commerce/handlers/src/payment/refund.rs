@@ -58,7 +58,7 @@ impl RefundPayment {
             CancelOutcome::Unknown { error } => {
                 // The refund may have been made although its response was lost. The `?` then reports `DONE`.
                 amount_to_refund(&work, &delivery, &provider.query_balance(work.payment_key.clone()).await)?;
-                Ok(report::retry_or_throttle(&delivery, response.retry_after, error))
+                Ok(report::retry_or_throttle(&delivery, response.retry_after, error.into()))
             }
         }
     }

@@ -61,7 +61,7 @@ impl RefundPart {
         Ok(if needs_review {
             refund_refused_outcome(&work, error)
         } else {
-            report::retry_or_throttle(&delivery, response.retry_after, error)
+            report::retry_or_throttle(&delivery, response.retry_after, error.into())
         })
     }
 

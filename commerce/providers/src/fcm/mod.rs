@@ -107,7 +107,7 @@ impl Fcm {
                 }
                 outcome
             }
-            Err(NoResponse::NotReached(error)) => SendOutcome::Later { after: None, error },
+            Err(NoResponse::NotReached(error)) => SendOutcome::Later { after: None, error: error.into() },
             Err(NoResponse::MayHaveArrived(error)) => SendOutcome::Unknown { error },
         }
     }
@@ -132,7 +132,7 @@ impl MessageProvider for Fcm {
 
     fn query<'a>(&'a self, _: &'a str, _: &'a Address, _: SystemTime) -> BoxFuture<'a, FindOutcome> {
         let reason = "FCM cannot look up messages; a duplicate replaces the original on the device";
-        Box::pin(async move { FindOutcome::CannotTell { reason: reason.to_owned() } })
+        Box::pin(async move { FindOutcome::CannotTell { reason: reason.into() } })
     }
 
     /// Returns whether a rejection is caused by the sender's account or credentials, rather than by one message.
@@ -235,11 +235,11 @@ fn interpret_response(response: &HttpResponse, to: &Address) -> SendOutcome {
     match (status, error_detail.code()) {
         (404, Some("UNREGISTERED")) => SendOutcome::Unregistered,
         (429, _) => SendOutcome::throttled(after.or(Some(DEFAULT_WAIT_AFTER_429)), error),
-        (408 | 425, _) => SendOutcome::Later { after, error },
-        (503, Some("UNAVAILABLE")) => SendOutcome::Later { after, error },
+        (408 | 425, _) => SendOutcome::Later { after, error: error.into() },
+        (503, Some("UNAVAILABLE")) => SendOutcome::Later { after, error: error.into() },
         // The APNs certificate or the web push key is invalid, so a new token would not help.
         (401, Some("THIRD_PARTY_AUTH_ERROR")) => rejected("THIRD_PARTY_AUTH_ERROR"),
-        (401, _) => SendOutcome::Later { after, error },
+        (401, _) => SendOutcome::Later { after, error: error.into() },
         (400..=499, code) => rejected(code.unwrap_or(&format!("HTTP {status}"))),
         _ => SendOutcome::Unknown { error },
     }
@@ -289,7 +289,7 @@ mod tests {
             )
         };
         let seven = Some(Duration::from_secs(7));
-        let later = |after| SendOutcome::Later { after, error: String::new() };
+        let later = |after| SendOutcome::Later { after, error: Default::default() };
         let rejected = |code: &str| SendOutcome::Rejected { code: code.into(), message: String::new() };
         let unknown = || SendOutcome::Unknown { error: String::new() };
         let accepted = SendOutcome::Accepted { provider_id: "projects/p/messages/1".into() };

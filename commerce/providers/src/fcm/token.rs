@@ -17,8 +17,8 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::Error;
+use crate::TemporaryError;
 use crate::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
-use crate::throttling::with_throttled_prefix;
 
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
 const GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
@@ -120,7 +120,7 @@ pub(super) enum TokenError {
     /// The account or its key was rejected.
     Refused { code: String, message: String },
     /// The token service is unreachable or temporarily unavailable.
-    Unavailable { retry_after: Option<Duration>, error: String },
+    Unavailable { retry_after: Option<Duration>, error: TemporaryError },
 }
 
 /// A cache of the current token. One call fetches a new token while the others wait.
@@ -176,7 +176,7 @@ impl TokenCache {
     }
 
     async fn fetch(&self) -> Result<(Token, Duration), TokenError> {
-        let unavailable = |error| TokenError::Unavailable { retry_after: None, error };
+        let unavailable = |error: String| TokenError::Unavailable { retry_after: None, error: error.into() };
         let assertion = self.account.sign_assertion(SystemTime::now()).map_err(unavailable)?;
         // Only the colons in these two values need form encoding.
         let body = format!("grant_type={}&assertion={assertion}", GRANT_TYPE.replace(':', "%3A"));
@@ -220,10 +220,11 @@ fn interpret_response(response: &HttpResponse) -> Result<(Token, Duration), Toke
         }),
         429 => Err(TokenError::Unavailable {
             retry_after: retry_after.or(Some(super::DEFAULT_WAIT_AFTER_429)),
-            // The prefix keeps this failure from counting against the limit of attempts.
-            error: with_throttled_prefix(format!("no token: HTTP {status}")),
+            error: TemporaryError::throttled(format!("no token: HTTP {status}")),
         }),
-        _ => Err(TokenError::Unavailable { retry_after: *retry_after, error: format!("no token: HTTP {status}") }),
+        _ => {
+            Err(TokenError::Unavailable { retry_after: *retry_after, error: format!("no token: HTTP {status}").into() })
+        }
     }
 }
 

@@ -244,7 +244,7 @@ impl MessageProvider for Smtp {
     }
 
     fn query<'a>(&'a self, _: &'a str, _: &'a Address, _: SystemTime) -> BoxFuture<'a, FindOutcome> {
-        Box::pin(async { FindOutcome::CannotTell { reason: "SMTP cannot look up messages".to_owned() } })
+        Box::pin(async { FindOutcome::CannotTell { reason: "SMTP cannot look up messages".into() } })
     }
 
     fn is_about_account(&self, code: &str) -> bool {

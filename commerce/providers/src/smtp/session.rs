@@ -99,11 +99,11 @@ pub(super) fn failure_outcome(failure: SessionError, to: &Address) -> SendOutcom
             let after = is_greylisted(stage, code, &text).then_some(GREYLIST_RETRY_AFTER);
             // 454 is a temporary failure of authentication or TLS.
             let after = after.or((code == 454 || mentions_account(&text)).then_some(ACCOUNT_RETRY_AFTER));
-            SendOutcome::Later { after, error: format!("{}: {code} {text}", stage.name()) }
+            SendOutcome::Later { after, error: format!("{}: {code} {text}", stage.name()).into() }
         }
         // The relay may have accepted the message, and only its reply was lost.
         None if stage == SessionStage::Content => SendOutcome::Unknown { error: format!("{}: {text}", stage.name()) },
-        None => SendOutcome::Later { after: None, error: format!("{}: {text}", stage.name()) },
+        None => SendOutcome::Later { after: None, error: format!("{}: {text}", stage.name()).into() },
     }
 }
 
@@ -168,9 +168,9 @@ mod tests {
     fn failures_are_classified_by_stage_and_code() {
         let to = Address::email("kim@example.com").expect("an address");
         let rejected = |code: &str| SendOutcome::Rejected { code: code.into(), message: String::new() };
-        let later = || SendOutcome::Later { after: None, error: String::new() };
-        let greylisted = || SendOutcome::Later { after: Some(GREYLIST_RETRY_AFTER), error: String::new() };
-        let throttled = || SendOutcome::Later { after: Some(ACCOUNT_RETRY_AFTER), error: String::new() };
+        let later = || SendOutcome::Later { after: None, error: Default::default() };
+        let greylisted = || SendOutcome::Later { after: Some(GREYLIST_RETRY_AFTER), error: Default::default() };
+        let throttled = || SendOutcome::Later { after: Some(ACCOUNT_RETRY_AFTER), error: Default::default() };
         let unknown = || SendOutcome::Unknown { error: String::new() };
         for (stage, code, text, expected) in [
             (SessionStage::Connect, None, "refused", later()),
@@ -235,7 +235,7 @@ mod tests {
                     assert!(!message.contains("kim@"), "{message}");
                     rejected(&code)
                 }
-                SendOutcome::Later { after, .. } => SendOutcome::Later { after, error: String::new() },
+                SendOutcome::Later { after, .. } => SendOutcome::Later { after, error: Default::default() },
                 SendOutcome::Unknown { .. } => unknown(),
                 other => other,
             };

@@ -107,14 +107,14 @@ impl Solapi {
         // One recipient may get two gifts in the same batch.
         let body = SendManyRequest { messages, allow_duplicates: true, show_message_list: true };
         // `Later`: the messages were certainly not accepted. `after: None`: SOLAPI has asked for no particular delay.
-        let retry_later = |error| SendOutcome::Later { after: None, error };
+        let retry_later = |error: String| SendOutcome::Later { after: None, error: error.into() };
         let authorization = self.new_authorization_header().map_err(retry_later)?;
         let body = serde_json::to_vec(&body).map_err(|error| retry_later(error.to_string()))?;
         let endpoint = &self.0.endpoint;
         let request = endpoint.post(&["messages", "v4", "send-many", "detail"]).header("authorization", authorization);
         let request = request.header("content-type", "application/json").body(body);
         endpoint.send(request).await.map_err(|error| match error {
-            NoResponse::NotReached(error) => SendOutcome::Later { after: None, error },
+            NoResponse::NotReached(error) => SendOutcome::Later { after: None, error: error.into() },
             NoResponse::MayHaveArrived(error) => SendOutcome::Unknown { error },
         })
     }

@@ -18,6 +18,7 @@ use super::list::{self, ListedMessage, MessageStatus, Page, Tag};
 use super::search_queue::PAGE_SIZE;
 use super::status::DeliveryState;
 use super::status_lookup::{IDS_PER_LOOKUP_MAX, found_status, status_of_replaced};
+use crate::TemporaryError;
 use crate::address::Address;
 use crate::message::DeliveryStatus;
 
@@ -101,7 +102,7 @@ impl Solapi {
         join_all(reads.choose_groups(lookup).into_iter().map(read_and_answer)).await;
     }
 
-    async fn read_group(&self, group_id: &str) -> Result<Page, String> {
+    async fn read_group(&self, group_id: &str) -> Result<Page, TemporaryError> {
         let mut group = Page::default();
         for _ in 0..PAGES_MAX {
             let mut query = vec![("groupId", group_id), ("limit", PAGE_SIZE)];

@@ -30,6 +30,7 @@ use tokio::time::Instant;
 
 use super::list::{ListedMessage, Page, Tag};
 use super::status::DeliveryState;
+use crate::TemporaryError;
 
 /// The maximum number of messages in an index, which then takes about 100 MB.
 const MESSAGES_MAX: usize = 500_000;
@@ -214,7 +215,7 @@ impl TagIndex {
         page: &Page,
         now: Instant,
         searches: impl Iterator<Item = &'a TagSearch>,
-    ) -> Result<(), String> {
+    ) -> Result<(), TemporaryError> {
         let Some(mut pass) = self.current_pass.take() else { return Ok(()) };
         if self.capacity_left == 0 && self.tag_filter.is_none() {
             self.keep_only_tags_of(searches);
@@ -227,7 +228,7 @@ impl TagIndex {
         pass.coverage_when_done.provider_time = pass.coverage_when_done.provider_time.max(provider_time);
         match &page.next_key {
             None => self.coverage = Some(pass.coverage_when_done),
-            key if *key == pass.next_page_key => return Err("the message list repeats a page".to_owned()),
+            key if *key == pass.next_page_key => return Err("the message list repeats a page".into()),
             key => {
                 self.current_pass =
                     Some(ListPass { next_page_key: key.clone(), pages_read: pass.pages_read + 1, ..pass })

@@ -20,10 +20,10 @@ use super::status::{
     DeliveryState, QUEUED_STATUS_CODE, delivery_state_of, is_account_or_server_error, is_kakao_failure,
     was_accepted_for_sending,
 };
+use crate::TemporaryError;
 use crate::address::Address;
 use crate::endpoint::HttpResponse;
 use crate::message::sanitize_provider_text;
-use crate::throttling::with_throttled_prefix;
 
 /// A [`tag`](crate::message::tag), the hash of a message's idempotency key, as a number.
 pub(super) type Tag = u128;
@@ -219,11 +219,11 @@ pub(super) fn combined_status(listed: Vec<ListedMessage>) -> Option<(String, Del
 }
 
 /// Parses the response to a list request. The address `to` is redacted from an error's text.
-pub(super) fn parse_page(response: &HttpResponse, to: &Address) -> Result<Page, String> {
+pub(super) fn parse_page(response: &HttpResponse, to: &Address) -> Result<Page, TemporaryError> {
     if response.status != 200 {
         let text = sanitize_provider_text(&String::from_utf8_lossy(&response.body), to);
         let error = format!("HTTP {}: {text}", response.status);
-        return Err(if response.status == 429 { with_throttled_prefix(error) } else { error });
+        return Err(TemporaryError::from_http_status(response.status, error));
     }
     let mut page: Page =
         serde_json::from_slice(&response.body).map_err(|error| format!("unreadable message list: {error}"))?;
@@ -259,12 +259,9 @@ mod tests {
         assert_eq!(search_list(&[untyped], 0xa), Some(("M0".into(), None)));
         assert!(
             parse_page(&http_response(500, None, "to 010-1234-5678"), &recipient())
-                .is_err_and(|error| error == "HTTP 500: to (address)")
+                .is_err_and(|error| error == "HTTP 500: to (address)".into())
         );
-        assert!(
-            parse_page(&http_response(429, None, ""), &recipient())
-                .is_err_and(|error| error.starts_with("throttled: "))
-        );
+        assert!(parse_page(&http_response(429, None, ""), &recipient()).is_err_and(|error| error.is_throttled));
         assert!(parse_page(&http_response(200, None, "[]"), &recipient()).is_err());
     }
 

@@ -52,10 +52,10 @@ fn error_outcome(response: &HttpResponse, to: &Address) -> SendOutcome {
     };
     match status {
         // The request was not processed, so a retry cannot send a duplicate. It gets a new signature.
-        408 | 425 => SendOutcome::Later { after: retry_after, error },
+        408 | 425 => SendOutcome::Later { after: retry_after, error: error.into() },
         429 => SendOutcome::throttled(retry_after, error),
         403 if matches!(error_body.error_code.as_deref(), Some("RequestTimeTooSkewed" | "DuplicatedSignature")) => {
-            SendOutcome::Later { after: retry_after, error }
+            SendOutcome::Later { after: retry_after, error: error.into() }
         }
         400..=499 => SendOutcome::Rejected { code: code(), message: text },
         // A proxy responded, or the server failed while it processed the request.
@@ -89,7 +89,7 @@ fn status_outcome(
             SendOutcome::Unknown { error: format!("{code}: {text}") }
         }
         DeliveryState::Failed if is_server_error(code) => {
-            SendOutcome::Later { after: retry_after, error: format!("{code}: {text}") }
+            SendOutcome::Later { after: retry_after, error: format!("{code}: {text}").into() }
         }
         DeliveryState::Failed => SendOutcome::Rejected { code: code.to_owned(), message: text },
         // `provider_id` is SOLAPI's id of the message.

@@ -21,8 +21,8 @@ use super::Solapi;
 use super::index::{ListPass, TagIndex, TagSearch};
 use super::limits::ReadPurpose;
 use super::list::{self, ListedMessage, Page};
+use crate::TemporaryError;
 use crate::address::Address;
-use crate::throttling::is_throttling_error;
 
 /// The number of messages per page of the list.
 pub(super) const PAGE_SIZE: &str = "500";
@@ -41,7 +41,7 @@ const PAGE_TRIES_MAX: u32 = 3;
 /// The lifetime of an index. It limits how outdated the status of a message can be.
 const INDEX_LIFETIME: Duration = Duration::from_secs(1_200);
 
-type SearchResult = Result<Vec<ListedMessage>, String>;
+type SearchResult = Result<Vec<ListedMessage>, TemporaryError>;
 
 /// The waiting searches with one [`ReadPurpose`], and their index.
 #[derive(Debug)]
@@ -179,7 +179,7 @@ impl QueueState {
         self.index_expires_at.get_or_insert(now + INDEX_LIFETIME);
     }
 
-    fn add_page(&mut self, page: Result<Page, String>, now: Instant) {
+    fn add_page(&mut self, page: Result<Page, TemporaryError>, now: Instant) {
         let searches = self.waiting.iter().map(|waiter| &waiter.search);
         if let Err(reason) = page.and_then(|page| self.index.add_page(&page, now, searches)) {
             self.index.abort_pass();
@@ -222,7 +222,7 @@ impl Solapi {
         } else {
             tokio::spawn(self.clone().serve_searches(purpose));
         }
-        result.await.unwrap_or_else(|_| Err("the search was cut off".to_owned()))
+        result.await.unwrap_or_else(|_| Err("the search was cut off".into()))
     }
 
     /// Serves searches until none waits and the index has expired.
@@ -241,7 +241,8 @@ impl Solapi {
                         let found =
                             index.as_ref().map_err(Clone::clone).map(|index| index.lookup_if_conclusive(&search));
                         // A complete pass answers every search for which it began.
-                        let _ = reply.send(found.and_then(|found| found.ok_or("the list is incomplete".to_owned())));
+                        let _ =
+                            reply.send(found.and_then(|found| found.ok_or_else(|| "the list is incomplete".into())));
                     }
                 }
                 NextRead::Wait(until) => {
@@ -252,10 +253,10 @@ impl Solapi {
         }
     }
 
-    async fn fetch_page_with_retries(&self, purpose: ReadPurpose, pass: &ListPass) -> Result<Page, String> {
+    async fn fetch_page_with_retries(&self, purpose: ReadPurpose, pass: &ListPass) -> Result<Page, TemporaryError> {
         for _ in 1..PAGE_TRIES_MAX {
             match self.fetch_page(purpose, pass, None).await {
-                Err(reason) if !is_throttling_error(&reason) => {}
+                Err(reason) if !reason.is_throttled => {}
                 page => return page,
             }
         }
@@ -263,7 +264,11 @@ impl Solapi {
     }
 
     /// Reads the messages to the number of these searches, until all of them have an answer.
-    async fn read_by_number(&self, purpose: ReadPurpose, waiters: &[WaitingSearch]) -> Result<TagIndex, String> {
+    async fn read_by_number(
+        &self,
+        purpose: ReadPurpose,
+        waiters: &[WaitingSearch],
+    ) -> Result<TagIndex, TemporaryError> {
         let searches: Vec<&TagSearch> = waiters.iter().map(|waiter| &waiter.search).collect();
         // The listing delay can start at zero: `begin_pass` raises it to that of the searches.
         let mut index = TagIndex::new(Duration::ZERO);
@@ -288,7 +293,7 @@ impl Solapi {
         purpose: ReadPurpose,
         pass: &ListPass,
         recipient_filter: Option<&WaitingSearch>,
-    ) -> Result<Page, String> {
+    ) -> Result<Page, TemporaryError> {
         let from = format_rfc3339(pass.created_from);
         let until = format_rfc3339(pass.created_until);
         let mut query = vec![("dateType", "CREATED"), ("startDate", &from), ("endDate", &until), ("limit", PAGE_SIZE)];
@@ -321,7 +326,7 @@ mod tests {
         (0..count).map(add).collect()
     }
 
-    fn page(next_key: Option<usize>) -> Result<Page, String> {
+    fn page(next_key: Option<usize>) -> Result<Page, TemporaryError> {
         let page = serde_json::json!({ "messageList": {}, "nextKey": next_key.map(|key| key.to_string()) });
         Ok(serde_json::from_value(page).expect("a page"))
     }

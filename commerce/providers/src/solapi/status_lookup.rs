@@ -12,6 +12,7 @@ use super::limits::ReadPurpose;
 use super::list::{self, FailedAlimTalk, ListedMessage};
 use super::status::{DeliveryState, is_account_or_server_error};
 use super::{Solapi, responses};
+use crate::TemporaryError;
 use crate::address::Address;
 use crate::batching::{Batcher, QueuedItem};
 use crate::message::{DeliveryStatus, FindOutcome, REPLACEMENT_WAIT};
@@ -37,7 +38,7 @@ impl Solapi {
         let account = self.clone();
         let look_up = move |batch, ()| account.clone().look_up_batch(batch);
         let outcome = self.0.status_lookups.submit(provider_id.to_owned(), wait_for_limiter, look_up).await;
-        outcome.unwrap_or_else(|| FindOutcome::CannotTell { reason: "the call was cut off".to_owned() }.into())
+        outcome.unwrap_or_else(|| FindOutcome::CannotTell { reason: "the call was cut off".into() }.into())
     }
 
     /// Answers a batch that has waited for the rate limit.
@@ -48,7 +49,9 @@ impl Solapi {
         let query = [("messageIds", ids.as_str()), ("limit", &limit)];
         let response = self.get_without_rate_limit_wait(ReadPurpose::DeliveryCheck, &["list"], &query).await;
         // The address is a placeholder: this query contains no phone number that must be redacted from an error text.
-        let page = response.and_then(|response| list::parse_page(&response, &Address::operators()));
+        let page = response
+            .map_err(TemporaryError::from)
+            .and_then(|response| list::parse_page(&response, &Address::operators()));
         let has_backlog = lookups.len() == IDS_PER_LOOKUP_MAX;
         let mut replaced = Vec::new();
         let mut queued = BTreeMap::<&str, Vec<_>>::new();
@@ -69,7 +72,7 @@ impl Solapi {
                         replaced.push((item, reply, failed));
                         continue;
                     }
-                    None => FindOutcome::CannotTell { reason: "SOLAPI does not list the message".to_owned() }.into(),
+                    None => FindOutcome::CannotTell { reason: "SOLAPI does not list the message".into() }.into(),
                 },
                 Err(reason) => FindOutcome::CannotTell { reason: reason.clone() }.into(),
             };

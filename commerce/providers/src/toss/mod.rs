@@ -136,7 +136,7 @@ impl Toss {
         let may_be_account = error.code == codes::FORBIDDEN && !is_wrong_key;
         // A payment is not found if the secret key is another merchant's, but also if the buyer's payment key is.
         let has_account_worked = self.last_capture_at.lock().is_some_and(|at| at.elapsed() < HEALTHY_AFTER_CAPTURE);
-        let retry = |error| ConfirmOutcome::Later { after: None, error };
+        let retry = |error: String| ConfirmOutcome::Later { after: None, error: error.into() };
         let outcome = match queried {
             QueryOutcome::Open { .. } if may_be_account => retry(format!("{}: {}", error.code, error.message)),
             QueryOutcome::NotFound if may_be_account && !has_account_worked => {
@@ -175,7 +175,7 @@ impl Toss {
                 }
             }
             // No query was sent, so no tax-free amount is known.
-            Err(error) => Balance::new(QueryOutcome::Unknown { error }, 0),
+            Err(error) => Balance::new(QueryOutcome::Unknown { error: error.into() }, 0),
         }
     }
 

@@ -11,9 +11,9 @@ use std::time::SystemTime;
 use serde::Deserialize;
 
 use super::codes::{self, CancelCode, ConfirmCode, HttpStatusMeaning};
+use crate::TemporaryError;
 use crate::endpoint::{HttpResponse, NoResponse};
 use crate::payment::{Cancel, CancelOutcome, Captured, Confirm, ConfirmOutcome, Mismatch, PaymentRef, QueryOutcome};
-use crate::throttling::with_throttled_prefix;
 use crate::truncate_for_error;
 
 /// The next step after a response.
@@ -103,7 +103,7 @@ pub(super) fn interpret_confirm(
         (Some(ConfirmCode::RetryLater), ..) | (None, HttpStatusMeaning::Throttled, _) => {
             OutcomeOrQuery::Outcome(ConfirmOutcome::Later {
                 after: retry_after,
-                error: mark_if_throttled(&response, error),
+                error: TemporaryError::from_http_status(response.status, error),
             })
         }
         _ => OutcomeOrQuery::Outcome(ConfirmOutcome::Unknown { error }),
@@ -166,7 +166,7 @@ pub(super) fn interpret_query(request: &PaymentRef, response: Result<HttpRespons
     let response = match response {
         Ok(response) => response,
         Err(NoResponse::NotReached(error) | NoResponse::MayHaveArrived(error)) => {
-            return QueryOutcome::Unknown { error };
+            return QueryOutcome::Unknown { error: error.into() };
         }
     };
     if response.status != 200 {
@@ -174,12 +174,12 @@ pub(super) fn interpret_query(request: &PaymentRef, response: Result<HttpRespons
         return match error_body {
             Some(problem) if codes::is_not_found(&problem.code) => QueryOutcome::NotFound,
             problem => QueryOutcome::Unknown {
-                error: mark_if_throttled(&response, describe_error(&response, problem.as_ref())),
+                error: TemporaryError::from_http_status(response.status, describe_error(&response, problem.as_ref())),
             },
         };
     }
     let state = parse_payment(&response).and_then(|payment| state_of(request, payment));
-    state.unwrap_or_else(|error| QueryOutcome::Unknown { error })
+    state.unwrap_or_else(|error| QueryOutcome::Unknown { error: error.into() })
 }
 
 /// Returns the tax-free part of the balance in the response to a query, or 0 if the response is not a payment.
@@ -243,7 +243,7 @@ pub(super) fn interpret_cancel(
     let response = match response {
         Ok(response) => response,
         Err(NoResponse::NotReached(error)) => {
-            return OutcomeOrQuery::Outcome(CancelOutcome::Later { after: None, error });
+            return OutcomeOrQuery::Outcome(CancelOutcome::Later { after: None, error: error.into() });
         }
         Err(NoResponse::MayHaveArrived(error)) => return OutcomeOrQuery::Outcome(CancelOutcome::Unknown { error }),
     };
@@ -267,7 +267,7 @@ pub(super) fn interpret_cancel(
         (Some(CancelCode::RetryLater), ..) | (None, HttpStatusMeaning::Throttled, _) => {
             OutcomeOrQuery::Outcome(CancelOutcome::Later {
                 after: retry_after,
-                error: mark_if_throttled(&response, error),
+                error: TemporaryError::from_http_status(response.status, error),
             })
         }
         _ => OutcomeOrQuery::Outcome(CancelOutcome::Unknown { error }),
@@ -380,10 +380,6 @@ fn parse_error_body(response: &HttpResponse) -> Option<ErrorBody> {
         code: truncate_for_error(&error_body.code),
         message: truncate_for_error(&error_body.message),
     })
-}
-
-fn mark_if_throttled(response: &HttpResponse, error: String) -> String {
-    if response.status == 429 { with_throttled_prefix(error) } else { error }
 }
 
 fn describe_error(response: &HttpResponse, error_body: Option<&ErrorBody>) -> String {

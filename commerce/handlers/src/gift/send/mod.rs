@@ -230,7 +230,7 @@ impl SendGift {
                 let error = format!("the provider of {channel:?} is overloaded or does not respond");
                 return Ok(match is_fresh_turn {
                     true => send_later_report(&work, turn_number, retry_after, error),
-                    false => report::snooze_for_provider(delivery, Some(retry_after), &error),
+                    false => report::snooze_for_provider(delivery, Some(retry_after), error),
                 });
             }
             // The cluster granted no turn. The handler now has a permit for the channel's provider, and can ask again.
@@ -259,7 +259,7 @@ impl SendGift {
                     let finder = finder.insert(self.lost_send_finder.get_or_create(&lost_sends, self.listing_delay));
                     let found = finder.find(&self.messengers, &granted, &lost_sends).await;
                     if let Some((channel, id)) =
-                        found.map_err(|error| report::snooze_for_provider(delivery, None, &error))?
+                        found.map_err(|error| report::snooze_for_provider(delivery, None, error))?
                     {
                         return Ok(sent_report(&work, channel, id));
                     }

@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime};
 
 use executor_runtime::{Delivery, Outcome};
 use proto::gift::v1::{BeginSendResponse, Channel, Rejection, SendLater, SendUnknown, SendWork, Sent};
+use providers::TemporaryError;
 use providers::address::Address;
 use providers::message::{FindOutcome, SendOutcome};
-use providers::throttling::is_throttling_error;
 
 use crate::gift::capacity::ProviderCallGuard;
 use crate::gift::turns;
@@ -90,7 +90,6 @@ impl Turn<'_> {
 
     pub(super) async fn handle_send_outcome(&self, outcome: SendOutcome) -> ChannelResult {
         self.call_guard.record_outcome(&outcome);
-        let is_throttled = outcome.is_throttled();
         // This call repeats one with an unknown outcome, which is allowed only if the provider deduplicates by
         // idempotency key.
         let is_repeated_call = self.granted.resumed && self.provider.deduplicates_key_first_used_at(self.first_turn_at);
@@ -106,17 +105,16 @@ impl Turn<'_> {
                 self.raise_alarm_if_doubt_lasts(&error);
                 ChannelResult::Finished(report::retry_or_throttle(self.delivery, after, error))
             }
-            SendOutcome::Later { after, error } => {
-                ChannelResult::Finished(self.next_round_report(after, is_throttled, error))
-            }
+            SendOutcome::Later { after, error } => ChannelResult::Finished(self.next_round_report(after, &error)),
             SendOutcome::Unknown { error } if self.provider.deduplicates_key_first_used_at(self.first_turn_at) => {
+                let error = TemporaryError::from(error);
                 self.raise_alarm_if_doubt_lasts(&error);
                 ChannelResult::Finished(Outcome::retry(error))
             }
             SendOutcome::Unknown { error } => match self.search_once().await {
                 Err(channel_result) => channel_result,
                 // The message may not be listed yet. The next turn is resumed, and searches before it sends.
-                Ok(()) => self.snooze_with_unknown_outcome(&error),
+                Ok(()) => self.snooze_with_unknown_outcome(&error.into()),
             },
         }
     }
@@ -131,16 +129,16 @@ impl Turn<'_> {
     }
 
     /// Postpones the delivery, so that the next turn searches for the message again.
-    fn snooze_with_unknown_outcome(&self, error: &str) -> ChannelResult {
+    fn snooze_with_unknown_outcome(&self, error: &TemporaryError) -> ChannelResult {
         self.raise_alarm_if_doubt_lasts(error);
         // The executor logs a snooze only at the level DEBUG.
-        tracing::info!(gift = self.work.gift, provider = self.provider.name(), error, "in doubt; will search again");
+        tracing::info!(gift = self.work.gift, provider = self.provider.name(), %error, "in doubt; will search again");
         // `None`: the provider has not asked for a delay.
         ChannelResult::Finished(report::snooze_for_provider(self.delivery, None, error))
     }
 
-    fn raise_alarm_if_doubt_lasts(&self, error: &str) {
-        if self.granted.resumed && self.granted.turn >= OUTAGE_ALARM_TURN && !is_throttling_error(error) {
+    fn raise_alarm_if_doubt_lasts(&self, error: &TemporaryError) {
+        if self.granted.resumed && self.granted.turn >= OUTAGE_ALARM_TURN && !error.is_throttled {
             self.alarm.raise(self.delivery, self.provider.account_name(), "unavailable");
         }
     }
@@ -163,12 +161,12 @@ impl Turn<'_> {
         ChannelResult::Finished(sent_report(self.work, self.granted.channel(), provider_id))
     }
 
-    fn next_round_report(&self, after: Option<Duration>, is_throttled: bool, error: String) -> Outcome {
+    fn next_round_report(&self, after: Option<Duration>, error: &TemporaryError) -> Outcome {
         let SendWork { gift, round, .. } = self.work.clone();
         // A round that fails because of an `outage` does not count as a retry. A provider that gives a delay, as for
         // greylisting, is treated alike: it is expected to accept the message after that delay.
-        let outage = is_throttled || after.is_some() || self.provider.temporary_failure_means_outage();
-        if round >= OUTAGE_ALARM_ROUND && !is_throttled && self.provider.temporary_failure_means_outage() {
+        let outage = error.is_throttled || after.is_some() || self.provider.temporary_failure_means_outage();
+        if round >= OUTAGE_ALARM_ROUND && !error.is_throttled && self.provider.temporary_failure_means_outage() {
             self.alarm.raise(self.delivery, self.provider.account_name(), "unavailable");
         }
         let after_ms = after.map_or(0, |after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
@@ -177,10 +175,11 @@ impl Turn<'_> {
             round,
             provider = self.provider.name(),
             outage,
-            error,
+            %error,
             "not sent; will retry in the next round"
         );
-        SendLater { gift, round, error: truncate_error(error), outage, after_ms, turn: self.granted.turn }.to_outcome()
+        SendLater { gift, round, error: truncate_error(error.to_string()), outage, after_ms, turn: self.granted.turn }
+            .to_outcome()
     }
 }
 

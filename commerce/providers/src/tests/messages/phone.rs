@@ -124,7 +124,7 @@ async fn a_failed_search_for_a_replacement_does_not_reveal_the_number() {
     outside.fakes.switches().set(switch).await.expect("a switch");
     let outcome = kakao.adapter.result(&provider_id).await;
     let FindOutcome::CannotTell { reason } = outcome else { panic!("{outcome:?}") };
-    assert!(reason.contains("cannot list to=(address)") && !reason.contains("12345678"), "{reason}");
+    assert!(reason.message.contains("cannot list to=(address)") && !reason.message.contains("12345678"), "{reason}");
 }
 
 /// Fails if an unsupported character makes SOLAPI reject a text: an emoji in a name would get the gift refunded.

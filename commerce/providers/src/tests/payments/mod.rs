@@ -110,7 +110,7 @@ async fn the_payment_of_another_order_pays_for_nothing() {
 async fn a_forbidden_request_blames_the_account_only_after_a_query() {
     let shop = Shop::open().await;
     let account_error = |outcome| match outcome {
-        ConfirmOutcome::Later { error, .. } => shop.toss.account_error_code(&error).map(str::to_owned),
+        ConfirmOutcome::Later { error, .. } => shop.toss.account_error_code(&error.message).map(str::to_owned),
         other => panic!("not retried: {other:?}"),
     };
     let forbid = async |call: &str| {
@@ -146,7 +146,7 @@ async fn a_forbidden_request_blames_the_account_only_after_a_query() {
         idempotency_key: "order-1/refund".into(),
     };
     let CancelOutcome::Later { error, .. } = shop.toss.cancel(refund).await else { panic!("not retried") };
-    assert_eq!(shop.toss.account_error_code(&error), blamed.as_deref());
+    assert_eq!(shop.toss.account_error_code(&error.message), blamed.as_deref());
 }
 
 /// Fails if the payment stays unknown, because its query would then close the other order's virtual account.
@@ -347,7 +347,7 @@ async fn a_wrong_secret_key_is_retried_and_never_shown() {
     assert!(!format!("{outcome:?} {stranger:?} {config:?}").contains("somebody_else"));
     // A mistyped secret key must not decline a customer's payment.
     assert!(
-        matches!(&outcome, ConfirmOutcome::Later { error, .. } if error.contains("UNAUTHORIZED_KEY")),
+        matches!(&outcome, ConfirmOutcome::Later { error, .. } if error.message.contains("UNAUTHORIZED_KEY")),
         "{outcome:?}"
     );
     done(shop.confirm(&confirm).await);
@@ -361,7 +361,8 @@ async fn an_invalid_request_is_not_sent() {
     let shop = Shop::open().await;
     let confirm = Confirm { payment_key: "../orders".into(), ..shop.order("order-1") };
     assert_eq!(declined(shop.confirm(&confirm).await), INVALID_ARGUMENT);
-    assert!(matches!(shop.query(&confirm).await, QueryOutcome::Unknown { error } if error.starts_with("payment_key")));
+    let outcome = shop.query(&confirm).await;
+    assert!(matches!(outcome, QueryOutcome::Unknown { error } if error.message.starts_with("payment_key")));
     let cancel = shop.refund(&confirm, WON, "refund/1");
     assert!(matches!(shop.cancel(&cancel).await, CancelOutcome::Refused { code, .. } if code == INVALID_ARGUMENT));
     assert_eq!(shop.fakes.switches().list()[0].seen, 0);
