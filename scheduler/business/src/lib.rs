@@ -14,6 +14,7 @@
 //!
 //! - In `base`, the trait [`Business`], and the [`Context`] through which a command uses rows and [`triggers`].
 //! - [`keys`] and [`stored`]: the layout of keys and values. [`refusal`]: why a command was rejected.
+//! - [`expectation`]: the rule that an invalid field broke.
 //! - [`tag_id`] (ids that serve as a `{tag}`) and [`text`]: small shared values.
 //! - The businesses: [`audit`], [`shifts`] (recent bulk moves of due times), [`debounce`], and [`series`] with
 //!   [`calendar`].
@@ -44,7 +45,7 @@ mod base;
 pub use base::business::{Business, BusinessCommand, BusinessReply, CommandOutcome};
 pub use base::context::Context;
 pub use base::refusal::{Detail, Reason, Refusal};
-pub use base::{keys, refusal, stored, tag_id, text, triggers};
+pub use base::{expectation, keys, refusal, stored, tag_id, text, triggers};
 
 use bytes::Bytes;
 use prost::Message;

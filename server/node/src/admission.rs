@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 
+use business::expectation::Expectation;
 use bytes::Bytes;
 use scheduler::command::{IfExists, NamespaceSettings, Schedule};
 use scheduler::machine::is_duplicate_request_id;
@@ -18,11 +19,10 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
 use crate::cluster::quota::{self, QuotaReservation};
-use crate::error::Error;
+use crate::error::{Error, Violation};
 use crate::node::Node;
 use crate::partition::Replica;
 use crate::security::payload_keys::{PayloadKey, fingerprint_forms};
-use crate::validate::Restriction::IsReserved;
 
 /// The settings of a namespace, as they apply to one call at the leader of a partition.
 pub struct NamespaceAdmission<'a> {
@@ -66,13 +66,14 @@ impl<'a> NamespaceAdmission<'a> {
             return Ok(());
         }
         let namespace = self.namespace;
-        Err(Error::invalid(
-            field,
-            format!(
-                "expected a topic of your own: {topic} {IsReserved} for the gifts, orders and payments of the \
+        let description = format!(
+            "expected a topic of your own: {topic} is reserved for the gifts, orders and payments of the \
                  namespace {namespace}. Use their calls, or choose another topic or namespace"
-            ),
-        ))
+        );
+        Err(Error::Invalid(vec![Violation {
+            expectation: Some(Expectation::NotReserved),
+            ..Violation::new(field, description)
+        }]))
     }
 
     /// Like [`Self::check_topic_not_reserved`], but accepts a request that cannot create a trigger because its id is

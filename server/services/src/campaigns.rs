@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use business::expectation::RangeUnit;
 use node::Node;
 use node::call::CallContext;
 use node::cluster::queries::Query;
@@ -35,9 +36,7 @@ impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
         if !message.topic.is_empty() {
             v.check_topic("topic", &message.topic);
         }
-        v.require(message.name.chars().count() <= LABEL_VALUE_CHARS_MAX, "name", || {
-            format!("expected at most {LABEL_VALUE_CHARS_MAX} characters")
-        });
+        v.check_count("name", message.name.chars().count(), 0..=LABEL_VALUE_CHARS_MAX, RangeUnit::Chars);
         let size = v.check_page_size("page_size", message.page_size);
         let after = parse_page_token(&message.page_token);
         v.require(after.is_some(), "page_token", || "expected the next_page_token of the previous page".into());

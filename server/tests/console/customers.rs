@@ -212,6 +212,7 @@ async fn forms_are_safe_to_repeat_and_keep_the_changes_of_colleagues() {
     let page = kim.submit(&second).await;
     page.assert_shows(&["changed meanwhile"], &[]);
     assert_eq!(page.post_form("gift-change").value("phone"), "010-7777-0002");
+    kim.submit(&correct("010-7777-0001").await).await.assert_shows(&["has this number already"], &["expected"]);
     let gift = shop.world.get("coffee-1").await;
     assert_eq!(gift.events.iter().filter(|event| event.what.contains("corrected")).count(), 1);
     assert_eq!(gift.recipient.expect("a recipient").phone, "+821077770001");

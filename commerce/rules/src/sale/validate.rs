@@ -2,7 +2,8 @@
 
 use std::ops::RangeInclusive;
 
-use business::{Refusal, text};
+use business::expectation::{Bounds, Expectation, InvalidField, RangeUnit};
+use business::text;
 
 use super::command::PlaceOrder;
 use super::record::{Item, Sale};
@@ -42,12 +43,12 @@ pub(super) fn has_extended_settings(sale: &Sale, items: &[Item]) -> bool {
 }
 
 /// Validates the id of a sale. `field` is its name in the request.
-pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
+pub fn check_id(field: &str, id: &str) -> Result<(), InvalidField> {
     check_name(field, id, 1, 24, b"_-", "1 to 24 characters of [A-Za-z0-9_-]")
 }
 
 /// Validates a sale and its items.
-pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
+pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), InvalidField> {
     check_id("sale.id", &sale.id)?;
     require(sale.opens_at != 0, "sale.opens_at", || "a moment, or opens_at_local".into())?;
     require(sale.closes_at != 0, "sale.closes_at", || "a moment, or closes_at_local".into())?;
@@ -56,8 +57,9 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
     let keep_days = sale.keep_days;
     require(keep_days == 0 || (30..=36_500).contains(&keep_days), "sale.keep_days", || {
         format!("30 to 36,500, got {keep_days}")
-    })?;
-    require(text::fits_code_point_limit(&sale.title, 100), "sale.title", || "at most 100 characters".into())?;
+    })
+    .map_err(with_bounds(RangeUnit::Number.within(30..=36_500)))?;
+    check_length("sale.title", &sale.title, 100)?;
     sale.line.iter().try_for_each(check_waiting_line)?;
     // This topic gets the events of rejected orders, and an item's `topic` gets the other events of its orders.
     let topic = &sale.rejection_topic;
@@ -69,25 +71,26 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
     for (index, item) in items.iter().enumerate() {
         check_item(sale, item, &items[..index])?;
     }
-    show::check_price_classes(items, SEATS_MAX)
+    Ok(show::check_price_classes(items, SEATS_MAX)?)
 }
 
 /// Validates one item. `earlier` are the items before it in the request.
-fn check_item(sale: &Sale, item: &Item, earlier: &[Item]) -> Result<(), Refusal> {
+fn check_item(sale: &Sale, item: &Item, earlier: &[Item]) -> Result<(), InvalidField> {
     let index = earlier.len();
     let field = |name: &str| format!("sale.items[{index}].{name}");
     check_name(&field("id"), &item.id, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
     let is_unique = !earlier.iter().any(|other| other.id == item.id);
     require(is_unique, &field("id"), || format!("every id once, got {:?} again", item.id))?;
-    require(text::fits_code_point_limit(&item.name, 100), &field("name"), || "at most 100 characters".into())?;
+    check_length(&field("name"), &item.name, 100)?;
     check_description_and_duration(item, earlier, &field(""))?;
     check_seats(item, &field("seats"))?;
     check_refund_and_card_terms(item, &field(""))?;
-    require(item.stock <= STOCK_MAX, &field("stock"), || format!("0 to 10,000,000, got {}", item.stock))?;
-    let limit = item.user_limit;
-    require((1..=USER_LIMIT_MAX).contains(&limit), &field("user_limit"), || format!("1 to 100, got {limit}"))?;
+    require(item.stock <= STOCK_MAX, &field("stock"), || format!("0 to 10,000,000, got {}", item.stock))
+        .map_err(with_bounds(RangeUnit::Number.within(0..=STOCK_MAX as usize)))?;
+    check_range(&field("user_limit"), item.user_limit, 1..=USER_LIMIT_MAX)?;
     let days = item.valid_days;
-    require(days <= VALID_DAYS_MAX, &field("valid_days"), || format!("1 to 3,650, got {days}"))?;
+    require(days <= VALID_DAYS_MAX, &field("valid_days"), || format!("1 to 3,650, got {days}"))
+        .map_err(with_bounds(RangeUnit::Number.within(1..=VALID_DAYS_MAX as usize)))?;
     let has_one_validity = (days == 0) != (item.valid_until == 0);
     require(has_one_validity, &field("valid_until"), || {
         "either valid_days or a moment until which vouchers are valid".into()
@@ -95,7 +98,8 @@ fn check_item(sale: &Sale, item: &Item, earlier: &[Item]) -> Result<(), Refusal>
     check_vouchers_outlast_sale(sale.closes_at, item, &field("valid_until"))?;
     let won = item.price_won;
     let hold_ms = item.pay_within;
-    require(won <= PRICE_MAX, &field("price_won"), || format!("0 to 10,000,000, got {won}"))?;
+    require(won <= PRICE_MAX, &field("price_won"), || format!("0 to 10,000,000, got {won}"))
+        .map_err(with_bounds(RangeUnit::Number.within(0..=PRICE_MAX as usize)))?;
     let is_valid = if won == 0 { hold_ms == 0 } else { TIME_LIMIT_RANGE_MS.contains(&hold_ms) };
     require(is_valid, &field("pay_within"), || "10 seconds to a day, and nothing without a price".into())?;
     check_optional_topic(&field("topic"), &item.topic)?;
@@ -108,7 +112,7 @@ fn check_item(sale: &Sale, item: &Item, earlier: &[Item]) -> Result<(), Refusal>
 
 /// Validates the settings with which executors of `approval_topic` approve an item's orders. `prefix` is the path of
 /// the item in the request.
-fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
+fn check_approval(item: &Item, prefix: &str) -> Result<(), InvalidField> {
     let field = |name: &str| format!("{prefix}{name}");
     let topic = &item.approval_topic;
     check_optional_topic(&field("approval_topic"), topic)?;
@@ -128,11 +132,12 @@ fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
 }
 
 /// Checks the description and the show's running time against those of the `earlier` items of the same show.
-fn check_description_and_duration(item: &Item, earlier: &[Item], prefix: &str) -> Result<(), Refusal> {
+fn check_description_and_duration(item: &Item, earlier: &[Item], prefix: &str) -> Result<(), InvalidField> {
     let field = |name: &str| format!("{prefix}{name}");
     require(text::fits_code_point_limit(&item.description, 1_000), &field("description"), || {
         "at most 1,000 characters".into()
-    })?;
+    })
+    .map_err(with_bounds(RangeUnit::Chars.within(0..=1_000)))?;
     for other in earlier.iter().filter(|other| !item.show.is_empty() && other.show == item.show) {
         let expected = || format!("none, or the same as for {:?}: both belong to the show {:?}", other.id, item.show);
         let text = &item.description;
@@ -146,14 +151,14 @@ fn check_description_and_duration(item: &Item, earlier: &[Item], prefix: &str) -
 
 /// Validates the settings of the waiting room. An *active* user has been let in, and may stay for `active_for`
 /// milliseconds.
-fn check_waiting_line(line: &LineSettings) -> Result<(), Refusal> {
+fn check_waiting_line(line: &LineSettings) -> Result<(), InvalidField> {
     check_range("sale.line.active_max", line.active_max, 1..=1_000_000)?;
     check_range("sale.line.rejoin_max", line.rejoin_max, 0..=REJOINS_MAX)?;
     check_range("sale.line.waiting_max", line.waiting_max, 1..=10_000_000)?;
     require(TIME_LIMIT_RANGE_MS.contains(&line.active_for_ms), "sale.line.active_for", || "10 seconds to a day".into())
 }
 
-fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
+fn check_seats(item: &Item, field: &str) -> Result<(), InvalidField> {
     let blocks = &item.seats;
     require(blocks.len() <= BLOCKS_MAX, field, || format!("at most {BLOCKS_MAX} blocks, got {}", blocks.len()))?;
     for (index, block) in blocks.iter().enumerate() {
@@ -183,7 +188,7 @@ fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
 
 /// Validates an item's terms for refunds, cancellation and gift cards. A refund step is the percentage that is refunded
 /// until some days before the show starts. `prefix` is the path of the item in the request.
-fn check_refund_and_card_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
+fn check_refund_and_card_terms(item: &Item, prefix: &str) -> Result<(), InvalidField> {
     let field = |name: &str| format!("{prefix}{name}");
     let steps = &item.refund_steps;
     require(steps.is_empty() || item.starts_at != 0, &field("starts_at"), || {
@@ -217,13 +222,13 @@ fn check_refund_and_card_terms(item: &Item, prefix: &str) -> Result<(), Refusal>
 }
 
 /// Rejects a closing time that would allow vouchers to be issued after their expiry.
-pub(super) fn check_vouchers_outlast_sale(closes_at: u64, item: &Item, field: &str) -> Result<(), Refusal> {
+pub(super) fn check_vouchers_outlast_sale(closes_at: u64, item: &Item, field: &str) -> Result<(), InvalidField> {
     let is_usable = item.valid_until == 0 || item.valid_until >= closes_at;
     require(is_usable, field, || format!("vouchers of {:?} to be valid at least until the sale closes", item.id))
 }
 
 /// Validates an order.
-pub fn validate_order_fields(order: &PlaceOrder) -> Result<(), Refusal> {
+pub fn validate_order_fields(order: &PlaceOrder) -> Result<(), InvalidField> {
     check_id("sale_id", &order.sale)?;
     check_name("id", &order.id, 6, 36, b"_-", "6 to 36 characters of [A-Za-z0-9_-]")?;
     check_name("item_id", &order.item, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
@@ -231,7 +236,7 @@ pub fn validate_order_fields(order: &PlaceOrder) -> Result<(), Refusal> {
     let units = order.units;
     let seats = &order.seats;
     // `given_by` names the operator who gives the order to the user for free.
-    require(text::fits_code_point_limit(&order.given_by, 64), "given_by", || "at most 64 characters".into())?;
+    check_length("given_by", &order.given_by, 64)?;
     require(seats.len() <= UNITS_PER_ORDER_MAX as usize, "seats", || {
         format!("at most {UNITS_PER_ORDER_MAX}, got {}", seats.len())
     })?;
@@ -241,7 +246,7 @@ pub fn validate_order_fields(order: &PlaceOrder) -> Result<(), Refusal> {
     }
     let is_valid = seats.is_empty() || seats.len() == units as usize;
     require(is_valid, "units", || format!("{}, the number of seats, got {units}", seats.len()))?;
-    require((1..=UNITS_PER_ORDER_MAX).contains(&units), "units", || format!("1 to {UNITS_PER_ORDER_MAX}, got {units}"))
+    check_range("units", units, 1..=UNITS_PER_ORDER_MAX)
 }
 
 fn check_name(
@@ -251,15 +256,32 @@ fn check_name(
     length_max: usize,
     extra_chars: &[u8],
     expected: &str,
-) -> Result<(), Refusal> {
+) -> Result<(), InvalidField> {
+    let unit = if extra_chars.contains(&b'.') { RangeUnit::TopicChars } else { RangeUnit::RecordIdChars };
     let has_valid_chars = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || extra_chars.contains(&byte));
     require(has_valid_chars && (length_min..=length_max).contains(&text.len()), field, || expected.to_owned())
+        .map_err(with_bounds(unit.within(length_min..=length_max)))
 }
 
-fn check_range(field: &str, number: u32, range: RangeInclusive<u32>) -> Result<(), Refusal> {
-    require(range.contains(&number), field, || format!("{} to {}, got {number}", range.start(), range.end()))
+fn check_length(field: &str, text: &str, chars_max: usize) -> Result<(), InvalidField> {
+    let bounds = RangeUnit::Chars.within(0..=chars_max);
+    require(text::fits_code_point_limit(text, chars_max), field, || bounds.to_string()).map_err(with_bounds(bounds))
 }
 
-fn require(is_valid: bool, field: &str, expected: impl FnOnce() -> String) -> Result<(), Refusal> {
-    if is_valid { Ok(()) } else { Err(Refusal::invalid(field, expected())) }
+fn check_range(field: &str, number: u32, range: RangeInclusive<u32>) -> Result<(), InvalidField> {
+    let bounds = RangeUnit::Number.within(*range.start() as usize..=*range.end() as usize);
+    require(range.contains(&number), field, || format!("{} to {}, got {number}", bounds.min, bounds.max))
+        .map_err(with_bounds(bounds))
+}
+
+fn with_bounds(bounds: Bounds) -> impl FnOnce(InvalidField) -> InvalidField {
+    move |invalid| InvalidField { expectation: Some(Expectation::Within(bounds)), ..invalid }
+}
+
+fn require(is_valid: bool, field: &str, expected: impl FnOnce() -> String) -> Result<(), InvalidField> {
+    if is_valid {
+        Ok(())
+    } else {
+        Err(InvalidField { field: field.to_owned(), expected: expected(), expectation: None })
+    }
 }

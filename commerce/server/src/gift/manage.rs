@@ -1,12 +1,12 @@
 //! The calls with which senders and operators read, edit and cancel gifts, and resolve unknown send results.
 
 use business::Reason;
+use business::expectation::Expectation;
 use commerce_rules::gift::{self, Gift, SendCheckResult};
 use commerce_rules::{CommandKind, payment};
 use node::error::{Error, not_found};
 use node::partition::Partition;
 use node::security::gift_vault::GiftVault;
-use node::validate::Restriction::IsReserved;
 use node::validate::Violations;
 use node::wire::local_time_to_proto;
 use prost::Message;
@@ -165,9 +165,9 @@ impl LeaderHandler<v1::ResolveGiftRequest> for GiftHandler {
         require_valid_gift_id(&message.gift_id)?;
         let mut v = Violations::new();
         let operator = v.check_and_normalize_single_line("operator", &message.operator, 1..=64);
-        v.require(operator != "provider", "operator", || {
-            format!("expected the operator's name; `provider` {IsReserved}")
-        });
+        if operator == "provider" {
+            v.push_unmet("operator", Expectation::NotReserved, "expected the operator's name; `provider` is reserved");
+        }
         // With a shop, the operator reports a redemption that was lost in a restore from a backup.
         if !message.shop.is_empty() {
             return super::after_restore::record_redemption_lost_in_restore(leader, v, operator, message).await;

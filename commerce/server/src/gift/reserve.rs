@@ -1,6 +1,7 @@
 //! Reserves gifts. The gift is committed before its payment starts, and the call waits for the payment's result.
 
 use business::Reason;
+use business::expectation::{Expectation, RangeUnit};
 use commerce_rules::gift::{self, Gift, State};
 use commerce_rules::payment::{self, Payment};
 use commerce_rules::{CommandKind, Reply};
@@ -166,7 +167,8 @@ pub(crate) fn check_gift_id(v: &mut Violations, id: &str) {
 
 fn check_id_with_min_length(v: &mut Violations, id: &str, min: usize) {
     let allowed = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
-    v.require(allowed && (min..=64).contains(&id.len()), "gift_id", || {
-        format!("expected {min} to 64 characters of [A-Za-z0-9_-]")
-    });
+    if !allowed || !(min..=64).contains(&id.len()) {
+        let bounds = RangeUnit::RecordIdChars.within(min..=64);
+        v.push_unmet("gift_id", Expectation::Within(bounds), format!("expected {bounds}"));
+    }
 }

@@ -3,6 +3,7 @@
 pub(crate) mod apply_rules;
 pub(crate) mod business;
 pub(crate) mod context;
+pub mod expectation;
 pub mod keys;
 pub mod refusal;
 pub mod stored;

@@ -22,7 +22,7 @@ impl Cx {
         if !problem.field_errors().is_empty() {
             let lines = problem.field_errors().iter().map(|field_error| match error {
                 Error::Translated(_) => field_error.expected.clone(),
-                _ => self.violation_text_with_field_label(&field_error.field, &field_error.expected),
+                _ => self.violation_text_with_field_label(field_error),
             });
             return Notice::new(Tone::Bad, title, lines);
         } else if matches!(error, Error::Translated(_)) {
@@ -52,7 +52,7 @@ impl Cx {
         match (found, &self.form_error) {
             (None, _) => String::new(),
             (Some(field_error), Some(Error::Translated(_))) => field_error.expected.clone(),
-            (Some(field_error), _) => self.violation_text(&field_error.field, &field_error.expected),
+            (Some(field_error), _) => self.violation_text(field_error),
         }
     }
 

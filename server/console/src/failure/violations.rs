@@ -1,10 +1,12 @@
 //! Translates a *violation*, the API's English description of an invalid field, for the person who filled in a form.
 //!
-//! If the violation states a range, the translation takes the numbers from it, so that the limits are not repeated
+//! If the violation has bounds, the translation takes the numbers from it, so that the limits are not repeated
 //! here. Any other violation is replaced by a fixed text that describes the field's valid values.
 
-use node::validate::{Expectation, RangeUnit, Restriction};
+use business::expectation::{Bounds, Expectation, RangeUnit};
+use input::number::format_with_commas;
 use pages::Language;
+use rpc::http::FieldError;
 
 use crate::context::Cx;
 
@@ -53,12 +55,12 @@ pub fn matches_form_field(path: &str, name: &str) -> bool {
 
 impl Cx {
     /// Returns what the API expects of a field, in the person's language.
-    pub fn violation_text(&self, field: &str, description: &str) -> String {
-        let expectation = Expectation::parse(description);
-        if let Some(Expectation::Range { min, max, unit }) = expectation {
-            return self.range_text(min, max, unit);
+    pub fn violation_text(&self, violation: &FieldError) -> String {
+        let FieldError { field, expected: description, expectation } = violation;
+        if let Some(Expectation::Within(bounds)) = *expectation {
+            return self.range_text(bounds);
         }
-        if let Some(text) = self.valid_values_text(&normalized_name(field), expectation) {
+        if let Some(text) = self.valid_values_text(&normalized_name(field), *expectation) {
             return text.to_owned();
         }
         match self.language {
@@ -72,17 +74,19 @@ impl Cx {
     }
 
     /// Returns a violation prefixed with the label of its field, for a notice that is not shown beside that field.
-    pub(super) fn violation_text_with_field_label(&self, field: &str, description: &str) -> String {
-        let text = self.violation_text(field, description);
-        let name = normalized_name(field);
+    pub(super) fn violation_text_with_field_label(&self, violation: &FieldError) -> String {
+        let text = self.violation_text(violation);
+        let name = normalized_name(&violation.field);
         match FIELDS.iter().find(|(names, ..)| names.contains(&name.as_str())) {
             Some((_, _, korean, english)) => format!("{}: {text}", self.t(korean, english)),
             None => text,
         }
     }
 
-    fn range_text(&self, min: &str, max: &str, unit: RangeUnit) -> String {
-        let (korean, english) = match unit {
+    fn range_text(&self, bounds: Bounds) -> String {
+        let min = format_with_commas(bounds.min as u64);
+        let max = format_with_commas(bounds.max as u64);
+        let (korean, english) = match bounds.unit {
             RangeUnit::Number => {
                 return tr!(self, "{min}부터 {max}까지의 수를 입력하세요.", "Enter a number from {min} to {max}.");
             }
@@ -101,22 +105,21 @@ impl Cx {
                 ("한글과 공백 없이 영문, 숫자, 기호만 써서 ", "Latin letters, digits and symbols, without spaces")
             }
         };
-        match min {
-            "0" | "1" => tr!(self, "{korean}{max}자 이내로 입력하세요.", "Enter up to {max} {english}."),
+        match bounds.min {
+            0 | 1 => tr!(self, "{korean}{max}자 이내로 입력하세요.", "Enter up to {max} {english}."),
             _ => tr!(self, "{korean}{min}~{max}자로 입력하세요.", "Enter {min} to {max} {english}."),
         }
     }
 
     /// Returns the console's own description of a field's valid values, if it has one. `field` is a result of
     /// [`normalized_name`].
-    fn valid_values_text(&self, field: &str, expectation: Option<Expectation<'_>>) -> Option<&'static str> {
+    fn valid_values_text(&self, field: &str, expectation: Option<Expectation>) -> Option<&'static str> {
         let t = |korean, english| self.t(korean, english);
-        let breaks = |restriction| expectation == Some(Expectation::Restriction(restriction));
         Some(match field {
-            _ if breaks(Restriction::IsReserved) => {
+            _ if expectation == Some(Expectation::NotReserved) => {
                 t("시스템이 사용하는 이름입니다. 다른 이름을 입력하세요.", "The system uses this name. Enter another.")
             }
-            "id" if breaks(Restriction::OfYourOwn) => t(
+            "id" if expectation == Some(Expectation::OwnTrigger) => t(
                 "선물, 주문 또는 결제에 속한 트리거입니다. 해당 화면에서 변경하세요.",
                 "This trigger belongs to a gift, an order or a payment. Change it there.",
             ),
@@ -136,9 +139,6 @@ impl Cx {
                 "This shift is too long. Enter a shorter one.",
             ),
             "filter" => t("토픽, 레이블, 시각 중 하나 이상을 입력하세요.", "Enter a topic, a label or a time."),
-            "phone" if breaks(Restriction::OtherThan) => {
-                t("지금 받는 사람의 번호와 같습니다. 다른 번호를 입력하세요.", "The recipient has this number already.")
-            }
             "phone" | "recipientaddress" => t(
                 "010-1234-5678과 같이 입력하세요. 해외 번호는 +와 국가 번호로 시작합니다.",
                 "Enter a number such as 010-1234-5678, or one with + and its country code.",

@@ -4,11 +4,13 @@ pub mod limits;
 
 use std::time::Duration;
 
+use business::expectation::{Expectation, InvalidField};
 use scheduler::reply::Refusal;
 
 /// Converts a field error that a business found before anything was proposed.
-pub fn invalid_field_from_refusal(refusal: business::Refusal) -> Error {
-    Error::invalid(refusal.field, format!("expected {}", refusal.expected))
+pub fn invalid_field_from_refusal(refusal: impl Into<InvalidField>) -> Error {
+    let InvalidField { field, expected, expectation } = refusal.into();
+    Error::Invalid(vec![Violation { field, description: format!("expected {expected}"), expectation }])
 }
 
 /// The reason why a call failed. [`crate::wire::status`] maps it to what the client sees.
@@ -154,12 +156,20 @@ pub struct Violation {
     pub field: String,
     /// The expected and the actual value.
     pub description: String,
+    /// The broken rule, if it has a typed form.
+    pub expectation: Option<Expectation>,
+}
+
+impl Violation {
+    pub fn new(field: impl Into<String>, description: impl Into<String>) -> Violation {
+        Violation { field: field.into(), description: description.into(), expectation: None }
+    }
 }
 
 impl Error {
     /// Returns the error for one invalid field.
     pub fn invalid(field: impl Into<String>, description: impl Into<String>) -> Error {
-        Error::Invalid(vec![Violation { field: field.into(), description: description.into() }])
+        Error::Invalid(vec![Violation::new(field, description)])
     }
 
     /// Marks the text as written in its reader's language.
@@ -175,10 +185,13 @@ pub fn first_violations_and_omitted_count(violations: &[Violation]) -> (Vec<Viol
     let shortened = violations.iter().map(|violation| Violation {
         field: limits::truncate_middle(&violation.field, limits::PATH_BYTES_MAX).into(),
         description: limits::truncate_middle(&violation.description, limits::DETAIL_BYTES_MAX).into(),
+        expectation: violation.expectation,
     });
     let mut bytes = 0;
     let fits = |violation: &Violation| {
         bytes += violation.field.len() + violation.description.len() + OVERHEAD_BYTES;
+        // A code has a tag and a length too.
+        bytes += violation.expectation.map_or(0, |expectation| expectation.code().len() + 2);
         bytes <= limits::FIELDS_BYTES_MAX
     };
     let first: Vec<Violation> = shortened.take_while(fits).collect();

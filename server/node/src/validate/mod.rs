@@ -1,19 +1,14 @@
 //! Validates the fields of requests: names, sizes, labels and ranges. It does no I/O. Each error names the field's
 //! path.
-//!
-//! `expectation` has the typed form of a broken rule, for pages that explain it in their own words.
-
-mod expectation;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use business::expectation::{Bounds, Expectation, RangeUnit};
 use business::text::CODE_POINTS_PER_CHAR_MAX;
 use sha2::{Digest, Sha256};
-
-use expectation::Restriction::IsReserved;
-pub use expectation::{Expectation, RangeUnit, Restriction};
 
 use crate::error::{Error, Violation};
 
@@ -75,8 +70,22 @@ impl Violations {
 
     /// Records an invalid field.
     pub fn push(&mut self, field: &str, description: impl Into<String>) {
-        let field = format!("{}{field}", self.prefix);
-        self.violations.push(Violation { field, description: description.into() });
+        self.push_violation(Violation::new(field, description));
+    }
+
+    /// Records an invalid field with the rule that it broke.
+    pub fn push_unmet(&mut self, field: &str, expectation: Expectation, description: impl Into<String>) {
+        self.push_violation(Violation { expectation: Some(expectation), ..Violation::new(field, description) });
+    }
+
+    /// Records a field whose value or size is out of bounds.
+    pub fn push_out_of_bounds(&mut self, field: &str, bounds: Bounds, actual: impl Display) {
+        self.push_unmet(field, Expectation::Within(bounds), format!("expected {bounds}, got {actual}"));
+    }
+
+    fn push_violation(&mut self, mut violation: Violation) {
+        violation.field.insert_str(0, &self.prefix);
+        self.violations.push(violation);
     }
 
     /// Records an invalid field unless the condition holds.
@@ -86,9 +95,11 @@ impl Violations {
         }
     }
 
-    /// Checks the size of a field, such as its number of bytes or items.
-    fn check_count(&mut self, field: &str, count: usize, range: RangeInclusive<usize>, unit: RangeUnit) {
-        self.require(range.contains(&count), field, || unit.describe_violation(range, count));
+    /// Checks a number, or the size of a field, such as its number of bytes or items.
+    pub fn check_count(&mut self, field: &str, count: usize, range: RangeInclusive<usize>, unit: RangeUnit) {
+        if !range.contains(&count) {
+            self.push_out_of_bounds(field, unit.within(range), count);
+        }
     }
 
     /// Records the invalid fields that another check found, and returns its value if it found none. Any other error is
@@ -96,7 +107,7 @@ impl Violations {
     pub fn collect_violations_from<T>(&mut self, checked: Result<T, Error>) -> Result<Option<T>, Error> {
         match checked {
             Err(Error::Invalid(violations)) => {
-                violations.into_iter().for_each(|violation| self.push(&violation.field, violation.description));
+                violations.into_iter().for_each(|violation| self.push_violation(violation));
                 Ok(None)
             }
             checked => checked.map(Some),
@@ -114,44 +125,50 @@ impl Violations {
             return DEFAULT_NAMESPACE.into();
         }
         let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
-        self.require(namespace.len() <= NAME_CHARS_MAX && namespace.bytes().all(allowed), field, || {
-            RangeUnit::NamespaceChars.describe_violation(1..=NAME_CHARS_MAX, quote_value(&namespace))
-        });
+        if namespace.len() > NAME_CHARS_MAX || !namespace.bytes().all(allowed) {
+            self.push_out_of_bounds(
+                field,
+                RangeUnit::NamespaceChars.within(1..=NAME_CHARS_MAX),
+                quote_value(&namespace),
+            );
+        }
         namespace
     }
 
     /// Checks the id of a trigger.
     pub fn check_trigger_id(&mut self, field: &str, id: &str) {
         let fits = (1..=ID_CHARS_MAX).contains(&id.len());
-        self.require(fits && id.bytes().all(|byte| byte.is_ascii_graphic()), field, || {
-            RangeUnit::AsciiChars.describe_violation(1..=ID_CHARS_MAX, quote_value(id))
-        });
+        if !fits || !id.bytes().all(|byte| byte.is_ascii_graphic()) {
+            self.push_out_of_bounds(field, RangeUnit::AsciiChars.within(1..=ID_CHARS_MAX), quote_value(id));
+        }
     }
 
     /// Checks the name of a topic.
     pub fn check_topic(&mut self, field: &str, topic: &str) {
         let fits = (1..=NAME_CHARS_MAX).contains(&topic.len());
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
-        self.require(fits && topic.bytes().all(allowed), field, || {
-            RangeUnit::TopicChars.describe_violation(1..=NAME_CHARS_MAX, quote_value(topic))
-        });
+        if !fits || !topic.bytes().all(allowed) {
+            self.push_out_of_bounds(field, RangeUnit::TopicChars.within(1..=NAME_CHARS_MAX), quote_value(topic));
+        }
     }
 
     /// Rejects the server's own namespace. Triggers in it would be missing from the counts that users see.
     pub fn reject_reserved_namespace(&mut self, field: &str, namespace: &str) {
-        self.require(namespace != SERVER_INTERNAL_NAMESPACE, field, || {
-            format!("expected a namespace other than {SERVER_INTERNAL_NAMESPACE}, which {IsReserved}")
-        });
+        if namespace == SERVER_INTERNAL_NAMESPACE {
+            let description = format!("expected a namespace other than {SERVER_INTERNAL_NAMESPACE}, which is reserved");
+            self.push_unmet(field, Expectation::NotReserved, description);
+        }
     }
 
     /// Rejects a name that is reserved for the server.
     pub fn reject_reserved_name(&mut self, field: &str, name: &str) {
-        self.require(!name.starts_with(INTERNAL_NAME_PREFIX), field, || {
-            format!(
-                "expected a name that does not begin with {INTERNAL_NAME_PREFIX}, which {IsReserved}, got {}",
+        if name.starts_with(INTERNAL_NAME_PREFIX) {
+            let description = format!(
+                "expected a name that does not begin with {INTERNAL_NAME_PREFIX}, which is reserved, got {}",
                 quote_value(name)
-            )
-        });
+            );
+            self.push_unmet(field, Expectation::NotReserved, description);
+        }
     }
 
     /// Checks the id of an existing trigger like [`reject_reserved_name`](Self::reject_reserved_name), but allows the
@@ -192,7 +209,7 @@ impl Violations {
     ) -> String {
         let (min, max) = chars.into_inner();
         if given.len() > PAYLOAD_BYTES_MAX {
-            self.push(field, RangeUnit::Chars.describe_violation(min..=max, format!("{} bytes", given.len())));
+            self.push_out_of_bounds(field, RangeUnit::Chars.within(min..=max), format!("{} bytes", given.len()));
             return String::new();
         }
         let text = normalize(given);
@@ -201,7 +218,7 @@ impl Violations {
         let code_points = text.chars().count();
         let code_points_max = max * CODE_POINTS_PER_CHAR_MAX;
         if !(min..=max).contains(&count) {
-            self.push(field, RangeUnit::Chars.describe_violation(min..=max, count));
+            self.push_out_of_bounds(field, RangeUnit::Chars.within(min..=max), count);
         } else if code_points > code_points_max {
             self.push(
                 field,
@@ -230,9 +247,11 @@ impl Violations {
     pub fn check_labels(&mut self, field: &str, labels: &BTreeMap<String, String>) {
         self.check_count(field, labels.len(), 0..=LABELS_MAX, RangeUnit::Labels);
         for (key, value) in labels.iter().take(LABELS_MAX) {
-            self.require((1..=LABEL_KEY_CHARS_MAX).contains(&key.chars().count()), field, || {
-                format!("expected keys of 1 to {LABEL_KEY_CHARS_MAX} characters, got {}", quote_value(key))
-            });
+            if !(1..=LABEL_KEY_CHARS_MAX).contains(&key.chars().count()) {
+                let bounds = RangeUnit::Chars.within(1..=LABEL_KEY_CHARS_MAX);
+                let description = format!("expected keys of {bounds}, got {}", quote_value(key));
+                self.push_unmet(field, Expectation::Within(bounds), description);
+            }
             self.check_count(
                 &format!("{field}[{}]", quote_value(key)),
                 value.chars().count(),
@@ -245,9 +264,9 @@ impl Violations {
     /// Checks the name of an executor.
     pub fn check_executor_name(&mut self, field: &str, executor: &str) {
         let fits = (1..=EXECUTOR_CHARS_MAX).contains(&executor.chars().count());
-        self.require(fits && !executor.chars().any(char::is_control), field, || {
-            RangeUnit::Chars.describe_violation(1..=EXECUTOR_CHARS_MAX, quote_value(executor))
-        });
+        if !fits || executor.chars().any(char::is_control) {
+            self.push_out_of_bounds(field, RangeUnit::Chars.within(1..=EXECUTOR_CHARS_MAX), quote_value(executor));
+        }
         self.reject_reserved_name(field, executor);
     }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use business::expectation::Expectation;
 use node::error::{Error, describe_fields, limits};
 use node::ports::meter::{BodyRejection, TOO_SLOW_MESSAGE, body_memory_full_error, too_large_message};
 use node::wire::status::{self, REASONS, Reason};
@@ -78,6 +79,9 @@ pub struct FieldError {
     /// The expected value, and the value that was found.
     #[schema(example = "no time zone is called \"KST\"; did you mean Asia/Seoul?")]
     pub expected: String,
+    // For the console, which explains it in its own words.
+    #[serde(skip)]
+    pub expectation: Option<Expectation>,
 }
 
 impl Problem {
@@ -217,6 +221,7 @@ impl From<Status> for Problem {
                     let error = |violation: pb::bad_request::FieldViolation| FieldError {
                         field: camel_case(&violation.field),
                         expected: violation.description,
+                        expectation: Expectation::from_code(&violation.reason),
                     };
                     problem.errors = fields.into_iter().map(error).collect();
                 }
@@ -349,7 +354,7 @@ mod tests {
 
     #[test]
     fn a_problem_is_short_and_counts_the_fields_that_it_omits() {
-        let violation = node::error::Violation { field: "time_zone".into(), description: "x".repeat(100_000) };
+        let violation = node::error::Violation::new("time_zone", "x".repeat(100_000));
         let problem =
             Problem::from(Error::Invalid(vec![violation; 10])).with_path_and_request_id(&"/".repeat(60_000), "r-1");
         assert!(problem.detail.starts_with("timeZone: x") && problem.detail.ends_with("x; and 8 more"));

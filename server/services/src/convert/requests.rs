@@ -2,6 +2,7 @@
 
 use std::mem::take;
 
+use business::expectation::RangeUnit;
 use node::error::Error;
 use node::extension::Extension;
 use node::time::zones::TimeZones;
@@ -250,7 +251,7 @@ pub fn updated_topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) 
         });
     }
     if let Some(rate) = limits.rate_per_second {
-        v.require(rate <= 1_000_000, "rate_per_second", || format!("expected at most 1000000, got {rate}"));
+        v.check_count("rate_per_second", rate as usize, 0..=1_000_000, RangeUnit::Number);
         after.rate_per_second_total = rate;
     }
     if let Some(concurrency) = limits.max_concurrency {

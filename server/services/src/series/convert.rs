@@ -1,11 +1,11 @@
 //! Converts series between the protocol and their stored form.
 
+use business::expectation::Expectation;
 use business::series::{self, MissedDatePolicy, OverlapPolicy, Rule, SERIES_LABEL_KEY, Series, Settings, WorkTemplate};
 use node::error::{Error, invalid_field_from_refusal};
 use node::partition::Partition;
 use node::partition::triggers::{priority_to_proto, retry_policy_to_request};
 use node::time::zones::TimeZones;
-use node::validate::Restriction::IsReserved;
 use node::validate::{LABELS_MAX, Violations};
 use node::wire::delay_to_proto;
 use prost::Message;
@@ -36,7 +36,9 @@ pub fn parse_settings(requested: v1::Series, zones: &TimeZones) -> Result<Settin
     let rule = validated_rule_from_proto(&requested, zones)?;
     let mut v = Violations::with_prefix("series.");
     // Over HTTP, the path of a series with this id would be that of the preview call.
-    v.require(requested.id != "preview", "id", || format!("expected an id other than \"preview\", which {IsReserved}"));
+    if requested.id == "preview" {
+        v.push_unmet("id", Expectation::NotReserved, "expected an id other than \"preview\", which is reserved");
+    }
     // The policy for a date that was missed: the series reaches it too late.
     let missed = match v1::Missed::try_from(requested.missed) {
         Ok(v1::Missed::Unspecified | v1::Missed::Latest) => MissedDatePolicy::Latest,

@@ -1,11 +1,11 @@
 //! Abort stops a trigger that has fired, or cancels one that has not. RetryNow ends a trigger's wait for its next
 //! attempt.
 
+use business::expectation::Expectation;
 use bytes::Bytes;
 use node::error::{Error, unexpected_reply};
 use node::leadership::dispatch::DispatchEvent;
 use node::partition::Partition;
-use node::validate::Restriction::OfYourOwn;
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
@@ -93,12 +93,11 @@ fn check_ids(leader: LeaderContext<'_>, id: &str, request_id: &str) -> Result<By
     v.reject_reserved_namespace("namespace", leader.namespace);
     v.check_trigger_id("id", id);
     if leader.replica.extension().owned_trigger(id).is_some() {
-        v.push(
+        v.push_unmet(
             "id",
-            format!(
-                "expected a trigger {OfYourOwn}; this one belongs to a gift, an order or a payment, so use the \
-                 calls for that record"
-            ),
+            Expectation::OwnTrigger,
+            "expected a trigger of your own; this one belongs to a gift, an order or a payment, so use the calls for \
+             that record",
         );
     } else {
         v.reject_internal_id("id", id);

@@ -1,5 +1,6 @@
 //! Lists triggers in pages, by default one partition after another.
 
+use business::expectation::RangeUnit;
 use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
@@ -209,10 +210,7 @@ pub(super) fn validate_dead_letter_filter(
     filter: v1::DeadLetterFilter,
 ) -> DeadLetterFilter {
     for (name, text) in [("error_contains", &filter.error_contains), ("error_group", &filter.error_group)] {
-        let chars = text.chars().count();
-        v.require(chars <= ERROR_CHARS_MAX, &format!("{prefix}{name}"), || {
-            format!("expected at most {ERROR_CHARS_MAX} characters, got {chars}")
-        });
+        v.check_count(&format!("{prefix}{name}"), text.chars().count(), 0..=ERROR_CHARS_MAX, RangeUnit::Chars);
     }
     DeadLetterFilter {
         error_contains: filter.error_contains.to_lowercase(),

@@ -9,6 +9,7 @@ use proto::gift::v1::{
 };
 use proto::notification::v1::ListNotificationsRequest;
 use proto::payment::v1::GetPaymentRequest;
+use rpc::http::Problem;
 
 use super::stale_form::stale_form_error;
 use super::timeline;
@@ -201,6 +202,19 @@ pub fn required_phone(cx: &Cx) -> Result<String, Error> {
     phone.ok_or_else(|| Error::invalid("phone", expected).translated())
 }
 
+/// Translates the error of a correction. [`required_phone`] has checked the form of the number, so the API rejects it
+/// only if it is the current one.
+fn explain_rejected_phone(cx: &Cx, error: Error) -> Error {
+    if !Problem::from(error.clone()).field_errors().iter().any(|violation| violation.field == "phone") {
+        return error;
+    }
+    cx.invalid_field(
+        "phone",
+        "지금 받는 사람의 번호와 같습니다. 다른 번호를 입력하세요.",
+        "The recipient has this number already.",
+    )
+}
+
 pub async fn change(cx: &Cx) -> ScreenResult {
     let gift_id = cx.read_required_text("id")?;
     let expected_version = cx.read_required_number("version")?;
@@ -228,7 +242,8 @@ pub async fn change(cx: &Cx) -> ScreenResult {
             if gift.version != expected_version && gift.recipient.is_none_or(|recipient| recipient.phone != phone) {
                 return Err(stale_form_error(cx));
             }
-            cx.call(ResendGiftRequest { gift_id, phone, reason, ..Default::default() }).await?;
+            let corrected = cx.call(ResendGiftRequest { gift_id, phone, reason, ..Default::default() }).await;
+            corrected.map_err(|error| explain_rejected_phone(cx, error))?;
             cx.t("번호를 바로잡았습니다.", "The number is corrected.")
         }
         "refund" => cx

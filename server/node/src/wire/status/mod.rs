@@ -9,6 +9,7 @@
 
 use std::collections::HashMap;
 
+use business::expectation::Expectation;
 use prost::Message;
 use scheduler::command::Links;
 use scheduler::reply::{LinkProblem, Receipt, Refusal};
@@ -210,7 +211,7 @@ fn add_business_rejection_details(refusal: business::Refusal, details: &mut Erro
     match refusal.reason() {
         DomainReason::Invalid => {
             let description = format!("expected {}", refusal.expected);
-            details.add_bad_request(vec![Violation { field: refusal.field, description }]);
+            details.add_bad_request(vec![Violation::new(refusal.field, description)]);
             Reason::InvalidField
         }
         DomainReason::NotFound => {
@@ -285,10 +286,10 @@ fn add_rejection_details(partition: u32, refusal: Refusal, details: &mut ErrorDe
         Refusal::BeyondHorizon { due, horizon } => {
             details.add_metadata("due_ms", due.as_millis());
             details.add_metadata("horizon_ms", horizon.as_millis());
-            details.add_bad_request(vec![Violation {
-                field: "when".into(),
-                description: format!("due {due} is later than the horizon, {horizon}"),
-            }]);
+            details.add_bad_request(vec![Violation::new(
+                "when",
+                format!("due {due} is later than the horizon, {horizon}"),
+            )]);
             Reason::BeyondHorizon
         }
         Refusal::StaleTopicVersion { given, found } => {
@@ -301,7 +302,7 @@ fn add_rejection_details(partition: u32, refusal: Refusal, details: &mut ErrorDe
             Reason::TooManyTopics
         }
         Refusal::Invalid { field, expected } => {
-            details.add_bad_request(vec![Violation { field: field.into(), description: expected.into() }]);
+            details.add_bad_request(vec![Violation::new(field, expected)]);
             Reason::InvalidField
         }
         Refusal::Link { id, problem } => add_link_problem_details(&id, problem, details),
@@ -355,6 +356,7 @@ impl ErrorDetails {
             .map(|violation| pb::bad_request::FieldViolation {
                 field: format!("{}{}", self.field_prefix, violation.field),
                 description: violation.description,
+                reason: violation.expectation.map(Expectation::code).unwrap_or_default(),
                 ..Default::default()
             })
             .collect();

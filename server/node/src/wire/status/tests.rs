@@ -187,7 +187,7 @@ fn each_error_has_its_code_reason_and_details() {
 fn every_error_fits_into_trailers_and_a_thousand_into_a_response() {
     let long = format!("begin{}end", "가".repeat(100_000));
     let many = |description: &str| {
-        let one = |index| Violation { field: format!("days[{index}]"), description: description.into() };
+        let one = |index| Violation::new(format!("days[{index}]"), description);
         Error::Invalid((0..2_000).map(one).collect())
     };
     let of_business = |refusal| Error::BusinessRefused { partition: 2, refusal };
