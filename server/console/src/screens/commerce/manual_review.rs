@@ -171,16 +171,16 @@ async fn get_payment(cx: &Cx) -> Result<Payment, Error> {
         .unwrap_or_default())
 }
 
-/// Records whether a gift was sent. The call has no request id, so a form that is sent twice is recognized by the event
-/// that it left in the gift's history.
+/// Records whether a gift was sent. The call has no request id, so a form that is sent twice is recognized by the state
+/// that followed SEND_UNKNOWN in the gift's history.
 async fn record_send_outcome(cx: &Cx, gift_id: String, was_sent: bool, operator: String) -> Result<(), Error> {
     let request = GetGiftRequest { gift_id: gift_id.clone(), ..Default::default() };
     let gift = cx.call_unaudited(request).await?.gift.unwrap_or_default();
     if gift.version == cx.read_required_number::<u64>("version")? {
         return cx.call(ResolveGiftRequest { gift_id, was_sent, operator, ..Default::default() }).await.map(drop);
     }
-    let finding = format!("{operator} says that it was {}", if was_sent { "sent" } else { "not sent" });
-    let is_resubmission =
-        gift.state() != GiftState::SendUnknown && gift.events.iter().any(|event| event.what == finding);
+    let events_since = gift.events.iter().rev().take_while(|event| event.state() != GiftState::SendUnknown);
+    let recorded_state = events_since.last().map(|event| event.state());
+    let is_resubmission = recorded_state == Some(if was_sent { GiftState::Sent } else { GiftState::Failed });
     if is_resubmission { Ok(()) } else { Err(stale_form_error(cx)) }
 }
