@@ -100,6 +100,11 @@ impl TriggerView {
         self.state == TriggerStatus::DeadLettered && self.content.is_none()
     }
 
+    /// Returns whether its deadline has aborted it.
+    pub fn is_expired(&self) -> bool {
+        self.state == TriggerStatus::Aborted && self.last_error == EndedTriggerDetails::TOO_LATE
+    }
+
     /// Returns its approximate size in a message, in bytes.
     pub fn approximate_bytes(&self) -> usize {
         let content = self.content.as_ref().or_else(|| self.history.as_ref()?.kept_content.as_ref());

@@ -109,6 +109,11 @@ pub struct EndedTriggerDetails {
     pub kept_row: Bytes,
 }
 
+impl EndedTriggerDetails {
+    /// The stored cause if a deadline has ended the trigger. It is part of the format.
+    pub(crate) const TOO_LATE: &str = "too late";
+}
+
 impl Trigger {
     /// Returns the name of the campaign that counts it.
     pub fn campaign(&self) -> Option<&str> {

@@ -47,6 +47,7 @@ fn set_default(version: u64, deadline_ms: u64) -> CommandKind {
 fn assert_ended(partition: &Partition, state: TriggerStatus, error: &str) {
     let view = partition.get("a").unwrap();
     assert_eq!((view.state, &*view.last_error), (state, error));
+    assert_eq!(view.is_expired(), state == Aborted);
     let expired = read::expired_count(&partition.store, LaneId::new(TopicId(0), Class::Normal)).unwrap();
     assert_eq!(expired, u64::from(state == Aborted));
     verify::check_rows(&partition.store, &mut |problem| panic!("{problem:#?}")).unwrap();

@@ -7,6 +7,7 @@ use crate::command::{Abort, SkipLate};
 use crate::keys;
 use crate::machine::writer::IdRecordWithState;
 use crate::machine::{ApplyContext, CommandError, invalid};
+use crate::record::EndedTriggerDetails;
 use crate::reply::{Receipt, Refusal, Reply};
 use crate::state::trigger_state::TriggerState;
 use crate::time::{Delay, Timestamp};
@@ -14,8 +15,6 @@ use crate::upgrade::ApplyRule;
 
 use super::outcome::{AttemptFailure, FiredTrigger, load_fired, not_fired_error};
 use super::target::require_generation;
-
-const ERROR: &str = "too late";
 
 /// What the leader knows about the deliveries of a trigger.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -64,13 +63,18 @@ impl ApplyContext<'_, '_> {
         execution: Execution,
     ) -> Result<Receipt, CommandError> {
         if must_become_dead_letter(&fired) || !self.partition.has(ApplyRule::Deadlines) {
-            return self.move_to_dead_lane(namespace, lookup, fired, AttemptFailure::without_attempt(ERROR));
+            return self.move_to_dead_lane(
+                namespace,
+                lookup,
+                fired,
+                AttemptFailure::without_attempt(EndedTriggerDetails::TOO_LATE),
+            );
         }
         self.partition.buffered_store.add_to_counter(&keys::expired_counter(fired.first_attempt.lane), 1);
         let generation = lookup.record.position.generation.number();
         let undelivered_generation = if execution == Execution::NeverDelivered { generation } else { 0 };
         let abort = Abort { namespace: namespace.to_owned(), id: fired.id, undelivered_generation, ..Abort::default() };
-        match self.abort_with_cause(abort, ERROR)? {
+        match self.abort_with_cause(abort, EndedTriggerDetails::TOO_LATE)? {
             Reply::OutcomeDecided(receipt) => Ok(receipt),
             reply => Err(CommandError::Halt(format!("the abort of a fired trigger was answered with {reply:?}"))),
         }

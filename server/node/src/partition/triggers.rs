@@ -21,6 +21,7 @@ use crate::wire::{
 /// reports, are unset, because the rows do not record deliveries.
 pub fn trigger_to_proto(partition: &Partition, mut view: TriggerView) -> v1::Trigger {
     let dropped = view.is_dropped();
+    let expired = view.is_expired().then_some(true);
     let kept_content = view.history.as_mut().and_then(|history| history.kept_content.take());
     let content = view.content.or(kept_content.map(without_live_state)).unwrap_or_default();
     // A snooze is a postponement by the handler.
@@ -95,6 +96,7 @@ pub fn trigger_to_proto(partition: &Partition, mut view: TriggerView) -> v1::Tri
         expired_leases,
         snoozes,
         dropped,
+        expired,
         history: view.history.map(|history| history_to_proto(*history)),
     }
 }

@@ -76,7 +76,7 @@ class RecordsTest {
             Map.entry(Series.Template.class, "payloadJson payloadText"),
             Map.entry(
                     Trigger.class,
-                    "childrenLeft dropped expiredLeases firstGeneration formerParent outputJson outputText"
+                    "childrenLeft dropped expired expiredLeases firstGeneration formerParent outputJson outputText"
                             + " payloadJson payloadText snoozes"),
             Map.entry(Trigger.Dependency.class, "outputJson outputText"),
             Map.entry(Trigger.FailedAttempt.class, "requeued timing"),

@@ -24,8 +24,6 @@ final class OwnRows implements HandlerInterceptor {
     /** The reason with which the relay drops an own row. */
     static final String JOB_STOPPED = "JOB_STOPPED";
 
-    // The documented error of a job that its deadline has ended. No other field distinguishes that from an abort.
-    private static final String EXPIRED = "too late";
     private static final Duration CLOCK_DIFFERENCE_MAX = Duration.ofMinutes(1);
 
     private final ThreadLocal<Delivery> current = new ThreadLocal<>();
@@ -65,7 +63,7 @@ final class OwnRows implements HandlerInterceptor {
                     case COMPLETED -> null;
                     case FIRED, UNRECOGNIZED -> wait;
                     case DEAD_LETTERED -> job.dropped() ? stopped : wait;
-                    case ABORTED -> job.lastError().equals(EXPIRED) ? null : stopped;
+                    case ABORTED -> job.expired() ? null : stopped;
                     case CANCELLED -> stopped;
                     // A requeued dead letter is due at once. A job that is due later has replaced the row's job.
                     case SCHEDULED -> job.due().isBefore(now.plus(CLOCK_DIFFERENCE_MAX)) ? wait : stopped;

@@ -36,7 +36,7 @@ final class TriggerLookup {
             String formerParent,
             @Nullable Instant due,
             boolean dropped,
-            String lastError) {}
+            boolean expired) {}
 
     private static final Logger LOG = LoggerFactory.getLogger(TriggerLookup.class);
 
