@@ -106,14 +106,22 @@ fn the_placeholder_of_a_formula_is_not_its_result() {
 
 #[test]
 fn the_zero_of_apache_poi_is_not_a_result() {
-    let file = |application: &str, cell: &str| {
-        let rows = sheet(&format!("<row><c><v>1</v></c>{cell}</row>"));
-        Xlsx { sheets: &[&rows], application, ..Xlsx::default() }.build()
+    let file = |cell: &str| xlsx(&[&sheet(&format!("<row><c><v>1</v></c>{cell}</row>"))]);
+    assert_rejected(file("<c><f>A1</f><v>0.0</v></c>"), "the formula has no result");
+    assert_eq!(read(file("<c><v>0.0</v></c>")), ["1=0"]);
+    assert_eq!(read(file("<c><f>A1</f><v>1.0</v></c>")), ["1=1"]);
+    assert_eq!(read(file(r#"<c t="str"><f>TEXT(0,"0.0")</f><v>0.0</v></c>"#)), ["1=0.0"]);
+}
+
+#[test]
+fn an_xls_column_whose_formulas_all_give_an_empty_text_is_rejected() {
+    let empty_text = [3, 0, 0, 0, 0, 0, 0xff, 0xff];
+    let file = |last_result: [u8; 8]| {
+        let formulas = [xls::cell(0x06, (1, 1), &empty_text), xls::cell(0x06, (2, 1), &last_result)];
+        xls::build(&[], 1, &[xls::row(0, &["id", "value"]), xls::row(1, &["a"]), formulas.concat()].concat())
     };
-    assert_rejected(file("Apache POI", "<c><f>A1</f><v>0.0</v></c>"), "the formula has no result");
-    assert_eq!(read(file("Other", "<c><f>A1</f><v>0.0</v></c>")), ["1=0"]);
-    assert_eq!(read(file("Apache POI", "<c><v>0.0</v></c>")), ["1=0"]);
-    assert_eq!(read(file("Apache POI", "<c><f>A1</f><v>1.0</v></c>")), ["1=1"]);
+    assert_rejected(file(empty_text), "row 2: value: the formula has no result");
+    assert_eq!(read(file(5_f64.to_le_bytes()))[..2], ["a=", "=5"]);
 }
 
 #[test]
@@ -226,6 +234,25 @@ fn no_text_of_a_web_page_is_changed_silently() {
     for cell in ["I </3 Mondays", "what <?> is it", "a <?b c?>"] {
         assert_rejected(page(cell), "row 2: a cell has the unknown tag");
     }
+}
+
+#[test]
+fn a_web_page_is_read_in_the_charset_that_it_declares() {
+    let page = |head: &str, text: &str| {
+        let page = format!("{head}<table><tr><td>id<td>value<tr><td>a<td>{text}</table>");
+        encoding_rs::EUC_KR.encode(&page).0.into_owned()
+    };
+    for head in [
+        r#"<meta charset="euc-kr">"#,
+        r#"<META http-equiv=Content-Type content="text/html; CHARSET=ks_c_5601-1987">"#,
+        "<?xml version='1.0' encoding='MS949'?>",
+    ] {
+        // Without a declaration, this text is taken for windows-1252.
+        assert_eq!(read(page(head, "1등")), ["a=1등"], "{head}");
+    }
+    // A page's template may declare another charset than its program writes.
+    assert_eq!(read(page("<meta charset=utf-8>", "김보신")), ["a=김보신"]);
+    assert_eq!(read("<meta charset=euc-kr><table><tr><td>id<td>value<tr><td>a<td>보신</table>"), ["a=보신"]);
 }
 
 #[test]

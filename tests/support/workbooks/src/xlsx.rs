@@ -11,8 +11,6 @@ pub struct Xlsx<'a> {
     pub aliases: usize,
     pub styles: &'a str,
     pub texts: &'a str,
-    /// The name of the program that wrote the file.
-    pub application: &'a str,
 }
 
 impl Xlsx<'_> {
@@ -29,7 +27,6 @@ impl Xlsx<'_> {
             ("xl/_rels/workbook.xml.rels", within("Relationships", &relations)),
             ("xl/styles.xml", within("styleSheet", self.styles)),
             ("xl/sharedStrings.xml", within("sst", self.texts)),
-            ("docProps/app.xml", within("Properties", &within("Application", self.application))),
         ];
         let sheet = |(at, content): (usize, &&str)| (format!("xl/worksheets/{at}.xml"), within("worksheet", content));
         let sheets: Vec<_> = self.sheets.iter().enumerate().map(sheet).collect();

@@ -1,5 +1,7 @@
 //! Reads the tables of a web page, which many admin sites export under the name `.xls`. Each table is a sheet.
 
+use std::borrow::Cow;
+
 use html5gum::emitters::callback::{CallbackEmitter, CallbackEvent};
 use html5gum::{Error as SyntaxError, Span, Tokenizer};
 
@@ -11,6 +13,18 @@ use crate::spreadsheet::sheet::{COLUMNS_MAX, Sheet};
 
 /// The bytes that are kept of the name of a tag or an attribute. Every known name is shorter.
 const NAME_BYTES_MAX: usize = 20;
+/// HTML requires a page to declare its charset within this many bytes.
+const DECLARATION_BYTES_MAX: usize = 1_024;
+
+/// Decodes a page that declares its charset in a `meta` tag or an XML declaration. Returns `None` for any other file,
+/// and if the bytes do not fit the charset.
+pub fn decode_with_declared_charset(bytes: &[u8]) -> Option<Cow<'_, str>> {
+    let start = String::from_utf8_lossy(&bytes[..bytes.len().min(DECLARATION_BYTES_MAX)]).to_ascii_lowercase();
+    let markup = start.trim_start().strip_prefix('<')?;
+    let (_, value) = markup.split_once("charset=").or_else(|| markup.split_once("encoding="))?;
+    let charset = value.trim_start_matches(['"', '\'']).split(['"', '\'', ' ', ';', '/', '>']).next()?;
+    input::file::decode_with_charset(bytes, charset)
+}
 
 pub fn read(page: &str, chooser: &mut BestSheetChooser<'_>) -> Result<(), LocalizedMessage> {
     let mut reader = PageReader { chooser, start_tag: None, skipped_element: None, open_table: None };

@@ -46,12 +46,7 @@ pub fn read<'a>(
     } else if bytes.starts_with(b"%PDF-") {
         return Err(unsupported_format_error(message!("a PDF file", "PDF")));
     } else {
-        let text = input::file::decode_text(bytes).map_err(|error| {
-            message!(
-                "{error}, or a workbook such as xlsx",
-                "표로 읽을 수 없는 파일입니다. xlsx 또는 ‘CSV UTF-8’ 형식으로 저장하세요.",
-            )
-        })?;
+        let text = decode_text(bytes)?;
         let start = text.trim_start().chars().take(2_000).collect::<String>().to_ascii_lowercase();
         let is_markup = start.starts_with('<');
         if is_markup && start.contains("<workbook") {
@@ -74,6 +69,18 @@ pub fn read<'a>(
         }
     }
     chooser.choose()
+}
+
+fn decode_text(bytes: &[u8]) -> Result<String, LocalizedMessage> {
+    if let Some(page) = html::decode_with_declared_charset(bytes) {
+        return Ok(input::text::normalize_line_endings(&page));
+    }
+    input::file::decode_text(bytes).map_err(|error| {
+        message!(
+            "{error}, or a workbook such as xlsx",
+            "표로 읽을 수 없는 파일입니다. xlsx 또는 ‘CSV UTF-8’ 형식으로 저장하세요.",
+        )
+    })
 }
 
 fn password_error() -> LocalizedMessage {

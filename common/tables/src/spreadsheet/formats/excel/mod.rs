@@ -31,8 +31,6 @@ struct Workbook {
     /// Whether the program that opens it must calculate its formulas. A library that cannot calculate sets this, and
     /// saves 0 or an empty text in place of each result.
     has_uncalculated_formulas: bool,
-    /// Whether the Java library Apache POI wrote it. Its streaming writer saves `0.0` in place of each result.
-    is_from_apache_poi: bool,
 }
 
 /// A worksheet in the list of a workbook.
@@ -72,10 +70,12 @@ impl Workbook {
     }
 
     /// Returns whether the saved value of a formula in an xlsx file may stand for a result that was never calculated.
-    fn is_placeholder_for_result(&self, value: &str) -> bool {
-        match value {
-            "0.0" => self.has_uncalculated_formulas || self.is_from_apache_poi,
-            "0" | "" => self.has_uncalculated_formulas,
+    /// `kind` is the cell's type.
+    fn is_placeholder_for_result(&self, kind: &str, value: &str) -> bool {
+        match (kind, value) {
+            // The streaming writer of Apache POI saves this number, whereas a spreadsheet saves a real zero as `0`.
+            ("" | "n", "0.0") => true,
+            ("" | "n" | "str", "0.0" | "0" | "") => self.has_uncalculated_formulas,
             _ => false,
         }
     }

@@ -218,15 +218,18 @@ fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<CellRecord>, 
     Ok(cell_records)
 }
 
-/// Returns the columns in which a formula has another result than 0. Apache POI saves 0 for every formula that it has
-/// not calculated, and nothing else in the file shows that.
+/// Returns the columns in which a formula has another result than 0 or an empty text. For a formula that they have not
+/// calculated, Apache POI saves the former and xlwt the latter, and nothing else in the file shows that.
 fn find_calculated_columns(records: &[u8], cells: &[CellRecord]) -> Result<BTreeSet<u16>, LocalizedMessage> {
     let mut columns = BTreeSet::new();
     for cell in cells {
         let mut record = Record::parse_first(&records[cell.offset as usize..])?;
         if record.kind == FORMULA {
             let _position_and_style = record.fields.bytes(6)?;
-            if record.fields.array::<8>()? != [0; 8] {
+            let result = record.fields.array::<8>()?;
+            let is_zero = result == [0; 8];
+            let is_empty_text = matches!(result, [3, .., 0xff, 0xff]);
+            if !is_zero && !is_empty_text {
                 columns.insert(cell.column);
             }
         }

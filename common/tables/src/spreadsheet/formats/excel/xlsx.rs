@@ -23,7 +23,7 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Re
     // The relationships map the id of each sheet to its part.
     let relations = Relations::read(archive, folder, name)?;
     let part = archive.require_part_index(&path)?;
-    let mut workbook = Workbook { is_from_apache_poi: is_from_apache_poi(archive), ..Workbook::default() };
+    let mut workbook = Workbook::default();
     xml::walk(archive, part, |event| match event {
         XmlEvent::Start("sheet", sheet) => {
             let [id, name, state] = attributes(sheet, ["id", "name", "state"]).map(Option::unwrap_or_default);
@@ -49,21 +49,6 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Re
         let mut cells = SheetReader::default();
         xml::walk(archive, part, |event| cells.visit(event, &workbook, sheet))
     })
-}
-
-fn is_from_apache_poi(archive: &mut Archive<'_>) -> bool {
-    let Some(part) = archive.find_part_index("docProps/app.xml") else { return false };
-    let mut is_in_application = false;
-    let mut is_poi = false;
-    // Errors are ignored, because the table can be read even if these properties are damaged.
-    let _ = xml::walk(archive, part, |event| {
-        match event {
-            XmlEvent::Text(name) => is_poi |= is_in_application && name.starts_with("Apache POI"),
-            _ => is_in_application = matches!(event, XmlEvent::Start("Application", _)),
-        }
-        Ok(())
-    });
-    is_poi
 }
 
 fn read_styles(archive: &mut Archive<'_>, part_index: usize, styles: &mut Styles) -> Result<(), LocalizedMessage> {
@@ -233,7 +218,7 @@ impl OpenCell {
             return sheet.put_cell(row, column, &inline.text);
         }
         let text = match (self.kind.as_str(), self.value.as_deref().map(str::trim_ascii)) {
-            ("" | "n" | "str", Some(value)) if self.has_formula && workbook.is_placeholder_for_result(value) => {
+            (kind, Some(value)) if self.has_formula && workbook.is_placeholder_for_result(kind, value) => {
                 UNCALCULATED_FORMULA_TEXT.to_owned()
             }
             ("str", Some(value)) => {
