@@ -34,10 +34,22 @@ const WEEKDAYS: [(&str, &str); 7] = [
 ];
 /// The spreadsheet serial numbers of the dates from 2000 to 2099.
 const SPREADSHEET_SERIALS: std::ops::Range<f64> = 36_526.0..73_051.0;
-/// The Korean words for dawn, morning, daytime, evening and night, with their hours. "12 at night" is left out, because
-/// it may mean the start or the end of the day.
-const PARTS_OF_DAY: [(&str, RangeInclusive<i64>); 5] =
-    [("새벽", 0..=6), ("아침", 5..=11), ("낮", 10..=17), ("저녁", 16..=23), ("밤", 18..=23)];
+/// The words for the parts of a day, with their hours. The last six are Korean for dawn, morning, lunchtime, daytime,
+/// evening and night. "12 at night" is left out, because it may mean the start or the end of the day.
+const PARTS_OF_DAY: [(&str, RangeInclusive<i64>); 12] = [
+    ("am", 0..=11),
+    ("a.m.", 0..=11),
+    ("오전", 0..=11),
+    ("pm", 12..=23),
+    ("p.m.", 12..=23),
+    ("오후", 12..=23),
+    ("새벽", 0..=6),
+    ("아침", 5..=11),
+    ("점심", 11..=14),
+    ("낮", 10..=17),
+    ("저녁", 16..=23),
+    ("밤", 18..=23),
+];
 const DAY_SECONDS: f64 = 86_400.0;
 
 /// The order of year, month and day, for dates in which it is ambiguous.
@@ -117,6 +129,11 @@ pub fn parse_time_of_day(input: &str) -> Option<SignedDuration> {
     let is_day_fraction =
         |fraction: &f64| *fraction < 1.0 && (text.len() != 4 || ["0.25", "0.75"].contains(&text.as_str()));
     parse_decimal(&text).filter(is_day_fraction).map(from_day_fraction).or_else(|| parse_clock_time(&text))
+}
+
+/// Returns the hours of the 24-hour clock that a word in lower case stands for, such as `pm` or `저녁`.
+pub fn hours_of_part_of_day(word: &str) -> Option<RangeInclusive<i64>> {
+    PARTS_OF_DAY.into_iter().find(|(known, _)| *known == word).map(|(_, hours)| hours)
 }
 
 fn normalize_lowercase(input: &str) -> String {
@@ -218,23 +235,10 @@ fn date_from_parts([year, month, day]: [&str; 3]) -> Result<Date, Error> {
 
 /// Parses a time of day from lower-case text.
 fn parse_clock_time(text: &str) -> Option<SignedDuration> {
-    for (word, hours) in PARTS_OF_DAY {
-        if let Some(rest) = text.strip_prefix(word) {
-            let time = parse_am_pm_or_24_hour_time(rest)?;
-            return [time, time + SignedDuration::from_hours(12)]
-                .into_iter()
-                .find(|time| hours.contains(&time.as_hours()));
-        }
-    }
-    parse_am_pm_or_24_hour_time(text)
-}
-
-fn parse_am_pm_or_24_hour_time(text: &str) -> Option<SignedDuration> {
-    let am_pm_markers = [("오전", 0), ("오후", 12), ("am", 0), ("pm", 12), ("a.m.", 0), ("p.m.", 12)];
-    let strip_marker =
-        |(word, offset_hours)| Some((text.strip_prefix(word).or_else(|| text.strip_suffix(word))?, Some(offset_hours)));
-    let (text, offset_hours) = am_pm_markers.into_iter().find_map(strip_marker).unwrap_or((text, None));
-    let has_unit = offset_hours.is_some() || text.contains([':', '시']);
+    let strip_part_of_day =
+        |(word, hours)| Some((text.strip_prefix(word).or_else(|| text.strip_suffix(word))?, Some(hours)));
+    let (text, possible_hours) = PARTS_OF_DAY.into_iter().find_map(strip_part_of_day).unwrap_or((text, None));
+    let has_unit = possible_hours.is_some() || text.contains([':', '시']);
     // 시, 분 and 초 are Korean for hour, minute and second. 반 means "half past".
     let text = text.replace('반', "30").replace(['시', '분', '초'], ":");
     let mut parts = text.trim().trim_end_matches(':').split(':').map(str::trim);
@@ -242,10 +246,10 @@ fn parse_am_pm_or_24_hour_time(text: &str) -> Option<SignedDuration> {
     let hour = number(parts.next()?)?;
     let minute = parts.next().map_or(Some(0), number)?;
     let second = parts.next().map_or(Some(0.0), parse_decimal)?;
-    let hour = match offset_hours {
-        Some(offset_hours) if (1..=12).contains(&hour) => hour % 12 + offset_hours,
-        // An hour of the 24-hour clock must agree with its marker: "15:00 pm" passes, and "15:00 am" does not.
-        Some(offset_hours) if hour / 12 * 12 != offset_hours => return None,
+    let hour = match possible_hours {
+        Some(hours) if (1..=12).contains(&hour) => hours.into_iter().find(|possible| possible % 12 == hour % 12)?,
+        // An hour of the 24-hour clock must agree with its word: "15:00 pm" passes, and "15:00 am" does not.
+        Some(hours) if !hours.contains(&hour) => return None,
         _ => hour,
     };
     if !has_unit || minute >= 60 || second >= 60.0 || parts.next().is_some() {

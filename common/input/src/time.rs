@@ -1,13 +1,18 @@
 //! Timestamps, local times and time zones.
 
+use std::ops::RangeInclusive;
+
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
-use jiff::tz::{TimeZone, TimeZoneDatabase};
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 
 use crate::text::fold_lookalikes_and_trim;
 
 /// The default time zone.
 pub const DEFAULT_ZONE: &str = "Asia/Seoul";
+/// The offsets from UTC that time zones have.
+const REAL_OFFSETS: RangeInclusive<Offset> = Offset::constant(-12)..=Offset::constant(14);
 
 /// Parses an RFC 3339 timestamp.
 ///
@@ -23,7 +28,7 @@ pub fn parse_timestamp(input: &str) -> Option<Timestamp> {
 }
 
 /// Like [`parse_timestamp`], for text that a person has typed or a database has printed. A space may precede the
-/// offset, as in `2027-02-14 09:00:00.000 +0900`.
+/// offset, as in `2027-02-14 09:00:00.000 +0900`. An offset that no time zone has is rejected.
 ///
 /// A range of times, such as `2027-02-14 09:00-10:00`, has the same syntax as a time with a negative offset. The text
 /// is rejected as a likely range if it would end later on the same day, or before 03:00 on the next. So `2027-02-14
@@ -38,7 +43,8 @@ pub fn parse_human_timestamp(input: &str) -> Option<Timestamp> {
     }
     let times = text.split_once(' ').and_then(|(_, times)| times.split_once('-'));
     let is_range = times.is_some_and(|(start, end)| start.len() == end.len() && (start < end || end < "03"));
-    parse_timestamp(&text).filter(|_| !is_range)
+    let offset = Pieces::parse(&text).ok()?.to_numeric_offset()?;
+    parse_timestamp(&text).filter(|_| !is_range && REAL_OFFSETS.contains(&offset))
 }
 
 /// Restores the `+` of a timestamp's offset, which decoding a query string turns into a space. Other text is returned

@@ -42,7 +42,7 @@ pub fn check_time_zone_columns(
         let date_cell =
             table.columns.for_field(date_field).map(|column| row.cell(column.index)).filter(|text| !text.is_empty());
         let text = fold_lookalikes_and_trim(date_cell.or(settings.default_due()).unwrap_or_default());
-        input::time::parse_human_timestamp(&text).is_some() || due::split_zone(&text).is_some()
+        due::parse_time_with_offset(&text, settings.date_order).is_some() || due::split_zone(&text).is_some()
     };
     for column in unmapped_columns(table) {
         let header_key = normalize_header(&column.header);

@@ -57,7 +57,7 @@ impl DueTime {
         };
         let text = super::lunar::read_as_solar_text(cells, lunar_columns, field)?;
         // Only a time with an offset from UTC is a timestamp. Local times are handled below.
-        if let Some(moment) = input::time::parse_human_timestamp(&text) {
+        if let Some(moment) = parse_time_with_offset(&text, settings.date_order) {
             let has_single_time =
                 field == Field::TimeOfDay || cells.read_field_or_import_default(Field::TimeOfDay).is_empty();
             cells.record_unexpected_value_unless(has_single_time, Field::TimeOfDay, expected_single_time());
@@ -171,6 +171,24 @@ pub fn parse_zone(text: &str) -> Option<TimeZone> {
     } else {
         may_be_name.then(|| input::time::find_zone(&name))?
     }
+}
+
+/// Parses a timestamp, or a date and a time in any other form that end with an offset from UTC, such as `+0900`.
+pub(super) fn parse_time_with_offset(text: &str, order: Option<DateOrder>) -> Option<Timestamp> {
+    if let Some(moment) = input::time::parse_human_timestamp(text) {
+        return Some(moment);
+    }
+    let text = date_formats::move_year_before_time(text);
+    let (local_text, offset) = text.split_at(text.rfind(['+', '-'])?);
+    // The end of a range has as many parts as its start, as in `9:00-10:00`.
+    let may_be_range = offset.starts_with('-') && offset.matches(':').count() >= local_text.matches(':').count();
+    if may_be_range || offset.len() < "+0900".len() {
+        return None;
+    }
+    // Java writes a zone without a name as `GMT+09:00`.
+    let (day, time) = cell::parse_date_and_time(local_text.trim_end_matches("GMT"), order).ok()?;
+    let local = DateTime::from(day).saturating_add(time?);
+    input::time::parse_human_timestamp(&format!("{local}{offset}"))
 }
 
 /// Splits off the zone of a date, as in "2027-02-14 09:00 Asia/Seoul" or "2027-02-14 09:00 (KST)".

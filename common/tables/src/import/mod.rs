@@ -19,6 +19,8 @@ pub mod row_cells;
 pub mod sending;
 mod settings;
 mod table;
+#[cfg(test)]
+mod tests;
 mod time_column;
 pub mod triggers;
 

@@ -6,6 +6,9 @@
 //!
 //! In Korean, 시 is "hour" or "o'clock", 분 is "minute", and 시각 and 시간 are "time".
 
+use std::ops::RangeInclusive;
+
+use input::date_formats::hours_of_part_of_day;
 use jiff::SignedDuration;
 
 use super::columns::{Column, Field, Table, advice_to_treat_as_data, unmapped_columns};
@@ -20,7 +23,6 @@ const TIME_HEADERS: [&str; 8] =
 /// A header with one of these words and a word for time probably means the time of sending.
 const SENDING_WORDS: [&str; 7] = ["발송", "전송", "예약", "희망", "알림", "send", "sched"];
 const AM_PM_HEADERS: [&str; 3] = ["오전", "오후", "ampm"];
-const NOON: SignedDuration = SignedDuration::from_hours(12);
 
 /// Gives the field `time` to a column that clearly holds it, and returns its header. Fails if that is unclear.
 pub fn detect_and_assign(table: &mut Table, settings: &ImportSettings) -> Result<Option<String>, LocalizedMessage> {
@@ -58,7 +60,7 @@ pub fn check_conflicting_time_columns(
     let (rows_with_time, other_rows): (Vec<_>, Vec<_>) = table.rows.iter().partition(has_own_time);
     let conflicts = |rows: &[&Row]| {
         let checks = [
-            check_am_pm_and_minutes(table, rows, &dates, time_index),
+            check_part_of_day_and_minutes(table, rows, &dates, time_index),
             check_time_zone_columns(table, rows, date_field, settings),
         ];
         checks.into_iter().filter_map(Result::err)
@@ -164,8 +166,8 @@ fn may_be_time(row: &Row, column: &Column, dates: &DateSource<'_>, header_sugges
     !text.contains(',') && cell::parse_time_of_day(text).is_some() || as_date.map_or(is_vague_time, is_same_day)
 }
 
-/// Fails if a part of the time is in a separate column and would be lost: AM or PM, or the minutes.
-fn check_am_pm_and_minutes(
+/// Fails if a part of the time is in a separate column and would be lost: the part of the day, or the minutes.
+fn check_part_of_day_and_minutes(
     table: &Table,
     rows: &[&Row],
     dates: &DateSource<'_>,
@@ -179,8 +181,12 @@ fn check_am_pm_and_minutes(
             && time_index.or(dates.column).is_some_and(|index| index + 1 == column.index);
         // PM may also be a job title.
         let has_am_pm_header = AM_PM_HEADERS.iter().any(|word| header_key.contains(word));
-        let has_am_pm = has_am_pm_header
-            || table.rows.iter().map(|row| row.cell(column.index)).all(|text| text.is_empty() || is_pm(text).is_some());
+        let has_parts_of_day = has_am_pm_header
+            || table
+                .rows
+                .iter()
+                .map(|row| row.cell(column.index))
+                .all(|text| text.is_empty() || hours_in_cell(text).is_some());
         let problem = |row: &Row| {
             let text = row.cell(column.index);
             if has_minutes {
@@ -191,17 +197,18 @@ fn check_am_pm_and_minutes(
                 let problem = message!("has no minutes", "분 없이 정각으로");
                 return (has_nonzero_minutes && is_bare_hour && time_of(row)?.as_mins() % 60 == 0).then_some(problem);
             }
-            match (is_pm(text)?, time_of(row)) {
-                (true, Some(time)) if time < NOON => Some(message!("is in the morning", "오전으로")),
-                (false, Some(time)) if time.as_hours() == 12 => Some(message!("is at noon", "낮 12시로")),
-                (true, None) if text.is_ascii() && !has_am_pm_header => None,
-                (true, None) if dates.settings.default_time_of_day.is_none() && dates.lacks_time(row) => {
+            let hours = hours_in_cell(text)?;
+            match time_of(row).map(|time| time.as_hours()) {
+                Some(hour @ 0..12) if hours.contains(&(hour + 12)) => Some(message!("is in the morning", "오전으로")),
+                Some(12) if !hours.contains(&12) => Some(message!("is at noon", "낮 12시로")),
+                None if hours.contains(&0) || text.is_ascii() && !has_am_pm_header => None,
+                None if dates.settings.default_time_of_day.is_none() && dates.lacks_time(row) => {
                     Some(message!("would be 00:00", "00:00으로"))
                 }
                 _ => None,
             }
         };
-        if !has_minutes && !has_am_pm {
+        if !has_minutes && !has_parts_of_day {
             continue;
         }
         if let Some((row, problem)) = rows.iter().find_map(|row| Some((row, problem(row)?))) {
@@ -222,11 +229,7 @@ fn check_am_pm_and_minutes(
     Ok(())
 }
 
-/// Returns whether a cell means the afternoon or the morning, or `None` if it means neither.
-fn is_pm(text: &str) -> Option<bool> {
-    match normalize_header(Some(text).filter(|text| text.len() <= 20)?).as_str() {
-        "오후" | "pm" => Some(true),
-        "오전" | "am" => Some(false),
-        _ => None,
-    }
+/// Returns the hours that a cell stands for, if it names a part of the day.
+fn hours_in_cell(text: &str) -> Option<RangeInclusive<i64>> {
+    hours_of_part_of_day(&normalize_header(Some(text).filter(|text| text.len() <= 20)?))
 }
