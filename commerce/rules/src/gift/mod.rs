@@ -38,7 +38,6 @@ mod dead_letters;
 mod lifetime;
 mod lists;
 mod manage;
-mod message_key;
 mod notify;
 mod payments;
 mod personal_data;

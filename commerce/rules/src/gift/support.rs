@@ -15,7 +15,7 @@ use super::{
 use crate::base::apply_rules::ApplyRule;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::triggers;
-use crate::gift::message_key::Occasion;
+use crate::gift::notify::message_key::Occasion;
 use crate::ledger::Account;
 use crate::notification::{Channel, NotificationKind};
 

@@ -8,7 +8,7 @@ use scheduler::time::{Delay, Timestamp};
 use super::{PreparedGift, UnsettledGift};
 use crate::base::apply_rules::ApplyRule;
 use crate::base::keys;
-use crate::gift::message_key::{self, Occasion};
+use crate::gift::notify::message_key::{self, Occasion};
 use crate::gift::store::seller_events;
 use crate::gift::{Gift, notify};
 use crate::notification::{self, Notification, NotificationKind};

@@ -14,7 +14,7 @@ use scheduler::domain::DomainError;
 use super::send::PROVIDER_OUTAGE_WAIT_MAX;
 use super::{arrival, undelivered};
 use crate::base::apply_rules::ApplyRule;
-use crate::gift::message_key::Occasion;
+use crate::gift::notify::message_key::Occasion;
 use crate::gift::timers::schedule_delivery_check;
 use crate::gift::{
     Gift, ResolveSend, SendCheckResult, State, add_history_event, load_for_update, notify, prepared, save,

@@ -8,7 +8,7 @@ use scheduler::domain::DomainError;
 
 use super::arrival;
 use crate::base::keys;
-use crate::gift::message_key::Occasion;
+use crate::gift::notify::message_key::Occasion;
 use crate::gift::personal_data::redaction;
 use crate::gift::{Edit, Gift, GiftSecrets, Party, State, add_history_event, notify, receive, validate};
 use crate::notification::{Channel, NotificationKind};

@@ -1,12 +1,14 @@
 //! Builds the notifications about a gift and chooses their addressees.
 
+pub(super) mod message_key;
+
 use business::Context;
 use scheduler::domain::DomainError;
 
-use super::message_key::{self, Occasion};
 use super::record::Gift;
 use crate::base::apply_rules::ApplyRule;
 use crate::notification::{self, Channel, Notice, NotificationKind, Party};
+use message_key::Occasion;
 
 /// Schedules the notification of a step in the gift's life, for now. Returns false if none will be sent, for example
 /// because no channel reaches the addressee.

@@ -6,13 +6,13 @@
 use business::Context;
 use scheduler::domain::DomainError;
 
-use super::record::Gift;
 use crate::base::apply_rules::ApplyRule;
+use crate::gift::record::Gift;
 use crate::notification::{LostPeriod, Notice, NotificationKind};
 
 /// The reason for a notification.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Occasion<'a> {
+pub(crate) enum Occasion<'a> {
     /// A step in the life of the gift, which a restored cluster takes again.
     Step,
     /// The message with this provider's id was not delivered.
@@ -23,7 +23,7 @@ pub(super) enum Occasion<'a> {
 }
 
 /// Sets the key of a notice, and the period in which a lost cluster may have sent it.
-pub(super) fn add_to(cx: &Context, notice: &mut Notice, gift: &Gift, occasion: Occasion) -> Result<(), DomainError> {
+pub(crate) fn add_to(cx: &Context, notice: &mut Notice, gift: &Gift, occasion: Occasion) -> Result<(), DomainError> {
     let is_for_operators = notice.to.is_none();
     if !cx.has(ApplyRule::KeyNotifications) || is_for_operators {
         return Ok(());
