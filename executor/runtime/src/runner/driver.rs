@@ -49,6 +49,7 @@ pub(super) struct Driver {
     seller_name: Arc<str>,
     epoch_warned_at: Option<Instant>,
     name_warned_at: Option<Instant>,
+    is_draining: bool,
     is_interrupted: bool,
     summary: Summary,
 }
@@ -142,6 +143,7 @@ impl Driver {
             reached_partitions: BTreeSet::new(),
             epoch_warned_at: None,
             name_warned_at: None,
+            is_draining: false,
             is_interrupted: false,
             summary: Summary::default(),
         }
@@ -216,6 +218,7 @@ impl Driver {
     /// Begins a graceful shutdown: no further handler starts, and the running ones may finish.
     pub fn begin_drain(&mut self) {
         let now = self.started_at.elapsed();
+        self.is_draining = true;
         self.jobs.signal_drain();
         self.pools.iter_mut().for_each(|pool| pool.handle(now, Event::Drain));
     }
@@ -305,6 +308,8 @@ impl Driver {
                 tracing::warn!("{}", trouble.message);
                 Some(trouble)
             }
+            // A shutdown needs no further stream, so none is missing, although the problem is not over.
+            Some(TroubleNotice::Resolved) if self.is_draining => return,
             Some(TroubleNotice::Resolved) => {
                 tracing::info!("connected to every partition");
                 None

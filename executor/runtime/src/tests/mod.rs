@@ -184,6 +184,14 @@ async fn connection_problems_are_reported_to_the_observer() {
     assert_eq!(next().await, None);
     let summary = running.stop().await;
     assert!(summary.partitions == 1 && summary.streams <= 45, "{summary:?}");
+
+    net = Net::with(&["a:1"]);
+    net.lead(0, "a:1", 1);
+    *net.refusal.lock() = Some(tonic::Status::permission_denied("a reader may not"));
+    let running = begin(&net);
+    next().await.expect("trouble");
+    running.stop().await;
+    assert!(reports.try_recv().is_err(), "a shutdown does not end the problem");
 }
 
 #[tokio::test(start_paused = true)]

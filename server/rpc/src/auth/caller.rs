@@ -120,7 +120,8 @@ impl Caller {
     pub fn check_may_work_on_one_of(&self, built_in: BuiltInTopics, topics: &[&str]) -> Result<(), Error> {
         self.check_allows_one_of_topics(topics)?;
         if topics.iter().all(|topic| built_in.is_reservable(topic)) {
-            let action = "work on the topics that are reserved for payments, gifts and their notifications";
+            let action = "work on the topics that are reserved for payments, gifts and their notifications; such a \
+                          worker needs a key from `bosingak api-key new --allow reserved-topics`";
             self.check_right(DeniableRight::ReservedTopics, action)?;
         }
         Ok(())
