@@ -117,7 +117,7 @@ pub enum OrderSubcommand {
 
 /// Runs a subcommand, and returns the exit code.
 pub async fn run(context: &mut Context, subcommand: OrderSubcommand) -> Result<u8, Failure> {
-    if matches!(subcommand, OrderSubcommand::Export { .. }) {
+    if matches!(subcommand, OrderSubcommand::Export { .. } | OrderSubcommand::List { reason: Some(_), .. }) {
         // The shell has created the file of `> orders.csv`, usually readable by everyone.
         private_file::restrict_to_owner(std::io::stdout());
     }
