@@ -24,6 +24,7 @@ use std::time::Duration;
 
 pub use definition::{OptionDefinition, ValueKind};
 pub use networks::Networks;
+pub(crate) use networks::is_loopback;
 pub use oidc::OidcConfig;
 pub use options::{OPTIONS, reference_toml};
 pub use ports::PortLimits;

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
+use http::Uri;
 use ipnet::Ipv6Net;
 
 /// A set of networks. IPv4 is stored as IPv4-mapped IPv6 (`::ffff:10.0.0.7`), so that an address matches in both forms.
@@ -36,6 +37,13 @@ fn to_ipv6(address: IpAddr) -> Ipv6Addr {
         IpAddr::V4(address) => address.to_ipv6_mapped(),
         IpAddr::V6(address) => address,
     }
+}
+
+/// Returns whether the host of a URL, or of `HOST:PORT`, is this machine.
+pub(crate) fn is_loopback(url: &str) -> bool {
+    let url = url.parse::<Uri>().unwrap_or_default();
+    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 #[cfg(test)]

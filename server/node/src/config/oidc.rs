@@ -1,11 +1,11 @@
 //! The options of company sign-in, `oidc.*`.
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 
 use http::Uri;
 use tls::Pem;
 
+use super::networks::is_loopback;
 use super::{Error, OptionValues};
 
 const REQUIRED_OPTIONS: [&str; 4] = ["oidc.issuer", "oidc.client_id", "oidc.client_secret_file", "oidc.redirect_url"];
@@ -71,10 +71,4 @@ fn secure_url(values: &OptionValues, key: &str) -> Result<String, Error> {
         return Ok(url);
     }
     Err(values.invalid_value_error(key, "an https:// URL without a query, or http:// on loopback".into()))
-}
-
-fn is_loopback(url: &str) -> bool {
-    let url = url.parse::<Uri>().unwrap_or_default();
-    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }

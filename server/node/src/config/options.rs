@@ -371,9 +371,9 @@ pub const OPTIONS: &[OptionDefinition] = &[
     },
     OptionDefinition {
         key: "api.dev_hosts",
-        meaning: "Host names that a node accepts if it listens on loopback and needs no API key, as `bosingakd dev` \
-                  does. It always accepts IP addresses, localhost and names that end in .internal. Other nodes accept \
-                  every name.",
+        meaning: "Host names that a node accepts if it needs no API key, and listens on or advertises loopback, as \
+                  `bosingakd dev` does. It always accepts IP addresses, localhost and names that end in .internal. \
+                  Other nodes accept every name.",
         kind: ValueKind::List,
         default: "",
     },

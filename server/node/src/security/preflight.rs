@@ -4,7 +4,7 @@ use super::api_keys::ApiKeys;
 use super::gift_vault::{GiftVault, read_used_fingerprints};
 use super::payload_keys::Keyring;
 use super::tls::Tls;
-use crate::config::{Config, Error};
+use crate::config::{Config, Error, is_loopback};
 
 /// Checks that the key and certificate files are usable, without changing anything.
 pub fn check_key_and_certificate_files(config: &Config) -> Result<(), Error> {
@@ -56,7 +56,12 @@ pub fn check_network_access(config: &Config) -> Result<(), Error> {
 
 /// Returns whether the node's only protection is that other machines cannot reach its client port.
 pub fn is_protected_only_by_loopback(config: &Config) -> bool {
-    !is_client_port_exposed(config) && accepts_calls_without_key(config)
+    accepts_calls_without_key(config) && (!is_client_port_exposed(config) || advertises_loopback(config))
+}
+
+/// A node in a container listens on every address, even if its port is published only on the host's loopback.
+fn advertises_loopback(config: &Config) -> bool {
+    config.advertise_client.as_deref().is_some_and(is_loopback)
 }
 
 pub(crate) fn accepts_calls_without_key(config: &Config) -> bool {
@@ -70,4 +75,25 @@ pub(crate) fn exposes_client_or_peer_port(config: &Config) -> bool {
 
 pub(crate) fn is_client_port_exposed(config: &Config) -> bool {
     !config.listen_client.ip().to_canonical().is_loopback()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_container_that_advertises_loopback_is_protected_only_by_it() {
+        let mut config = Config::for_tests("data".into());
+        config.listen_client = "0.0.0.0:7300".parse().expect("an address");
+        for (advertised, is_local) in [
+            (Some("127.0.0.1:7300"), true),
+            (Some("localhost:7300"), true),
+            (Some("[::1]:7300"), true),
+            (Some("jobs.example:7300"), false),
+            (None, false),
+        ] {
+            config.advertise_client = advertised.map(str::to_owned);
+            assert_eq!(is_protected_only_by_loopback(&config), is_local, "{advertised:?}");
+        }
+    }
 }
