@@ -6,6 +6,7 @@
 //! | `rpc` | the path from the socket to a handler |
 //! | `services` | handlers for triggers, executors, topics and series |
 //! | `commerce` | handlers for gifts, sales, payments and users |
+//! | `console` | the web console |
 //!
 //! # Invariants
 //!

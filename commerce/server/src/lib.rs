@@ -1,5 +1,5 @@
-//! The call handlers of the commerce modules. [`Commerce`] composes them. Each module is named after the module of the
-//! crate `commerce_rules` that holds its rules.
+//! The node's side of commerce: its calls and its leaders' tasks. [`Commerce`] composes them. Each module is named
+//! after the module of the crate `commerce_rules` that holds its rules. The workers' side is `commerce_handlers`.
 //!
 //! # Invariants
 //!
