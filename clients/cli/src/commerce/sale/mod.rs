@@ -18,6 +18,7 @@ mod refund_all;
 mod seats;
 mod seats_file;
 mod settings;
+mod show_prices;
 mod shows;
 mod top;
 mod update;

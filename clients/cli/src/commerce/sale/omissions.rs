@@ -142,7 +142,7 @@ impl ExplicitSettings {
     }
 
     /// Returns whether the user wrote this setting explicitly, even if with its default value.
-    fn mentions(&self, item_id: Option<&str>, path: &str) -> bool {
+    pub(super) fn mentions(&self, item_id: Option<&str>, path: &str) -> bool {
         match self {
             // The stock and the line's size cannot be left out by accident: `--stock` is required without seats, and a
             // missing `--line` is reported as the omission of the whole `line`.

@@ -7,6 +7,7 @@ use proto::sale::v1::{Item, PutSaleRequest, Sale};
 
 use super::omissions::{ExplicitSettings, find_omitted_settings};
 use super::settings::{ItemOptions, SaleOptions};
+use super::show_prices::{free_items_joining_priced_shows, missing_price_error};
 use super::update::print_server_and_reopening_warnings;
 use crate::common::failure::{Failure, none_if_not_found};
 use crate::common::output::Format;
@@ -48,6 +49,9 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
     let PutOptions { expected, create_only, yes, .. } = options;
     let (sale, explicit_settings) = build_sale(options, context.out.format)?;
     let before = none_if_not_found(super::get_sale(&context.client, &sale.id).await)?.unwrap_or_default();
+    if !create_only {
+        check_prices_are_stated(&before, &sale, &explicit_settings)?;
+    }
     // A put replaces the whole sale, so it drops the stored settings that it leaves out.
     let omitted = if create_only { Vec::new() } else { find_omitted_settings(&before, &sale, &explicit_settings)? };
     let update_hint = "`bosingak sale update`, which changes only what it names";
@@ -65,8 +69,8 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
         let hint = format!("{update_hint}, or the same with --yes to remove them");
         return Err(Failure::usage("--yes", message, hint));
     }
-    if expected_version == 0 && is_in_use(&before) && (yes || removes_price_or_line(&before, &sale)) {
-        // The removal is explicit or confirmed, and the server accepts it only with the version.
+    if expected_version == 0 && is_in_use(&before) && (yes || needs_version(&before, &sale)) {
+        // The change is explicit or confirmed, and the server accepts it only with the version.
         expected_version = before.version;
     }
     if !create_only {
@@ -86,10 +90,21 @@ fn is_in_use(sale: &Sale) -> bool {
         || sale.line.as_ref().is_some_and(|line| line.waiting + line.offered + line.active > 0)
 }
 
-fn removes_price_or_line(before: &Sale, after: &Sale) -> bool {
+fn check_prices_are_stated(before: &Sale, after: &Sale, explicit: &ExplicitSettings) -> Result<(), Failure> {
+    for item in free_items_joining_priced_shows(before, after) {
+        if !explicit.mentions(Some(item.id.as_str()), "priceWon") {
+            return Err(missing_price_error(item));
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether a change removes a price or the line, or adds a free item to a show that has prices.
+fn needs_version(before: &Sale, after: &Sale) -> bool {
     let had_price = |id: &str| before.items.iter().any(|old| old.id == id && old.price_won > 0);
     let removes_price = after.items.iter().any(|new| new.price_won == 0 && had_price(&new.id));
-    removes_price || before.line.is_some() && after.line.is_none()
+    let removes_line = before.line.is_some() && after.line.is_none();
+    removes_price || removes_line || !free_items_joining_priced_shows(before, after).is_empty()
 }
 
 /// Returns the sale that the options describe, and the settings that they name.
@@ -189,6 +204,18 @@ mod tests {
                 .expect("compared")
                 .is_empty()
         );
+    }
+
+    #[test]
+    fn a_put_states_the_price_of_an_item_that_joins_a_priced_show() {
+        let (mut stored, _) = parsed("--show sat --price 5");
+        stored.items[0].id = "adult".into();
+        let (sale, given) = parsed("--show sat --yes");
+        assert!(check_prices_are_stated(&stored, &sale, &given).is_err());
+
+        let (sale, given) = parsed("--show sat --price 0");
+        assert!(check_prices_are_stated(&stored, &sale, &given).is_ok());
+        assert!(needs_version(&stored, &sale));
     }
 
     #[test]

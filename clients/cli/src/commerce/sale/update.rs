@@ -8,6 +8,7 @@ use proto::sale::v1::{Item, PutSaleRequest, Sale, SaleState};
 
 use super::postponement;
 use super::settings::{ItemOptions, SaleOptions};
+use super::show_prices::{free_items_joining_priced_shows, missing_price_error};
 use crate::common::failure::Failure;
 use crate::common::output::warn;
 use crate::common::table::escape_controls;
@@ -140,6 +141,7 @@ impl UpdateOptions {
         if !self.changes_items() && self.item.is_empty() && self.of_show.is_none() {
             return Ok(());
         }
+        let before = sale.clone();
         for id in &self.item {
             if self.add && sale.items.iter().all(|item| item.id != *id) {
                 if !self.item_options.has_stock() {
@@ -158,7 +160,14 @@ impl UpdateOptions {
             self.remove.iter().for_each(|setting| setting.remove_from_item(item));
             self.item_options.apply(item)?;
         }
-        Ok(())
+        match free_items_joining_priced_shows(&before, sale).first() {
+            Some(item) if !self.states_price() => Err(missing_price_error(item)),
+            _ => Ok(()),
+        }
+    }
+
+    fn states_price(&self) -> bool {
+        self.item_options.explicit_options().contains(&"--price") || self.remove.contains(&OptionalSetting::Price)
     }
 }
 
@@ -296,6 +305,18 @@ mod tests {
     fn a_setting_that_would_have_no_effect_is_an_error() {
         let failure = updated("--remove line --line-rejoin 1").expect_err("no line");
         assert!(failure.message().starts_with("--line-rejoin"), "{}", failure.message());
+    }
+
+    #[test]
+    fn an_item_that_joins_a_priced_show_needs_its_price_stated() {
+        for options in ["--item d --add --stock 7 --show sat", "--item c --show sat"] {
+            let failure = updated(options).expect_err(options);
+            assert!(failure.message().starts_with("--price"), "{}", failure.message());
+            updated(&format!("{options} --price 0")).expect("a free item");
+            updated(&format!("{options} --price 500")).expect("a price");
+        }
+        updated("--item d --add --stock 7 --show sun").expect("a show without prices");
+        updated("--item b --name Baby").expect("a free item that the show already has");
     }
 
     #[test]
