@@ -364,10 +364,20 @@ pub struct DeliveryStatus {
     /// The provider's error code if the message has failed, even if the provider has replaced it by another.
     #[doc(hidden)]
     pub failure_code: Option<String>,
-    /// The message failed because of the account or the provider, which should replace it, but lists no replacement.
-    /// The outcome is pending, because one may be listed within [`REPLACEMENT_WAIT`].
+    /// Set if the message has failed, and the provider should replace it but lists no replacement. The outcome is
+    /// pending, because one may be listed within [`REPLACEMENT_WAIT`].
     #[doc(hidden)]
-    pub is_replacement_missing: bool,
+    pub unreplaced_failure: Option<FailureCause>,
+}
+
+/// The reason why an accepted message has failed.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailureCause {
+    /// The seller's account, or the provider itself.
+    Account,
+    /// The channel does not reach the recipient.
+    Recipient,
 }
 
 /// The time that a provider gets to list the message that replaces a failed one.
@@ -376,7 +386,7 @@ pub const REPLACEMENT_WAIT: Duration = Duration::from_secs(3_600);
 
 impl From<FindOutcome> for DeliveryStatus {
     fn from(outcome: FindOutcome) -> Self {
-        DeliveryStatus { outcome, is_account_failure: false, failure_code: None, is_replacement_missing: false }
+        DeliveryStatus { outcome, is_account_failure: false, failure_code: None, unreplaced_failure: None }
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use executor_runtime::{Delivery, Outcome};
 use proto::gift::v1::{SendFound, SendWork, send_found::Kind};
-use providers::message::{DeliveryStatus, FindOutcome, REPLACEMENT_WAIT};
+use providers::message::{DeliveryStatus, FailureCause, FindOutcome, REPLACEMENT_WAIT};
 
 use crate::messengers::Messengers;
 use crate::provider_alarm::ProviderAlarm;
@@ -34,9 +34,12 @@ pub(super) async fn check(
     };
     let mut status = provider.delivery_status(&work.provider_id).await;
     let last_error = &delivery.as_proto().last_error;
-    if status.is_replacement_missing && last_error.starts_with(UNREPLACED_REASON) {
+    // The replacement may have been sent unlisted. But a second message with the same link is better than none.
+    if let Some(cause) = status.unreplaced_failure
+        && last_error.starts_with(UNREPLACED_REASON)
+    {
         status.outcome = FindOutcome::Found { provider_id: work.provider_id.clone(), delivered: Some(false) };
-        status.is_account_failure = true;
+        status.is_account_failure = cause == FailureCause::Account;
     }
 
     let code = status.failure_code.as_deref().unwrap_or_default();
@@ -62,9 +65,9 @@ fn outcome_of_status(delivery: &Delivery, work: SendWork, status: DeliveryStatus
         FindOutcome::Found { delivered: Some(true), .. } => Kind::Sent,
         FindOutcome::Found { delivered: Some(false), .. } => Kind::NotSent,
         FindOutcome::Found { delivered: None, .. } if may_check_again => {
-            let (pause, reason) = match status.is_replacement_missing {
-                true => (REPLACEMENT_WAIT, UNREPLACED_REASON),
-                false => (pause, PENDING_REASON),
+            let (pause, reason) = match status.unreplaced_failure {
+                Some(_) => (REPLACEMENT_WAIT, UNREPLACED_REASON),
+                None => (pause, PENDING_REASON),
             };
             let failure = status.failure_code.map(|code| format!(", after the error {code}")).unwrap_or_default();
             return report::check_again_after(delivery, pause, &format!("{reason}{failure}"));

@@ -109,11 +109,12 @@ async fn a_replacement_that_is_listed_late_decides() {
 }
 
 #[tokio::test]
-async fn a_missing_replacement_proves_nothing_if_the_recipient_has_no_kakaotalk() {
-    let world = world_with("3104", "4000").await;
-    world.fakes.solapi().list_replacements_late(true);
+async fn without_kakaotalk_and_a_replacement_the_next_channel_is_tried_after_an_hour() {
+    // 3104: not a KakaoTalk user. 2230: no balance, so the fake lists no replacement.
+    let world = world_with("3104", "2230").await;
     let mut checks = Checks::after_sending(&world).await;
-    assert_eq!([checks.run().await, checks.run().await], [Ok(Wait::Throttled(300)), Ok(Wait::Throttled(600))]);
+    assert_eq!(checks.run().await, Ok(Wait::Throttled(HOUR_S)));
+    assert_eq!(checks.run().await, Err((Kind::NotSent, false)));
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ use super::{Solapi, responses};
 use crate::TemporaryError;
 use crate::address::Address;
 use crate::batching::{Batcher, QueuedItem};
-use crate::message::{DeliveryStatus, FindOutcome, REPLACEMENT_WAIT};
+use crate::message::{DeliveryStatus, FailureCause, FindOutcome, REPLACEMENT_WAIT};
 
 /// The maximum number of message ids in one call. They are part of its URL.
 pub(super) const IDS_PER_LOOKUP_MAX: usize = 100;
@@ -113,10 +113,10 @@ impl Solapi {
             return status;
         }
         let FailedAlimTalk { code, to, tag, since } = failed;
-        let may_send_again = is_account_or_server_error(code);
-        // Only a read of SOLAPI's list that begins from now on proves that the message is absent. If its absence leads
-        // to another message, that read must also cover a replacement that was listed late.
-        let listing_delay = if may_send_again { REPLACEMENT_WAIT } else { Duration::ZERO };
+        // Only a read of SOLAPI's list that begins from now on proves that the message is absent. After an error of the
+        // account, that read also covers a replacement that was listed late. Recipients without KakaoTalk are too
+        // common for such long reads, and at worst get their link twice.
+        let listing_delay = if is_account_or_server_error(code) { REPLACEMENT_WAIT } else { Duration::ZERO };
         let tag_search = TagSearch { listing_delay, ..TagSearch::new(vec![tag], since, Instant::now()) };
         let address = Address::phone_for_redaction(to);
         match self.search_list(ReadPurpose::DeliveryCheck, tag_search, to, &address).await {
@@ -130,14 +130,14 @@ impl Solapi {
 
 /// Returns the status of an AlimTalk that failed with `code`, from the listed messages with its tag.
 pub(super) fn status_of_replaced(provider_id: String, code: &str, listed: Vec<ListedMessage>) -> DeliveryStatus {
-    let may_send_again = is_account_or_server_error(code);
-    let is_about_account = may_send_again || listed.iter().any(|message| message.is_account_failure);
+    let cause = if is_account_or_server_error(code) { FailureCause::Account } else { FailureCause::Recipient };
+    let is_about_account = cause == FailureCause::Account || listed.iter().any(|message| message.is_account_failure);
     let is_alone = !listed.is_empty() && listed.iter().all(|message| message.falls_back_to_text);
     let delivery_state =
         list::combined_status(listed).map_or(DeliveryState::Pending, |(_, delivery_state)| delivery_state);
     DeliveryStatus {
         failure_code: Some(code.to_owned()),
-        is_replacement_missing: may_send_again && is_alone,
+        unreplaced_failure: is_alone.then_some(cause),
         ..found_status(provider_id, delivery_state, is_about_account)
     }
 }
