@@ -265,6 +265,7 @@ async fn the_voucher_of_a_searched_code_is_marked_and_selected() {
     page.assert_shows(&["2 · searched code"], &["1 · searched code", "3 · searched code", code]);
     let form = kim.open(page.href("Reissue or pass on")).await.post_form("order-reissue");
     assert_eq!(form.value("voucher"), "2");
+    assert_eq!(kim.open(page.href("Cancel order")).await.get_form("order-cancel").value("unit"), "2");
 
     // Without a search, and if the code's voucher cannot be reissued, the person must choose.
     shop.api("POST sales/spring/orders/order-1/cancel", json!({ "vouchers": [2] })).await;

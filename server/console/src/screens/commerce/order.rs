@@ -239,7 +239,11 @@ pub async fn cancel_form(cx: &Cx) -> ScreenResult {
     let order = get_order(cx).await?;
     let unit = |(number, voucher): (u32, &Voucher)| {
         let label = voucher_label(cx, number, voucher, cx.state_name(voucher.state()));
-        (voucher.state() != VoucherState::Revoked).then(|| cx.checkbox("unit", &number.to_string(), label))
+        let mut checkbox = cx.checkbox("unit", &number.to_string(), label);
+        if match_mark(cx, number).is_some() && !cx.has_non_empty_param("quote") {
+            checkbox.input = Input::Checkbox(true);
+        }
+        (voucher.state() != VoucherState::Revoked).then_some(checkbox)
     };
     let in_full = cx.checkbox(
         "in_full",
