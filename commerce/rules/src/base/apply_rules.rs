@@ -169,5 +169,9 @@ scheduler::define_apply_rules! {
         NameFormerHolder,
         /// A payment lists its completed partial refunds.
         ListPartialRefunds,
+        /// A gift can be cancelled until its first turn, although its send trigger has fired.
+        CancelUntilFirstTurn,
+        /// Notifications to the sender of a transferred gift do not name its holder.
+        HideNewHolderFromSender,
     }
 }

@@ -124,11 +124,14 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome
     if gift.state() != State::Reserved {
         return Err(Refusal::wrong_state(gift.state(), State::Cancelled).into());
     }
-    // The cancellation races with the send trigger, and their order in the log decides. If the trigger has not fired
-    // yet, it never will.
+    // The cancellation races with the first turn, and their order in the log decides. A RESERVED gift has had no turn,
+    // and a cancelled one gets none, even for an executor that already holds its send trigger.
     if let Err(receipt) = cx.cancel_trigger(&gift.send_trigger_id)? {
-        let refusal = Refusal::too_late(State::Reserved, State::Cancelled, "until the moment it is sent");
-        return Err(refusal.with_deciding_entry(&receipt).into());
+        if !cx.has(ApplyRule::CancelUntilFirstTurn) || super::restored::may_have_been_sent(cx, &gift) {
+            let refusal = Refusal::too_late(State::Reserved, State::Cancelled, "until the moment it is sent");
+            return Err(refusal.with_deciding_entry(&receipt).into());
+        }
+        super::restored::stop_sending(cx, &gift)?;
     }
     request.record_as_applied(cx, &gift.id, &mut gift.recent_requests)?;
     cancel_paid(cx, &mut gift, by_seller)?;

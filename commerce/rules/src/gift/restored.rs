@@ -190,7 +190,8 @@ pub(crate) fn record_redemption_lost_in_restore(
     save(cx, &mut gift)
 }
 
-fn stop_sending(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
+/// Ends a send trigger that may have fired, or become a dead letter.
+pub(super) fn stop_sending(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
     cx.drop_dead_letter(&gift.send_trigger_id)?;
     cx.abort_trigger(&gift.send_trigger_id)
 }

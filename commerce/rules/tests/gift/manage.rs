@@ -9,7 +9,7 @@ use commerce_rules::payment::{Outcome, RefundOutcome};
 use commerce_rules::triggers::Purpose;
 use scheduler::command::LocalTime;
 use scheduler::reply::Reply as Answer;
-use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
+use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_7};
 
 use crate::world::*;
 
@@ -106,12 +106,30 @@ fn taken_back_before_it_is_known_whether_it_is_paid() {
     );
 }
 
+#[test]
+fn a_due_gift_can_be_cancelled_until_its_first_turn() {
+    let mut world = World::default();
+    let send_at = world.paid("g1");
+    world.pass_to(send_at + HOUR);
+    let work = world.work(Purpose::Send);
+
+    let mut begun = world.fork();
+    begun.begin("g1", work.round());
+    assert_eq!(begun.ask(cancel(1)).expect_err("being sent").reason(), Reason::WrongState);
+
+    world.ask(cancel(1)).expect("cancelled");
+    assert!(world.fired().iter().all(|work| work.purpose() != Purpose::Send));
+    assert!(world.begin("g1", work.round()).over, "an executor that holds the trigger sends nothing");
+    world.refund("g1", RefundOutcome::Done);
+    assert_eq!((world.state("g1"), world.money()), (State::Refunded, [0, 0, 0, PRICE as i64]));
+}
+
 /// The log decides whether the trigger fired or was cancelled. In its due millisecond it has fired.
 ///
 /// Fails if `cancel` checks only the state of the gift.
 #[test]
-fn too_late_from_the_millisecond_it_is_sent() {
-    let mut world = World::default();
+fn below_level_8_it_is_too_late_from_the_millisecond_of_the_send_time() {
+    let mut world = World::at_level(LEVEL_0_7);
     let send_at = world.paid("g1");
     world.now = send_at;
     let refusal = world.ask(cancel(1)).expect_err("too late");

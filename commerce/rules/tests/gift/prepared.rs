@@ -328,11 +328,17 @@ fn a_change_before_the_send_time_ends_the_preparation() {
 }
 
 #[test]
-fn a_cancellation_at_the_send_time_is_too_late() {
+fn the_first_of_a_cancellation_and_a_turn_wins() {
+    let cancel = || CommandKind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() });
     let (mut world, send_at) = ready();
     world.pass_to(send_at);
-    let refusal = world.ask(CommandKind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).unwrap_err();
-    assert_eq!((refusal.reason(), begin(&mut world, "g1").is_some()), (Reason::TooLate, true));
+
+    let mut begun = world.fork();
+    assert!(begin(&mut begun, "g1").is_some());
+    assert_eq!(begun.ask(cancel()).expect_err("being sent").reason(), Reason::WrongState);
+
+    world.ask(cancel()).expect("cancelled");
+    assert_eq!((world.state("g1"), begin(&mut world, "g1")), (State::Cancelled, None));
 }
 
 #[test]

@@ -4,6 +4,7 @@ use business::Reason;
 use commerce_rules::CommandKind;
 use commerce_rules::gift::{self, Accept, Party, Redeem, State, Transfer};
 use commerce_rules::notification::NotificationKind;
+use scheduler::upgrade::{LEVEL_0_7, LEVEL_0_8};
 
 use crate::world::*;
 
@@ -69,6 +70,22 @@ fn passed_on_once_and_the_old_link_and_code_are_dead() {
         );
         world.ask(redeem(code, 8)).expect("the new code works");
         assert_eq!(world.state("g1"), State::Used);
+    }
+}
+
+#[test]
+fn notifications_to_the_sender_do_not_name_the_new_holder() {
+    for (level, name) in [(LEVEL_0_8, ""), (LEVEL_0_7, "준호")] {
+        let mut world = World::at_level(level);
+        world.sent("g1");
+        let transfer = pass_on(&mut world, 1);
+        world.ask(CommandKind::Transfer(transfer)).expect("passed on");
+        let link = world.link("g1");
+        world.ask(accept(link, 2)).expect("accepted");
+
+        let name_in = |kind| world.news().into_iter().find(|notice| notice.news() == kind).expect("one").recipient_name;
+        assert_eq!(name_in(NotificationKind::Received), name);
+        assert_eq!(name_in(NotificationKind::Arrived), "준호");
     }
 }
 

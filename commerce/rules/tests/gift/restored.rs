@@ -115,7 +115,7 @@ fn only_the_seller_cancels_a_gift_in_doubt_after_its_time() {
         let cancel = |by: &str| {
             CommandKind::Cancel(Cancel { gift_id: "g1".into(), expected_sender_id: by.into(), ..Cancel::default() })
         };
-        assert!(world.ask(cancel("")).is_err(), "{state:?}");
+        assert_eq!(world.fork().ask(cancel("")).is_ok(), state == State::Reserved, "{state:?}");
         mark(&mut world, None, false);
         assert!(world.ask(cancel(&sender().id)).is_err(), "{state:?}");
         world.ask(cancel("")).expect("cancelled");

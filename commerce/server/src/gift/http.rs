@@ -26,8 +26,10 @@ pub(crate) async fn watch(
     let mut message = v1::WatchGiftRequest { namespace: namespace.clone(), gift_id, sender_id };
     // A signed-in user may only watch the gifts that they have sent.
     caller.fill_or_check_user_id(&mut message.sender_id)?;
-    let changes =
-        api.handler.watch_gift(message).map_err(|error| Problem::from(error).with_renamed_fields(path_field_name))?;
+    let changes = api
+        .handler
+        .watch_gift(&caller, message)
+        .map_err(|error| Problem::from(error).with_renamed_fields(path_field_name))?;
     let permit = api.try_acquire_watch_permit(&namespace, &caller)?;
     // Wait for the gift's current state before responding, so that an early error becomes an HTTP error.
     let (mut first, rest) = permit.await_first_item(changes).await?;

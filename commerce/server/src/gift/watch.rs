@@ -10,11 +10,13 @@ use futures::{FutureExt, Stream, TryStreamExt};
 use node::call::CallContext;
 use node::error::Error;
 use proto::gift::v1;
+use rpc::auth::caller::Caller;
 use rpc::calls::LeaderHandler;
 use rpc::grpc::server_streaming_router;
 
 use super::manage::require_gift_of_sender;
 use super::{GiftHandler, convert};
+use crate::hooks::new_holders::hide_new_holder;
 use crate::subscription::RecordSubscription;
 use crate::watch::{WatchedRecord, stream_changes};
 
@@ -40,7 +42,7 @@ impl GiftHandler {
                     caller.check_namespace_access(&message.namespace)?;
                     // A signed-in user may watch only the gifts that they sent.
                     caller.fill_or_check_user_id(&mut message.sender_id)?;
-                    Ok(handler.watch_gift(message)?.map_ok(|gift| v1::WatchGiftResponse { gift: Some(gift) }))
+                    Ok(handler.watch_gift(&caller, message)?.map_ok(|gift| v1::WatchGiftResponse { gift: Some(gift) }))
                 }
                 .boxed()
             },
@@ -50,6 +52,7 @@ impl GiftHandler {
     /// Returns a stream of the gift's current state and each change, until the gift has ended.
     pub(crate) fn watch_gift(
         &self,
+        caller: &Caller,
         message: v1::WatchGiftRequest,
     ) -> Result<impl Stream<Item = Result<v1::Gift, Error>> + use<>, Error> {
         let (namespace, partition) = self.validate_and_find_partition(&message.namespace, &message.gift_id)?;
@@ -63,8 +66,15 @@ impl GiftHandler {
         let partition = partition.number();
         let reason = "this node does not have the gift, and the leader does not answer";
         let timeout_error = move || Error::NoQuorum { partition, reason: reason.into() };
-        Ok(stream_changes(self.clone(), subscription, timeout_error, move |handler, call, _| {
+        let changes = stream_changes(self.clone(), subscription, timeout_error, move |handler, call, _| {
             handler.read_gift(request.clone(), call)
+        });
+        let is_user = caller.is_end_user();
+        Ok(changes.map_ok(move |mut gift: v1::Gift| {
+            if is_user {
+                hide_new_holder(&mut gift);
+            }
+            gift
         }))
     }
 

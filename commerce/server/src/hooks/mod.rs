@@ -3,10 +3,11 @@
 //! - `user_rates` limits the calls of signed-in users, and `sale_topics` the topics that a marketer sets in a sale.
 //! - `id_lookups`, `listed_records` and `replaced_record` complete audit entries, and `shop_returns` limits their number.
 //! - `order_exports` requires a reason for listing all orders of a sale.
-//! - `personal_data` masks responses.
+//! - `personal_data` masks responses, and `new_holders` hides from a user who holds their transferred gift.
 
 mod id_lookups;
 mod listed_records;
+pub(crate) mod new_holders;
 mod order_exports;
 mod personal_data;
 mod replaced_record;
@@ -62,7 +63,7 @@ impl CommerceHooks {
         if let Some(purchase) = purchase {
             purchase.uncount_if_no_effect(&answer);
         }
-        answer
+        new_holders::hide_in_response(method, answer?)
     }
 }
 

@@ -55,6 +55,11 @@ pub(super) fn schedule_with_adjusted_channels(
     if kind.is_for_recipient() && cx.has(ApplyRule::NameFormerHolder) {
         gift.giver_name().clone_into(&mut notice.sender_name);
     }
+    // The sender has not chosen the new holder, and does not learn who that is.
+    let is_for_sender = notice.to.is_some() && !kind.is_for_recipient();
+    if is_for_sender && gift.transferred && cx.has(ApplyRule::HideNewHolderFromSender) {
+        notice.recipient_name.clear();
+    }
     notification::schedule(cx, &notice)
 }
 

@@ -98,6 +98,10 @@ impl Run {
             Cancel { gift_id: gift.id.clone(), request_id: request, expected_sender_id: sender, ..Cancel::default() };
         let is_cancelled = self.ask_with_retry(&gift.id, CommandKind::Cancel(command));
         assert!(!is_cancelled || self.case(&gift.id).first.is_none(), "a gift that was sent is cancelled");
+        let is_restored = gift.restored_while_due_at != 0 || gift.restore_marks.is_some();
+        if gift.state() == State::Reserved && !is_restored && self.world.level >= LEVEL_0_8 {
+            assert!(is_cancelled, "a gift without a turn is not cancelled");
+        }
     }
 
     /// Picks a gift whose holder has its link. Also returns the link, and whether the gift must be usable.

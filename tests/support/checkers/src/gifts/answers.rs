@@ -77,18 +77,18 @@ fn once(gift: &About<'_>, wrong: &mut Vec<String>) {
     }
 }
 
-/// Checks that a gift does not have both a successful cancellation and one that was too late. Its trigger either fired
-/// or never will.
+/// Checks that no cancellation is too late after one has succeeded. The opposite order is possible in an upgrade,
+/// because a gift whose trigger has fired can be cancelled from feature level 8 on.
 fn cancels(gift: &About<'_>, wrong: &mut Vec<String>) {
-    let of_cancel = |call: &&&Call| call.request == Request::Cancel;
-    let in_time = done(gift).any(|(call, _)| call.request == Request::Cancel);
+    let successes = done(gift).filter(|(call, _)| call.request == Request::Cancel);
+    let Some(cancelled_us) = successes.filter_map(|(call, _)| call.returned_us).min() else { return };
     let too_late = gift
         .calls
         .iter()
-        .filter(of_cancel)
+        .filter(|call| call.request == Request::Cancel && call.invoked_us > cancelled_us)
         .any(|call| matches!(&call.outcome, Outcome::Refused { reason, .. } if reason == "TOO_LATE"));
-    if in_time && too_late {
-        wrong.push("one cancellation succeeded, and another was too late".to_owned());
+    if too_late {
+        wrong.push("one cancellation succeeded, and a later one was too late".to_owned());
     }
 }
 

@@ -68,7 +68,7 @@ impl World {
         let coverage = &mut self.coverage;
         match (&call.request, &call.outcome) {
             (Request::Cancel, Outcome::Done(_)) => coverage.gifts_cancelled += 1,
-            (Request::Cancel, Outcome::Refused { reason, .. }) if reason == "TOO_LATE" => {
+            (Request::Cancel, Outcome::Refused { state: Some(State::Reserved | State::Sending | State::Sent), .. }) => {
                 coverage.gifts_too_late += 1;
             }
             (Request::Resend, Outcome::Done(_)) => coverage.gifts_resent += 1,
