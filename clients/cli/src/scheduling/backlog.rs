@@ -148,6 +148,7 @@ fn remedy_command(problem: &v1::Finding) -> String {
         FindingKind::DeadLetter => {
             format!("bosingak -n {namespace} dead-letter list --topic {topic}")
         }
+        FindingKind::MissingOption => format!("bosingakd serve --set {}=VALUE", problem.error),
         FindingKind::FailingProvider => format!("bosingak -n {namespace} gift summary --due today"),
         FindingKind::StuckSeries | FindingKind::ReplacedRuns => {
             format!("bosingak -n {namespace} trigger explain '{}'", problem.trigger_id)

@@ -14,6 +14,7 @@ use scheduler::record::Topic;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
+use crate::node::Node;
 pub use topics::{BuiltInTopic, BuiltInTopics, BusinessBits};
 
 /// Further businesses, and the meaning of their topics and triggers. The defaults describe a node without any.
@@ -61,6 +62,11 @@ pub trait Extension: Sync {
         now: Timestamp,
     ) -> Result<Vec<String>, StoreError> {
         Ok(Vec::new())
+    }
+
+    /// Returns the topics whose work needs an option that this node lacks, each with the name of that option.
+    fn missing_option_by_topic(&self, node: &Node) -> BTreeMap<String, String> {
+        BTreeMap::new()
     }
 
     /// Estimates how many triggers each job of a topic creates in other topics, from the first jobs of a span of time.

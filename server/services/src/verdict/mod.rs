@@ -23,6 +23,7 @@
 //!   create. `blocking_runs` adds the runs that hold up their series, and `failing` the triggers that keep failing.
 //! - `load`: adds up the evidence by namespace and topic, with the occurrences of series.
 //! - `model`: turns loads into findings and peaks, with the arithmetic of `queue`. Both are pure.
+//! - `missing_options`: the work for which a node lacks an option.
 //! - `demand`: the number of handlers that each load needs, by the same arithmetic.
 //! - `text`, `metrics`: the English sentences, and the gauges.
 //! - `nights`: tests that check the verdict against random nights.
@@ -33,6 +34,7 @@ mod evidence;
 mod failing;
 mod load;
 mod metrics;
+mod missing_options;
 mod model;
 #[cfg(test)]
 mod nights;
@@ -56,6 +58,7 @@ pub(crate) use metrics::{metrics_refresh_task, write_metrics};
 use crate::topics::{TopicHandler, activity};
 use evidence::{EvidenceQuery, PartitionEvidence};
 use load::ClusterEvidence;
+use missing_options::MissingOptions;
 
 /// How far ahead the verdict looks.
 const LOOKAHEAD_MS: u64 = 86_400_000;
@@ -67,6 +70,7 @@ const PARTITION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
     node.queries().register::<EvidenceQuery>();
+    missing_options::register_query(node);
 }
 
 impl AnyNodeHandler<v1::GetVerdictRequest> for TopicHandler {
@@ -144,7 +148,11 @@ async fn calculate_verdict(node: &Node, namespace: &str, call: CallContext) -> R
     let now = node.current_time().as_millis();
     let queries: Vec<_> =
         node.partitions().iter().map(|partition| node.query_partition(partition, &query, call)).collect();
-    let (parts, recent_activity) = tokio::join!(join_all(queries), activity::recent_by_topic(node, namespace, call));
+    let (parts, recent_activity, missing_options) = tokio::join!(
+        join_all(queries),
+        activity::recent_by_topic(node, namespace, call),
+        MissingOptions::of_cluster(node, call)
+    );
     // A leader counts as new during a grace period in which executors reconnect. A virtual clock, which replaces the
     // wall clock in tests, may stand still. That period would then never end, so ignore it.
     let end_virtual_grace = |part: PartitionEvidence| PartitionEvidence {
@@ -170,7 +178,12 @@ async fn calculate_verdict(node: &Node, namespace: &str, call: CallContext) -> R
             calendar_replica.as_ref()?.read_local(read).ok()?
         };
         let load = load::combine(evidence, node.default_lateness_targets(), occurrences_of);
-        v1::GetVerdictResponse { demands: demand::of_topics(&load), ..model::judge(&load) }
+        let mut verdict = v1::GetVerdictResponse { demands: demand::of_topics(&load), ..model::judge(&load) };
+        for problem in missing_options.problems(&load) {
+            verdict.problems.insert(0, problem);
+            verdict.set_readiness(v1::Readiness::NotReady);
+        }
+        verdict
     };
     tokio::task::spawn_blocking(judge).await.map_err(|error| Error::Internal(error.to_string()))
 }

@@ -26,6 +26,7 @@ pub(super) fn describe_finding(finding: &Finding, is_problem: bool) -> String {
     let text = match finding.kind() {
         Kind::Paused => format!("it is paused, with {work} expected from {at}"),
         Kind::NoExecutor => format!("no executor is connected, with {work} expected from {at}"),
+        Kind::MissingOption => format!("{error} is not set on a node, with {work} expected from {at}"),
         Kind::RateLimit => format!("at the rate limit of {limit} a second, {late}"),
         Kind::ConcurrencyLimit => format!("at the concurrency limit of {limit}, {late}"),
         Kind::SlowExecutors => format!("at the executors' recent speed of {limit} a second, {late}"),

@@ -148,6 +148,14 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
             ),
             topic_link(),
         ),
+        FindingKind::MissingOption => (
+            tr!(
+                cx,
+                "{name}: {work}가 예정되어 있지만 {error} 설정이 없는 노드가 있습니다.",
+                "{name} expects {work}, and {error} is not set on a node."
+            ),
+            cluster_link(cx),
+        ),
         FindingKind::RateLimit => (
             tr!(
                 cx,

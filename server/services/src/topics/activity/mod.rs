@@ -149,7 +149,7 @@ fn add_executor(executors: &mut BTreeMap<String, v1::TopicExecutor>, part: v1::T
 }
 
 /// Returns the responses of all nodes, and whether one is missing.
-pub(super) async fn query_all_nodes<Q: NodeQuery + Clone>(
+pub(crate) async fn query_all_nodes<Q: NodeQuery + Clone>(
     node: &Node,
     query: Q,
     call: CallContext,
