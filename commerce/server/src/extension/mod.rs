@@ -13,7 +13,7 @@ use commerce_rules::gift::{self, LocalTimeGift, TimeZoneMove, TimeZoneMoveBusine
 use commerce_rules::results::{convert_if_order_approval, is_result_required};
 use commerce_rules::triggers::{self, OwningRecordKind};
 use commerce_rules::{AllBusinesses, sale};
-use node::Node;
+use node::config::Config;
 use node::extension::{BuiltInTopics, BusinessBits, Extension, OwnedTriggerRules, ResolveAgain, Rush};
 use prost_types::Any;
 use scheduler::dispatcher::{Withdrawal, WorkResult};
@@ -65,10 +65,10 @@ impl Extension for CommerceExtension {
         send_errors::gift_send_errors(rows, topic, now)
     }
 
-    fn missing_option_by_topic(&self, node: &Node) -> BTreeMap<String, String> {
-        let option = if node.require_commerce_vault().is_err() {
+    fn missing_option_by_topic(&self, config: &Config) -> BTreeMap<String, String> {
+        let option = if config.gift_key_file.is_none() {
             "gift.key_file"
-        } else if node.config().gift_link_base.is_none() {
+        } else if config.gift_link_base.is_none() {
             "gift.link_base"
         } else {
             return BTreeMap::new();

@@ -42,6 +42,14 @@ pub(crate) fn gift_to_proto(gift: Gift) -> v1::Gift {
     }
 }
 
+/// Removes the holder of a transferred gift, and the shop in which that person has used it.
+pub(crate) fn hide_new_holder(gift: &mut v1::Gift) {
+    if gift.transferred {
+        gift.recipient = Some(v1::Party::default());
+        gift.shop.clear();
+    }
+}
+
 /// Returns the recipient's view of a gift, which omits all contact details, the events and the details of failures.
 /// After a transfer, it has nothing of the sender.
 pub(crate) fn recipient_view(gift: Gift) -> v1::Gift {

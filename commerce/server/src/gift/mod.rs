@@ -44,7 +44,7 @@ use node::partition::Partition;
 
 pub use after_restore::{RestoreKeys, pre_restore_secrets};
 pub(crate) use backfill::run as backfill_older_gifts;
-pub(crate) use convert::{channel_from_proto, channel_to_proto};
+pub(crate) use convert::{channel_from_proto, channel_to_proto, hide_new_holder};
 pub(crate) use link::{code_hash, split_namespace_and_token};
 pub use people::KakaoDirectory;
 pub(crate) use people::{Contact, parse_contact};

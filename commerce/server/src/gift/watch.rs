@@ -16,7 +16,6 @@ use rpc::grpc::server_streaming_router;
 
 use super::manage::require_gift_of_sender;
 use super::{GiftHandler, convert};
-use crate::hooks::new_holders::hide_new_holder;
 use crate::subscription::RecordSubscription;
 use crate::watch::{WatchedRecord, stream_changes};
 
@@ -72,7 +71,7 @@ impl GiftHandler {
         let is_user = caller.is_end_user();
         Ok(changes.map_ok(move |mut gift: v1::Gift| {
             if is_user {
-                hide_new_holder(&mut gift);
+                convert::hide_new_holder(&mut gift);
             }
             gift
         }))

@@ -7,7 +7,7 @@
 
 mod id_lookups;
 mod listed_records;
-pub(crate) mod new_holders;
+mod new_holders;
 mod order_exports;
 mod personal_data;
 mod replaced_record;

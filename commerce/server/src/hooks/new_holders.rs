@@ -5,10 +5,10 @@ use bytes::Bytes;
 use node::error::Error;
 use prost::Message;
 use proto::calls::Request;
-use proto::gift::v1::{
-    CancelGiftRequest, EditGiftRequest, GetGiftRequest, Gift, ListGiftsRequest, Party, ReserveRequest,
-};
+use proto::gift::v1::{CancelGiftRequest, EditGiftRequest, GetGiftRequest, ListGiftsRequest, ReserveRequest};
 use proto::notification::v1::{ListNotificationsRequest, News, Notification};
+
+use crate::gift::hide_new_holder;
 
 /// Edits the encoded response to a user's call. A retry of an old change also returns the gift as it is now.
 pub(super) fn hide_in_response(method: &str, response: Bytes) -> Result<Bytes, Error> {
@@ -35,14 +35,6 @@ pub(super) fn hide_in_response(method: &str, response: Bytes) -> Result<Bytes, E
     }
 }
 
-/// Removes the holder of a transferred gift, and the shop in which that person has used it.
-pub(crate) fn hide_new_holder(gift: &mut Gift) {
-    if gift.transferred {
-        gift.recipient = Some(Party::default());
-        gift.shop.clear();
-    }
-}
-
 /// Removes the addressee of a notification to any recipient. A masked name and number can still identify a person, and
 /// a provider's error may quote the address.
 fn hide_recipient(notification: &mut Notification) {
@@ -61,7 +53,9 @@ fn edit<R: Request>(response: Bytes, change: impl FnOnce(&mut R::Response)) -> R
 
 #[cfg(test)]
 mod tests {
-    use proto::gift::v1::{CancelGiftResponse, EditGiftResponse, GetGiftResponse, ListGiftsResponse, ReserveResponse};
+    use proto::gift::v1::{
+        CancelGiftResponse, EditGiftResponse, GetGiftResponse, Gift, ListGiftsResponse, Party, ReserveResponse,
+    };
     use proto::notification::v1::{ListNotificationsResponse, Way};
 
     use super::*;

@@ -14,7 +14,7 @@ use scheduler::record::Topic;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use crate::node::Node;
+use crate::config::Config;
 pub use topics::{BuiltInTopic, BuiltInTopics, BusinessBits};
 
 /// Further businesses, and the meaning of their topics and triggers. The defaults describe a node without any.
@@ -65,7 +65,7 @@ pub trait Extension: Sync {
     }
 
     /// Returns the topics whose work needs an option that this node lacks, each with the name of that option.
-    fn missing_option_by_topic(&self, node: &Node) -> BTreeMap<String, String> {
+    fn missing_option_by_topic(&self, config: &Config) -> BTreeMap<String, String> {
         BTreeMap::new()
     }
 

@@ -36,7 +36,7 @@ impl NodeQuery for MissingOptionsQuery {
 }
 
 pub(super) fn register_query(node: &Node) {
-    let option_by_topic = node.extension().missing_option_by_topic(node);
+    let option_by_topic = node.extension().missing_option_by_topic(node.config());
     node.queries().register_node_query::<MissingOptionsQuery>(MissingOptions { option_by_topic });
 }
 
