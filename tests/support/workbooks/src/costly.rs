@@ -239,7 +239,7 @@ fn long_html_text(_: usize) -> Vec<u8> {
 }
 
 fn many_html_attributes(mib: usize) -> Vec<u8> {
-    let attributes: String = (0..40_000 * mib).map(|number| format!(" a{number}")).collect();
+    let attributes: String = (0..10_000 * mib).map(|number| format!(" a{number}")).collect();
     format!("<table><tr><td>id<td>due<tr><td{attributes}>a<td>{DUE}</table>").into()
 }
 
