@@ -91,6 +91,8 @@ await check('support refunds an accepted gift and one of two tickets', async () 
   }
   assert(!(await page.content()).includes(code));
   await link(page, 'Cancel order').click();
+  assert(await page.getByLabel('A-3-11').isChecked(), 'the voucher of the searched code is selected');
+  await page.getByLabel('A-3-11').uncheck();
   await page.getByLabel('A-3-12').check();
   await button(page, 'Preview refund').click();
   await page.getByLabel('Reason').fill('cannot come');
