@@ -190,6 +190,9 @@ async fn connection_problems_are_reported_to_the_observer() {
     *net.refusal.lock() = Some(tonic::Status::permission_denied("a reader may not"));
     let running = begin(&net);
     next().await.expect("trouble");
+    // The shutdown waits for a stream that is being opened.
+    *net.refusal.lock() = None;
+    let _unanswered = net.session().await;
     running.stop().await;
     assert!(reports.try_recv().is_err(), "a shutdown does not end the problem");
 }
