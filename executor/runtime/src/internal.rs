@@ -1,4 +1,4 @@
-//! What the handlers of commerce and the flags of the program need, and applications do not.
+//! Items that are public only for `commerce_handlers` and the program `bosingak-executor`, not for applications.
 
 pub use crate::delivery::time_or_epoch;
 pub use crate::handlers::http::signature::parse_signing_keys;

@@ -365,7 +365,8 @@ mod tests {
         let mut list = List::new(0, (0..6).chain(1_000..1_030).map(|second| (second, 0)).collect());
         let mut index = index();
         list.now_s = 2_000;
-        let (mut sent, mut unsent) = (list.wanted(5, 0), list.wanted(77, 0));
+        let mut sent = list.wanted(5, 0);
+        let mut unsent = list.wanted(77, 0);
         sent.end_period_at(list.at(10).1);
         unsent.end_period_at(list.at(10).1);
         assert_eq!(list.search(&mut index, &sent), (true, 2));

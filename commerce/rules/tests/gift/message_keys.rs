@@ -24,7 +24,8 @@ fn restore(backup: &World, restored_at: u64) -> World {
 }
 
 fn send(world: &mut World) {
-    let (work, turn) = (world.wait_for(Purpose::Send), world.begin("g1", 1));
+    let work = world.wait_for(Purpose::Send);
+    let turn = world.begin("g1", 1);
     world.done(&work, Some(taken("g1", 1, turn.channel)));
 }
 

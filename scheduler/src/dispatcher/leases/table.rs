@@ -116,8 +116,8 @@ impl LeaseState {
     }
 }
 
-/// Who holds a lease. An executor that opens a new stream lists its leases, and this decides what it means if one is
-/// missing.
+/// The kind of a lease's holder. An executor that opens a new stream lists its leases. If one is missing from that
+/// list, the kind decides whether its work is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HolderKind {
     /// A poll. No stream lists such a lease.
